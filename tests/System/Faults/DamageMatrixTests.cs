@@ -1,9 +1,7 @@
 using System.Diagnostics;
-using System.Globalization;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using Xunit.Abstractions;
-using Xunit.Sdk;
 
 namespace Diststore.SystemTests;
 
@@ -13,7 +11,7 @@ namespace Diststore.SystemTests;
 /// expression, so all for a dot.
 /// </summary>
 [Trait("Category", "long")]
-public sealed class DamageMatrixTests(ITestOutputHelper output)
+public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelper output) : IClassFixture<DamageMatrixTests.Rig>
 {
     private const int Small = 300;
     private const int Long = 20;
@@ -32,37 +30,17 @@ public sealed class DamageMatrixTests(ITestOutputHelper output)
         "MANIFEST, flipped, both masters, stopped",
     ];
 
-    [SkippableFact]
-    public async Task No_damage_shows_a_wrong_value_or_loses_what_a_disk_still_has()
-    {
-        string? chosen = Environment.GetEnvironmentVariable("DISTSTORE_DAMAGE");
-        Case[] cases = [.. Case.All.Where(one => string.IsNullOrEmpty(chosen) ? Usual.Contains(one.Name) : Regex.IsMatch(one.Name, chosen))];
-        Assert.NotEmpty(cases);
-        await using Rig rig = await Rig.StartAsync();
-        var failures = new List<string>();
-        foreach (Case one in cases)
-        {
-            var clock = Stopwatch.StartNew();
-            string result;
-            try
-            {
-                result = await rig.RunAsync(one);
-            }
-            catch (XunitException e)
-            {
-                failures.Add($"{one.Name}: {e.Message}");
-                result = "FAILED: " + e.Message.Split('\n')[0];
-            }
+    public static TheoryData<string> Chosen => Environment.GetEnvironmentVariable("DISTSTORE_DAMAGE") is { Length: > 0 } pattern
+        ? [.. Case.All.Select(static one => one.Name).Where(name => Regex.IsMatch(name, pattern))]
+        : [.. Usual];
 
-            string name = one.Name.Replace(", ", " | ", StringComparison.Ordinal);
-            output.WriteLine(string.Create(CultureInfo.InvariantCulture, $"| {name} | {result} | {clock.Elapsed.TotalSeconds:0} s |"));
-        }
-
-        Assert.True(failures.Count == 0, $"{failures.Count} of {cases.Length} cases failed\n{string.Join("\n\n", failures)}");
-    }
+    [Theory]
+    [MemberData(nameof(Chosen))]
+    public async Task No_damage_shows_a_wrong_value_or_loses_what_a_disk_still_has(string name) =>
+        output.WriteLine($"{name}: {await rig.RunAsync(Case.All.Single(one => one.Name == name))}");
 
     /// <summary>One case of the matrix.</summary>
-    private sealed record Case(StoreFile File, FileDamage Damage, bool IsOnBoth, bool IsRunning)
+    internal sealed record Case(StoreFile File, FileDamage Damage, bool IsOnBoth, bool IsRunning)
     {
         public static IEnumerable<Case> All { get; } =
             from file in StoreFile.All
@@ -79,35 +57,27 @@ public sealed class DamageMatrixTests(ITestOutputHelper output)
     }
 
     /// <summary>A cluster of three nodes whose folders can be set back to the same state.</summary>
-    private sealed class Rig(TestCluster cluster) : IAsyncDisposable
+    public sealed class Rig : IAsyncLifetime
     {
         private readonly TempDirectory _saved = new();
         private readonly KnownKeys _savedKeys = new();
+        private TestCluster _cluster = null!;
         private string[] _masters = [];
 
-        public static async Task<Rig> StartAsync()
+        public async Task InitializeAsync()
         {
-            var rig = new Rig(await TestCluster.StartAsync(new ClusterShape { Nodes = 3 }));
-            try
-            {
-                await rig.FillAsync();
-                return rig;
-            }
-            catch
-            {
-                await rig.DisposeAsync();
-                throw;
-            }
+            _cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+            await FillAsync();
         }
 
-        public async Task<string> RunAsync(Case one)
+        internal async Task<string> RunAsync(Case one)
         {
             KnownKeys keys = await ResetAsync();
-            SiloProcess[] damaged = [.. _masters.Take(one.IsOnBoth ? 2 : 1).Select(name => cluster[name])];
+            SiloProcess[] damaged = [.. _masters.Take(one.IsOnBoth ? 2 : 1).Select(name => _cluster[name])];
             if (one.IsRunning)
             {
                 Start();
-                await keys.WaitUntilCompleteAsync(cluster, Deadline);
+                await keys.WaitUntilCompleteAsync(_cluster, Deadline);
                 if (one.File == StoreFile.OlderLog)
                 {
                     await BeginLogsAsync();
@@ -117,7 +87,7 @@ public sealed class DamageMatrixTests(ITestOutputHelper output)
             int[] logged = [.. damaged.Select(static node => node.Process.Output.Length)];
             for (int i = 0; i < damaged.Length; i++)
             {
-                if (one.File.Find(cluster.DataOf(damaged[i])) is not { } file)
+                if (one.File.Find(_cluster.DataOf(damaged[i])) is not { } file)
                 {
                     return "no such file";
                 }
@@ -127,22 +97,22 @@ public sealed class DamageMatrixTests(ITestOutputHelper output)
 
             if (one.IsRunning)
             {
-                await keys.WriteAsync(cluster[3].Http, KnownKeys.Numbered("small", 0, 20), one.Name, cluster.Tails);
-                await keys.WaitUntilCompleteAsync(cluster, Deadline);
+                await keys.WriteAsync(_cluster[3].Http, KnownKeys.Numbered("small", 0, 20), one.Name, _cluster.Tails);
+                await keys.WaitUntilCompleteAsync(_cluster, Deadline);
                 Parallel.ForEach(damaged, static node => node.Kill());
             }
 
             Start();
             int lost = await RecoverAsync(one, damaged, keys);
             string outcome = string.Join("; ", damaged.Zip(logged).Select(static pair => OutcomeOf(pair.First.Process.Output[pair.Second..])).Distinct());
-            await cluster.FailOverToAsync(damaged[0], Deadline);
-            await Eventually.TrueAsync(async () => await keys.CheckAsync(cluster) ? null : "not every node answers", Deadline, cluster.Tails);
+            await _cluster.FailOverToAsync(damaged[0], Deadline);
+            await Eventually.TrueAsync(async () => await keys.CheckAsync(_cluster) ? null : "not every node answers", Deadline, _cluster.Tails);
             return lost == 0 ? outcome : $"{outcome}; {lost} keys that neither disk has are reported";
         }
 
-        public async ValueTask DisposeAsync()
+        public async Task DisposeAsync()
         {
-            await cluster.DisposeAsync();
+            await (_cluster?.DisposeAsync() ?? ValueTask.CompletedTask);
             _saved.Dispose();
         }
 
@@ -151,37 +121,37 @@ public sealed class DamageMatrixTests(ITestOutputHelper output)
             : output.Contains("keeps its damaged store", StringComparison.Ordinal) ? "found, synced again"
             : "no effect";
 
-        private void Start() => Array.ForEach([.. cluster.Nodes.Where(static node => !node.IsRunning)], static node => node.Start());
+        private void Start() => Array.ForEach([.. _cluster.Nodes.Where(static node => !node.IsRunning)], static node => node.Start());
 
         // Each family gets a table. Three logs follow it, and each has overwritten and deleted other keys.
         private async Task FillAsync()
         {
-            await _savedKeys.WriteAsync(cluster[1].Http, KnownKeys.Numbered("small", 0, Small), "first ", cluster.Tails, length: 200);
-            await _savedKeys.WriteAsync(cluster[1].Http, KnownKeys.Numbered("long", 0, Long), "first ", cluster.Tails, length: 5000);
-            await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
-            Parallel.ForEach(cluster.Nodes, static node => node.Kill());
+            await _savedKeys.WriteAsync(_cluster[1].Http, KnownKeys.Numbered("small", 0, Small), "first ", _cluster.Tails, length: 200);
+            await _savedKeys.WriteAsync(_cluster[1].Http, KnownKeys.Numbered("long", 0, Long), "first ", _cluster.Tails, length: 5000);
+            await _cluster.WaitForTwoMastersAsync(_cluster[1], Deadline);
+            Parallel.ForEach(_cluster.Nodes, static node => node.Kill());
             Start(); // writes tables
             for (int log = 0; log < 3; log++)
             {
-                await _savedKeys.WriteAsync(cluster[1].Http, KnownKeys.Numbered("small", log * 60, 30), $"log {log} ", cluster.Tails, length: 200);
-                await _savedKeys.WriteAsync(cluster[1].Http, KnownKeys.Numbered("small", log * 60 + 30, 15), null, cluster.Tails);
-                await _savedKeys.WriteAsync(cluster[1].Http, KnownKeys.Numbered("long", log * 5, 3), $"log {log} ", cluster.Tails, length: 5000);
-                await _savedKeys.WaitUntilCompleteAsync(cluster, Deadline);
-                _masters = [.. (await cluster.WaitForTwoMastersAsync(cluster[1], Deadline)).Masters.Order(StringComparer.Ordinal)];
+                await _savedKeys.WriteAsync(_cluster[1].Http, KnownKeys.Numbered("small", log * 60, 30), $"log {log} ", _cluster.Tails, length: 200);
+                await _savedKeys.WriteAsync(_cluster[1].Http, KnownKeys.Numbered("small", log * 60 + 30, 15), null, _cluster.Tails);
+                await _savedKeys.WriteAsync(_cluster[1].Http, KnownKeys.Numbered("long", log * 5, 3), $"log {log} ", _cluster.Tails, length: 5000);
+                await _savedKeys.WaitUntilCompleteAsync(_cluster, Deadline);
+                _masters = [.. (await _cluster.WaitForTwoMastersAsync(_cluster[1], Deadline)).Masters.Order(StringComparer.Ordinal)];
                 if (log < 2)
                 {
                     await BeginLogsAsync();
                 }
             }
 
-            Parallel.ForEach(cluster.Nodes, static node => node.Kill());
-            foreach (SiloProcess node in cluster.Nodes)
+            Parallel.ForEach(_cluster.Nodes, static node => node.Kill());
+            foreach (SiloProcess node in _cluster.Nodes)
             {
-                await Folder.CopyAsync(cluster.DataOf(node), Path.Combine(_saved.Path, node.Name));
+                await Folder.CopyAsync(_cluster.DataOf(node), Path.Combine(_saved.Path, node.Name));
             }
         }
 
-        private Task BeginLogsAsync() => Task.WhenAll(_masters.Select(name => StoreFile.BeginLogAsync(cluster, cluster[name])));
+        private Task BeginLogsAsync() => Task.WhenAll(_masters.Select(name => StoreFile.BeginLogAsync(_cluster, _cluster[name])));
 
         // Waits until all data is there. If neither disk has some of it, the cluster must say so, and an operator accepts the loss.
         private async Task<int> RecoverAsync(Case one, SiloProcess[] damaged, KnownKeys keys)
@@ -191,7 +161,7 @@ public sealed class DamageMatrixTests(ITestOutputHelper output)
             await Eventually.TrueAsync(
                 async () =>
                 {
-                    string? problem = await keys.FindProblemAsync(cluster);
+                    string? problem = await keys.FindProblemAsync(_cluster);
                     loss = problem is null ? null : await FindLossAsync();
                     if (loss is null)
                     {
@@ -203,7 +173,7 @@ public sealed class DamageMatrixTests(ITestOutputHelper output)
                     return reported.Elapsed > Settled ? null : problem;
                 },
                 Deadline,
-                cluster.Tails);
+                _cluster.Tails);
             if (loss is null)
             {
                 return 0;
@@ -211,17 +181,17 @@ public sealed class DamageMatrixTests(ITestOutputHelper output)
 
             Assert.True(one.CanLose, loss);
             (int code, string output) = await ChildProcess.RunAsync(
-                _saved.Path, [.. Programs.Cli, "force-election", damaged[0].Name, "--accept-data-loss", "--url", cluster[3].Http.Url]);
-            Assert.True(code == 0, $"{loss}\n{output}\n{cluster.Tails()}");
-            await cluster.WaitForTwoMastersAsync(cluster[3], Deadline);
-            int lost = await keys.AcceptAsync(damaged[0].Http, cluster.Tails);
-            await keys.WaitUntilCompleteAsync(cluster, Deadline);
+                _saved.Path, [.. Programs.Cli, "force-election", damaged[0].Name, "--accept-data-loss", "--url", _cluster[3].Http.Url]);
+            Assert.True(code == 0, $"{loss}\n{output}\n{_cluster.Tails()}");
+            await _cluster.WaitForTwoMastersAsync(_cluster[3], Deadline);
+            int lost = await keys.AcceptAsync(damaged[0].Http, _cluster.Tails);
+            await keys.WaitUntilCompleteAsync(_cluster, Deadline);
             return lost;
         }
 
         private async Task<string?> FindLossAsync()
         {
-            using JsonDocument status = JsonDocument.Parse((await cluster[3].Http.FetchAsync("/v1/cluster")).Body);
+            using JsonDocument status = JsonDocument.Parse((await _cluster[3].Http.FetchAsync("/v1/cluster")).Body);
             return status.RootElement.TryGetProperty("writesRefused", out JsonElement refused) && refused.ValueKind == JsonValueKind.String
                 ? status.RootElement.GetProperty("warnings").EnumerateArray().Select(static warning => warning.GetString()!)
                     .FirstOrDefault(static warning => warning.Contains("accept the loss", StringComparison.Ordinal))
@@ -230,11 +200,11 @@ public sealed class DamageMatrixTests(ITestOutputHelper output)
 
         private async Task<KnownKeys> ResetAsync()
         {
-            Parallel.ForEach(cluster.Nodes, static node => node.Kill());
-            foreach (SiloProcess node in cluster.Nodes)
+            Parallel.ForEach(_cluster.Nodes, static node => node.Kill());
+            foreach (SiloProcess node in _cluster.Nodes)
             {
-                Directory.Delete(cluster.DataOf(node), recursive: true);
-                await Folder.CopyAsync(Path.Combine(_saved.Path, node.Name), cluster.DataOf(node));
+                Directory.Delete(_cluster.DataOf(node), recursive: true);
+                await Folder.CopyAsync(Path.Combine(_saved.Path, node.Name), _cluster.DataOf(node));
             }
 
             return new KnownKeys(_savedKeys);
