@@ -5,6 +5,16 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Diststore.Files;
 
+/// <summary>What the files of a store must have.</summary>
+/// <param name="Sequence">
+/// The engine's sequence number that its log must reach. After a power loss this is the last synced write. After a crash of the
+/// process alone, it is the last write that the operating system received.
+/// </param>
+/// <param name="IsManifestCut">
+/// Whether the engine's manifest is shorter than it was. It then lacks table files that were written later, and the engine would delete them.
+/// </param>
+public readonly record struct DurableWatermark(long Sequence, bool IsManifestCut);
+
 /// <summary>
 /// The data directory of a store. Adds to the engine's files a lock, the durable watermark of the log, a marker for
 /// damage, and the stores that were set aside (<see cref="KeptFolders"/>).
@@ -14,8 +24,16 @@ public sealed class DataDirectory : IDisposable
     private const string LockName = "diststore.lock";
     private const string WatermarkName = "diststore.mark";
     private const string DamageName = "diststore.damaged";
-    private const int WatermarkBytes = 48; // synced, written, boot id; number and length of the engine's manifest
-    private const int ManifestAt = 32;
+
+    // The watermark's file has four numbers and the boot id. Each number is followed by its complement, so that a changed byte shows.
+    private const int NumberBytes = 2 * sizeof(long);
+    private const int SyncedAt = 0;
+    private const int WrittenAt = NumberBytes;
+    private const int ManifestNumberAt = 2 * NumberBytes;
+    private const int ManifestLengthAt = 3 * NumberBytes;
+    private const int BootIdAt = 4 * NumberBytes;
+    private const int WatermarkBytes = BootIdAt + 16;
+
     private const string ManifestPrefix = "MANIFEST-";
 
     // All files except the lock. The watermark is deleted last: until then the folder is recognized as the remains of a
@@ -35,7 +53,6 @@ public sealed class DataDirectory : IDisposable
     private readonly FileStream _lock;
     private SafeFileHandle? _watermark;
     private FileStream? _manifest;
-    private long _manifestLength; // as recorded last
 
     private DataDirectory(string path, FileStream lockFile) => (_path, _lock) = (path, lockFile);
 
@@ -50,6 +67,9 @@ public sealed class DataDirectory : IDisposable
         File.Exists(Path.Combine(_path, WatermarkName))
         || Directory.EnumerateFiles(_path, "*.sst").Any()
         || Directory.EnumerateFiles(_path, "*.log").Any();
+
+    /// <summary>The length of the engine's manifest as recorded last, in bytes. It grows with each new or deleted table file.</summary>
+    public long ManifestLength { get; private set; }
 
     /// <summary>The damage that an earlier process found, or <see langword="null"/>.</summary>
     public string? Damage => File.Exists(Path.Combine(_path, DamageName)) ? File.ReadAllText(Path.Combine(_path, DamageName)).Trim() : null;
@@ -94,7 +114,7 @@ public sealed class DataDirectory : IDisposable
         DataDirectory directory = Acquire(path);
         try
         {
-            directory.ReadDurableWatermark(); // a running node has locked it, even if the lock file was deleted
+            directory.ReadWatermark(); // a running node has locked it, even if the lock file was deleted
             return directory;
         }
         catch (Exception)
@@ -182,43 +202,26 @@ public sealed class DataDirectory : IDisposable
         }
     }
 
-    /// <summary>
-    /// Returns whether the engine's manifest is shorter than it was. It then lacks table files that were written later, and the engine
-    /// would delete them.
-    /// </summary>
-    public bool IsManifestCut()
+    /// <summary>Compares the engine's files with what was recorded about them. A number that is missing or damaged demands nothing.</summary>
+    public DurableWatermark ReadWatermark()
     {
-        byte[] bytes = ReadWatermark();
+        byte[] bytes = ReadWatermarkFile();
         if (bytes.Length < WatermarkBytes)
         {
-            return false;
+            return default; // power was lost before the first watermark reached the disk
         }
 
-        Span<byte> recorded = bytes.AsSpan(ManifestAt);
-        (long number, long length) = (BinaryPrimitives.ReadInt64BigEndian(recorded), BinaryPrimitives.ReadInt64BigEndian(recorded[8..]));
-        return FindManifest() is { } manifest && NumberOf(manifest) == number && manifest.Length < length;
-    }
-
-    /// <summary>
-    /// Returns the engine's sequence number that its log must have reached. After a power loss this is the last synced
-    /// write; after a crash of the process alone, it is the last write that the operating system received.
-    /// </summary>
-    public long ReadDurableWatermark()
-    {
-        byte[] bytes = ReadWatermark();
-        if (bytes.Length < WatermarkBytes)
-        {
-            return 0; // power was lost before the first watermark reached the disk
-        }
-
-        long synced = BinaryPrimitives.ReadInt64BigEndian(bytes);
-        long written = BinaryPrimitives.ReadInt64BigEndian(bytes.AsSpan(8));
+        long Number(int at) => BinaryPrimitives.ReadInt64BigEndian(bytes.AsSpan(at)) is var number
+            && number == ~BinaryPrimitives.ReadInt64BigEndian(bytes.AsSpan(at + sizeof(long))) ? number : 0;
         Guid boot = BootId();
-        return boot != Guid.Empty && new Guid(bytes.AsSpan(16, 16)) == boot ? Math.Max(synced, written) : synced;
+        bool isSameBoot = boot != Guid.Empty && new Guid(bytes.AsSpan(BootIdAt..WatermarkBytes)) == boot;
+        return new DurableWatermark(
+            Math.Max(Number(SyncedAt), isSameBoot ? Number(WrittenAt) : 0),
+            FindManifest() is { } manifest && NumberOf(manifest) == Number(ManifestNumberAt) && manifest.Length < Number(ManifestLengthAt));
     }
 
     // Returns no bytes if there is no watermark.
-    private byte[] ReadWatermark()
+    private byte[] ReadWatermarkFile()
     {
         string file = Path.Combine(_path, WatermarkName);
         try
@@ -248,28 +251,28 @@ public sealed class DataDirectory : IDisposable
     {
         _watermark = File.OpenHandle(Path.Combine(_path, WatermarkName), FileMode.OpenOrCreate, FileAccess.Write, FileShare.None);
         Span<byte> bytes = stackalloc byte[WatermarkBytes];
-        BinaryPrimitives.WriteInt64BigEndian(bytes, sequence);
-        BinaryPrimitives.WriteInt64BigEndian(bytes[8..], sequence);
-        BootId().TryWriteBytes(bytes[16..]);
+        WriteNumber(bytes[SyncedAt..], sequence);
+        WriteNumber(bytes[WrittenAt..], sequence);
+        BootId().TryWriteBytes(bytes[BootIdAt..]);
         if (FindManifest() is { } manifest)
         {
             _manifest = manifest.Open(FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
-            BinaryPrimitives.WriteInt64BigEndian(bytes[ManifestAt..], NumberOf(manifest));
-            BinaryPrimitives.WriteInt64BigEndian(bytes[(ManifestAt + 8)..], _manifest.Length);
+            WriteNumber(bytes[ManifestNumberAt..], NumberOf(manifest));
         }
 
         RandomAccess.Write(_watermark, bytes, 0);
+        MarkManifest();
     }
 
     /// <summary>Records the last synced write. Does not sync the watermark, as an older one is also correct.</summary>
     public void MarkSynced(long sequence)
     {
-        WriteWatermark(sequence, 0);
+        WriteWatermark(sequence, SyncedAt);
         MarkManifest();
     }
 
     /// <summary>Records the last write that the operating system received.</summary>
-    public void MarkWritten(long sequence) => WriteWatermark(sequence, 8);
+    public void MarkWritten(long sequence) => WriteWatermark(sequence, WrittenAt);
 
     /// <summary>Unlocks the folder.</summary>
     public void Dispose()
@@ -288,22 +291,29 @@ public sealed class DataDirectory : IDisposable
         _lock.Dispose();
     }
 
-    // The engine writes to its manifest for each new or deleted table file.
+    // The engine may not have synced its latest record yet. After a power loss, a whole manifest would then seem to be cut.
     private void MarkManifest()
     {
-        if (_manifest?.Length is { } length && length != _manifestLength)
+        if (_manifest?.Length is { } length && length != ManifestLength)
         {
-            WriteWatermark(length, ManifestAt + 8);
-            _manifestLength = length;
+            RandomAccess.FlushToDisk(_manifest.SafeFileHandle);
+            WriteWatermark(length, ManifestLengthAt);
+            ManifestLength = length;
         }
     }
 
     // Each of the numbers has one writing thread, and is written in place with one call.
     private void WriteWatermark(long number, long offset)
     {
-        Span<byte> bytes = stackalloc byte[sizeof(long)];
-        BinaryPrimitives.WriteInt64BigEndian(bytes, number);
+        Span<byte> bytes = stackalloc byte[NumberBytes];
+        WriteNumber(bytes, number);
         RandomAccess.Write(_watermark!, bytes, offset);
+    }
+
+    private static void WriteNumber(Span<byte> bytes, long number)
+    {
+        BinaryPrimitives.WriteInt64BigEndian(bytes, number);
+        BinaryPrimitives.WriteInt64BigEndian(bytes[sizeof(long)..], ~number);
     }
 
     // A store creates no links. A planted link could lead its writer, perhaps root, to a file outside the folder.

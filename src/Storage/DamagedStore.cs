@@ -9,20 +9,11 @@ namespace Diststore.Storage;
 internal sealed class DamagedStore : IDisposable
 {
     private readonly RocksDb _db;
-    private readonly Dictionary<string, byte[]> _meta = new(StringComparer.Ordinal);
     private readonly Lazy<ILookup<string, Entry>> _pending;
 
     private DamagedStore(RocksDb db, long watermark)
     {
         _db = db;
-        using (ReadableRows rows = Rows(ColumnFamily.Meta))
-        {
-            while (rows.MoveNext())
-            {
-                _meta[RowFormat.Text(rows.Key)] = rows.Row.ToArray();
-            }
-        }
-
         State = ReadState(isCut: db.Sequence < watermark);
         _pending = new(() => Overtaken.Concat(State.Pending).SelectMany(static batch => batch.Entries).ToLookup(static entry => entry.Key));
     }
@@ -46,8 +37,7 @@ internal sealed class DamagedStore : IDisposable
     public static DamagedStore Open(string path, long blockCacheBytes)
     {
         using DataDirectory directory = DataDirectory.Acquire(path);
-        long watermark = directory.ReadDurableWatermark();
-        bool isManifestCut = directory.IsManifestCut();
+        (long watermark, bool isManifestCut) = directory.ReadWatermark();
         RocksDb? db = RocksDb.TryOpenReadOnly(path, blockCacheBytes);
         if (db is null && EngineRepair.PointToManifest(path))
         {
@@ -128,13 +118,13 @@ internal sealed class DamagedStore : IDisposable
     {
         try
         {
-            byte[]? Get(byte[] name) => _meta.GetValueOrDefault(RowFormat.Text(name));
+            // No scan: it would fail at a damaged table even if the log has newer versions of all its rows.
+            byte[]? Get(byte[] name) => _db.Get(ColumnFamily.Meta, name);
             StoreState state = MetaRows.Read(Get);
             Id = Get(MetaRows.Identity.ToArray()) is { } identity ? MetaRows.ReadIdentity(identity).StoreId : Guid.Empty;
             ImmutableList<Batch>.Builder pending = ImmutableList.CreateBuilder<Batch>();
             var overtaken = new List<Batch>();
             using ReadableRows rows = Rows(ColumnFamily.Pending);
-            bool isChain = true;
             while (rows.MoveNext())
             {
                 Batch batch = RowFormat.ReadBatch(rows.Row);
@@ -142,15 +132,16 @@ internal sealed class DamagedStore : IDisposable
                 {
                     overtaken.Add(batch);
                 }
-                else if (isChain &= batch.Before == (pending.Count > 0 ? pending[^1].Last : state.Applied))
+                else if (batch.Before == (pending.Count > 0 ? pending[^1].Last : state.Applied))
                 {
                     pending.Add(batch);
                 }
             }
 
             Overtaken = overtaken;
-            IsLogWhole = !isCut && Id != Guid.Empty && _meta.ContainsKey(RowFormat.Text(MetaRows.Summary)) && !rows.HasGaps && isChain;
-            return state with { Pending = pending.ToImmutable() };
+            state = state with { Pending = pending.ToImmutable() };
+            IsLogWhole = !isCut && Id != Guid.Empty && Get(MetaRows.Summary.ToArray()) is { } summary && MetaRows.ReadLogEnd(summary) == state.Last;
+            return state;
         }
         catch (Exception e) when (RowFormat.IsDamage(e))
         {

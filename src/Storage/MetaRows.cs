@@ -4,12 +4,12 @@ namespace Diststore.Storage;
 
 /// <summary>
 /// The rows of the meta family: the store's identity and state. Each batch writes one short summary row. The other rows
-/// are written only when they change.
+/// are written when they change, and again by <see cref="WriteAll"/>.
 /// </summary>
 internal static class MetaRows
 {
     /// <summary>Increase this if a row changes. A store of another format does not open.</summary>
-    public const int Format = 3;
+    public const int Format = 4;
 
     public static ReadOnlySpan<byte> Identity => "identity"u8;
 
@@ -43,16 +43,23 @@ internal static class MetaRows
         return (clusterId, reader.Id());
     }
 
+    /// <summary>Writes all rows.</summary>
+    public static void WriteAll(RowWriter row, Put put, string clusterId, Guid storeId, StoreState state)
+    {
+        Write(row, put, old: null, state);
+        WriteIdentity(put, clusterId, storeId);
+    }
+
     /// <summary>Writes the summary, and the rows in which the two states differ.</summary>
-    public static void Write(RowWriter row, Put put, StoreState old, StoreState state)
+    public static void Write(RowWriter row, Put put, StoreState? old, StoreState state)
     {
         row.Clear().Position(state.Applied).Long(state.CompactedThrough).Flag(state.IsFullySynced).Long(state.HighestEpoch).Id(state.History)
             .Long(state.Entries).Long(state.LocalEntries).Long(state.LiveBytes).Long(state.LocalBytes)
             .Long(state.Idempotency.Count).Long(state.Idempotency.ExpiredThrough).Long(state.Idempotency.PurgedThrough)
             .Long(state.ShortIdempotency.Count).Long(state.ShortIdempotency.ExpiredThrough).Long(state.ShortIdempotency.PurgedThrough)
-            .Long(state.ShortIdempotencyBytes).Long(state.Digest);
+            .Long(state.ShortIdempotencyBytes).Long(state.Digest).Position(state.Last);
         put(Summary, row.Written);
-        if (state.Epochs != old.Epochs)
+        if (old is null || state.Epochs != old.Epochs)
         {
             row.Clear().Int(state.Epochs.Starts.Length);
             foreach (EpochStart start in state.Epochs.Starts)
@@ -63,25 +70,25 @@ internal static class MetaRows
             put(Epochs, row.Written);
         }
 
-        if (state.ClusterIdentity != old.ClusterIdentity)
+        if (old is null || state.ClusterIdentity != old.ClusterIdentity)
         {
             put(ClusterIdentity, row.Clear().Id(state.ClusterIdentity).Written);
         }
 
-        if (state.View != old.View)
+        if (old is null || state.View != old.View)
         {
             WriteView(row.Clear(), state.View);
             put(View, row.Written);
         }
 
-        if (state.Candidate != old.Candidate || state.CandidateEpoch != old.CandidateEpoch)
+        if (old is null || state.Candidate != old.Candidate || state.CandidateEpoch != old.CandidateEpoch)
         {
             row.Clear().Long(state.CandidateEpoch).Flag(state.Candidate is not null);
             WriteMaster(row, state.Candidate);
             put(Candidate, row.Written);
         }
 
-        if (state.Cursor != old.Cursor)
+        if (old is null || state.Cursor != old.Cursor)
         {
             row.Clear().Flag(state.Cursor is not null);
             if (state.Cursor is { } cursor)
@@ -92,7 +99,7 @@ internal static class MetaRows
             put(Cursor, row.Written);
         }
 
-        if (state.SyncedThrough != old.SyncedThrough)
+        if (old is null || state.SyncedThrough != old.SyncedThrough)
         {
             row.Clear().Flag(state.SyncedThrough is not null).Position(state.SyncedThrough ?? LogPosition.Zero);
             put(SyncedThrough, row.Written);
@@ -161,6 +168,9 @@ internal static class MetaRows
         state = state with { ShortIdempotencyBytes = reader.Long() };
         return state with { Digest = reader.Long() };
     }
+
+    /// <summary>Returns the end of the log from a summary. The pending batches must reach it.</summary>
+    public static LogPosition ReadLogEnd(ReadOnlySpan<byte> summary) => new RowReader(summary[^(2 * sizeof(long))..]).Position();
 
     private static IdempotencyRange ReadRange(ref RowReader reader)
     {

@@ -35,7 +35,7 @@ public sealed partial class RocksStore : IStore, IBackupSource, IDiskMonitor, IK
         _headReads = new ReadThreads($"store-head {options.NodeName}", HeadReadThreads);
         _replicationScans = new ReadThreads($"store-page {options.NodeName}", ReplicationScanThreads);
         _listingScans = new ReadThreads($"store-walk {options.NodeName}", ListingScanThreads);
-        _writer = new StoreWriter(_engine, _cache, directory, _instruments, options.TimeProvider, _expiries, opened.State);
+        _writer = new StoreWriter(_engine, _cache, directory, _instruments, options, _expiries, opened);
         _committer = new GroupCommitter(_writer, _engine, directory, _instruments, options.TimeProvider, options.NodeName);
         _instruments.Observe(() => State);
     }

@@ -57,8 +57,7 @@ internal sealed class StoreBuilder : IDisposable
             _batch.PutPending(pending);
         }
 
-        MetaRows.Write(new RowWriter(), _batch.PutMeta, StoreState.Empty, state);
-        MetaRows.WriteIdentity(_batch.PutMeta, _options.ClusterId, id);
+        MetaRows.WriteAll(new RowWriter(), _batch.PutMeta, _options.ClusterId, id, state);
         _batch.Write();
         _engine.FsyncWal();
         _directory.CreateDurableWatermark(_engine.Sequence);

@@ -26,13 +26,13 @@ internal static class StoreOpening
             return directory.HasTraces ? throw Damaged(path, "its file CURRENT is missing") : true;
         }
 
-        long watermark = ReadDurableWatermark(path, directory);
+        (long watermark, bool isManifestCut) = ReadWatermark(path, directory);
         if (watermark == 0 && !HasAllFamilies(path))
         {
             return true; // the process ended while it created the store
         }
 
-        if (directory.IsManifestCut())
+        if (isManifestCut)
         {
             throw new StoreOpenException(StoreOpenProblem.Truncated, $"the manifest in the data directory {path} was cut off");
         }
@@ -131,11 +131,11 @@ internal static class StoreOpening
     private static bool HasAllFamilies(string path) =>
         Read(path, () => RocksDb.FamiliesOf(path)).Count == Enum.GetValues<ColumnFamily>().Length;
 
-    private static long ReadDurableWatermark(string path, DataDirectory directory)
+    private static DurableWatermark ReadWatermark(string path, DataDirectory directory)
     {
         try
         {
-            return directory.ReadDurableWatermark();
+            return directory.ReadWatermark();
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -14,10 +14,13 @@ internal sealed partial class StoreWriter
     private readonly DataDirectory _directory;
     private readonly StorageInstruments _instruments;
     private readonly TimeProvider _time;
+    private readonly string _clusterId;
+    private readonly Guid _id;
     private readonly ExpiryScanWatermark _expiries;
     private readonly RowWriter _row = new();
     private readonly Dictionary<string, StoredRow?> _table = RowBatch.NewTable();
     private volatile StoreState _state;
+    private long _manifestLength = -1; // when all meta rows were written last
     private RangeCleanup? _cleanup; // of the page that is being written in several operations
 
     public StoreWriter(
@@ -25,17 +28,18 @@ internal sealed partial class StoreWriter
         EntryCache cache,
         DataDirectory directory,
         StorageInstruments instruments,
-        TimeProvider time,
+        RocksStoreOptions options,
         ExpiryScanWatermark expiries,
-        StoreState state)
+        OpenedStore opened)
     {
         _engine = engine;
         _cache = cache;
         _directory = directory;
         _instruments = instruments;
-        _time = time;
+        _time = options.TimeProvider;
+        _clusterId = options.ClusterId;
         _expiries = expiries;
-        _state = state;
+        (_id, _state) = opened;
     }
 
     /// <summary>The last written state, synced or not. Thread-safe.</summary>
@@ -175,7 +179,7 @@ internal sealed partial class StoreWriter
             }
         }
 
-        MetaRows.Write(_row, batch.PutMeta, old, next);
+        WriteMeta(batch, old, next);
         _expiries.Lower(batch.EarliestExpiry);
         _cache.StartChange(batch.Keys);
         try
@@ -191,5 +195,20 @@ internal sealed partial class StoreWriter
         _state = next;
         _directory.MarkWritten(_engine.Sequence);
         _instruments.OnBatchWritten(batch.Bytes);
+    }
+
+    // After the engine has written table files, the log gets all rows again. Otherwise one table would have the only copy of the store's id and
+    // epochs. No other node has them, so a repair would fail if that table is damaged.
+    private void WriteMeta(RowBatch batch, StoreState old, StoreState next)
+    {
+        if (_manifestLength == _directory.ManifestLength)
+        {
+            MetaRows.Write(_row, batch.PutMeta, old, next);
+        }
+        else
+        {
+            MetaRows.WriteAll(_row, batch.PutMeta, _clusterId, _id, next);
+            _manifestLength = _directory.ManifestLength;
+        }
     }
 }

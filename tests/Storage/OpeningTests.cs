@@ -42,7 +42,7 @@ public sealed class OpeningTests : IDisposable
             db.Put(MetaRows.Identity, new RowWriter().Int(MetaRows.Format - 1).Written);
         }
 
-        Refused(StoreOpenProblem.OtherFormat, "was written by another release (format 2, this one reads 3)");
+        Refused(StoreOpenProblem.OtherFormat, "was written by another release (format 3, this one reads 4)");
     }
 
     [Fact]
@@ -135,14 +135,28 @@ public sealed class OpeningTests : IDisposable
         await MakeAsync();
         string mark = Path.Combine(_folder.Options.Path, "diststore.mark");
         byte[] bytes = await File.ReadAllBytesAsync(mark);
-        bytes.AsSpan(8, 8).Fill(0x7F);
+        bytes.AsSpan(16, 8).Fill(0x7F);
+        bytes.AsSpan(24, 8).Fill(0x80); // the complement
         await File.WriteAllBytesAsync(mark, bytes);
         Refused(StoreOpenProblem.Truncated, "was cut off");
 
-        bytes.AsSpan(16, 16).Fill(1);
+        bytes.AsSpan(^16).Fill(1); // the boot id
         await File.WriteAllBytesAsync(mark, bytes);
         await using RocksStore store = _folder.Open();
         Assert.Equal(500, store.State.Entries);
+    }
+
+    [Fact]
+    public async Task A_changed_byte_of_the_watermark_does_not_condemn_a_whole_store()
+    {
+        await MakeAsync();
+        string mark = Path.Combine(_folder.Options.Path, "diststore.mark");
+        for (long at = 1; at < new FileInfo(mark).Length; at += sizeof(long))
+        {
+            Flip(mark, at);
+            await using RocksStore store = _folder.Open();
+            Assert.Equal(500, store.State.Entries);
+        }
     }
 
     [Fact]

@@ -36,6 +36,28 @@ public sealed class RepairTests : IDisposable
         await CheckCompleteAsync();
     }
 
+    /// <summary>No other node has these rows. The first byte is in a block of rows, and the last one makes the whole file unreadable.</summary>
+    [Theory]
+    [InlineData("default", true)]
+    [InlineData("default", false)]
+    [InlineData("pending", true)]
+    [InlineData("pending", false)]
+    public async Task A_flipped_byte_in_the_tables_of_the_state(string family, bool isFirst)
+    {
+        await MakeMastersAsync(writesOn: true);
+        Array.ForEach(TablesOf("a", family), table => OpeningTests.Flip(table, isFirst ? 0 : new FileInfo(table).Length - 1));
+        await CheckCompleteAsync();
+    }
+
+    /// <summary>The other master may have applied the batch, so a store without it must not take this one's place.</summary>
+    [Fact]
+    public async Task A_store_without_a_pending_batch_is_never_complete()
+    {
+        await MakeMastersAsync();
+        Array.ForEach(TablesOf("a", "pending"), File.Delete);
+        Assert.False((await RepairAsync()).IsComplete);
+    }
+
     [Theory]
     [InlineData("MANIFEST-*", true)]
     [InlineData("MANIFEST-*", false)]
@@ -158,12 +180,18 @@ public sealed class RepairTests : IDisposable
             () => DamagedStore.Open(PathOf("a"), 1 << 20), TestFolder.OptionsOf(PathOf("new")), new OtherMaster(other), _missing.Add);
     }
 
-    private async Task MakeMastersAsync(bool flush = true)
+    private async Task MakeMastersAsync(bool flush = true, bool writesOn = false)
     {
         foreach (string master in new[] { "a", "b", "copy" })
         {
             await using RocksStore store = RocksStore.Open(TestFolder.OptionsOf(PathOf(master)));
             await WriteAsync(store, flush);
+            for (int i = 0; writesOn && i < 2; i++)
+            {
+                await store.ApplyAsync(store.State.Last);
+                await store.AppendAsync(1, Writes.Next(store.State.Last, ("last", "pending")));
+            }
+
             if (master == "a")
             {
                 (_id, _before) = (store.Id, store.State);
