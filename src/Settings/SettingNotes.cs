@@ -30,6 +30,7 @@ public static class SettingNotes
         ["Multicast:Group"] = "The multicast group of the nodes.",
         ["Multicast:Port"] = "The UDP port of the group.",
         ["Multicast:TimeoutMilliseconds"] = "Time to wait for answers to a who-has query before asking the primary.",
+        ["Masters:Eligible"] = "If false, this node votes, keeps copies and answers, but does not become a master. For a small third machine.",
         ["Masters:MinInSync"] = "With 2, writes are refused while only one master is in sync.",
         ["Masters:TombstoneRetention"] = "Time to keep tombstones, for watchers of changes and for a master that comes back.",
         ["Masters:RestartGrace"] = "Time to reserve a master's place after an orderly stop. Until it is back, new writes are on one disk only.",

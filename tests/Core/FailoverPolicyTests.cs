@@ -74,6 +74,14 @@ public sealed class FailoverPolicyTests
         ["the node with the most keys becomes the learner"] = new(
             Single, [[Ping(A), Ping(B) with { Keys = 3 }, Ping(C) with { Keys = 4 }]], "6 a, learner c: a second master is needed"),
         ["a node that stops does not become the learner"] = new(Single, [[Ping(A), Ping(B) with { IsLeaving = true }]], null),
+        ["a node that is not eligible does not become the learner"] = new(Single, [[Ping(A), Small(B)]], null),
+        ["a returned master, but it is not eligible"] = new(
+            Learning, [[Ping(A), Pulling(B, 1, fully: true), Holding(C) with { IsEligible = false }]], null),
+        ["the owner of a reservation is back, but not eligible"] = new(
+            Keeping, [[Ping(A), Small(Anew(B)), Ping(C)]], "6 a, learner c: a second master is needed"),
+        ["both are back, and one is no longer eligible"] = new(Pair, [[Small(Anew(A)), Ping(Anew(B))]], "6 b: the masters restarted"),
+        ["the only master is back, and no longer eligible"] = new(Single, [[Small(Anew(A)), Ping(C)]], "6 a, learner c: the masters restarted"),
+        ["stores in memory are gone, and no node is eligible"] = new(InMemory(Pair), [[Small(C)]], null, Members: ["c"]),
         ["a learner is lost"] = new(
             Learning, [[Ping(A), Ping(B), Ping(C)], .. Rounds(3, Ping(A), Ping(C))], "6 a, learner c: a second master is needed"),
         ["a learner makes progress"] = new(
@@ -320,6 +328,8 @@ public sealed class FailoverPolicyTests
         Ping(id) with { Learner = new LearnerReport(pages, WasFullySynced: false, IsFullSync: fully, IsStreaming: false) };
 
     // Its store misses only the changes after sequence 30.
+    private static PingReply Small(MasterId id) => Ping(id) with { IsEligible = false };
+
     private static PingReply Holding(MasterId id) => Ping(id) with { SyncPosition = new LogPosition(4, 30) };
 
     private sealed record Case(

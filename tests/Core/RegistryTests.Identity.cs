@@ -24,6 +24,29 @@ public sealed partial class RegistryTests
     }
 
     [Fact]
+    public async Task A_node_that_is_not_eligible_is_neither_elected_nor_forced()
+    {
+        _nodes.Add("a").IsEligible = false;
+        Assert.Null(await _registry.ElectAsync(writer: "a"));
+
+        FakeNode b = _nodes.Add("b");
+        MasterView first = (await _registry.ElectAsync(writer: "a"))!;
+        Assert.Equal((b.Id, null), (first.Primary, first.Other));
+
+        b.IsSilent = true;
+        OperatorReply refused = await _registry.ForceElectionAsync("a", acceptsDataLoss: true);
+        Assert.Equal((RoleOutcome.Refused, first), (refused.Outcome, _nodes.View));
+    }
+
+    [Fact]
+    public async Task An_empty_node_is_not_elected_beside_data_on_one_that_is_not_eligible()
+    {
+        _nodes.Add("a", keys: 1).IsEligible = false;
+        _nodes.Add("b");
+        Assert.Null(await _registry.ElectAsync(writer: "b"));
+    }
+
+    [Fact]
     public async Task No_election_is_forced_for_a_node_of_another_cluster()
     {
         FakeNode a = _nodes.Add("a", keys: 1);

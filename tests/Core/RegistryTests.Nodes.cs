@@ -28,6 +28,8 @@ public sealed partial class RegistryTests
 
         public bool IsLeaving { get; set; }
 
+        public bool IsEligible { get; set; } = true;
+
         public bool HasSteppedDown { get; set; }
 
         public Guid History { get; set; }
@@ -63,7 +65,7 @@ public sealed partial class RegistryTests
             return Task.FromResult(new PingReply(
                 Id, Remembers, Remembers?.Epoch ?? 0, last, last, Keys, Keys > 0, null, Role, IsLeaving,
                 new LearnerReport(PagesTaken, HasBeenWhole, SyncsFully, IsStreaming), History, SyncsFrom, Floor, HasSteppedDown: HasSteppedDown,
-                ClusterIdentity: Cluster, Kept: Kept, Committed: Committed));
+                ClusterIdentity: Cluster, Kept: Kept, Committed: Committed, IsEligible: IsEligible));
         }
     }
 

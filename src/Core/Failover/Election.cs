@@ -6,6 +6,7 @@ internal static class Election
     /// <summary>
     /// Creates the first view of a cluster or of a new history. Returns <see langword="null"/> if several durable
     /// stores hold replicated entries: their logs cannot be compared, so an operator has to force an election.
+    /// Also returns <see langword="null"/> if no node is eligible, or if the node with the entries is not.
     /// </summary>
     /// <param name="nodes">The replies of the live nodes.</param>
     /// <param name="writer">The node that is about to write a key, if any. It is ranked as if it held that key.</param>
@@ -13,7 +14,7 @@ internal static class Election
     /// <param name="cluster">The cluster's identity.</param>
     public static MasterView? CreateFirstView(IReadOnlyCollection<PingReply> nodes, string? writer, Guid history, Guid cluster)
     {
-        if (nodes.Count == 0 || nodes.Count(static node => node.HasReplicatedData && node.Id.Durable) > 1)
+        if (nodes.Count(static node => node.HasReplicatedData && node.Id.Durable) > 1)
         {
             return null;
         }
@@ -21,15 +22,16 @@ internal static class Election
         PingReply[] ranked =
         [
             .. nodes
+                .Where(static node => node.IsEligible || node.HasReplicatedData)
                 .OrderByDescending(static node => node.HasReplicatedData)
                 .ThenByDescending(node => node.Keys + (node.Id.Name == writer ? 1 : 0))
                 .ThenBy(static node => node.Id.Name, StringComparer.Ordinal),
         ];
-        return new MasterView(
+        return ranked is not [{ IsEligible: true }, ..] ? null : new MasterView(
             nodes.Max(static node => node.HighestEpoch) + 1,
             history,
             ranked[0].Id,
-            ranked.Length > 1 ? ranked[1].Id : null,
+            ranked.Skip(1).FirstOrDefault(static node => node.IsEligible)?.Id,
             OtherInSync: false,
             ClusterIdentity: cluster);
     }
@@ -38,10 +40,9 @@ internal static class Election
     public static PingReply LongestLog(IEnumerable<PingReply> members) =>
         members.OrderByDescending(static node => node.Last).ThenBy(static node => node.Id.Name, StringComparer.Ordinal).First();
 
-    /// <summary>Returns the eligible node with the most keys, if any. Nodes that stop are not eligible.</summary>
-    public static MasterId? PickLearner(IEnumerable<PingReply> nodes, Func<MasterId, bool> isEligible) =>
+    /// <summary>Returns the node with the most keys, if there is any.</summary>
+    public static MasterId? PickLearner(IEnumerable<PingReply> nodes) =>
         nodes
-            .Where(node => !node.IsLeaving && isEligible(node.Id))
             .OrderByDescending(static node => node.Keys)
             .ThenBy(static node => node.Id.Name, StringComparer.Ordinal)
             .FirstOrDefault()?.Id;

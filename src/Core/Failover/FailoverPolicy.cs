@@ -55,7 +55,7 @@ internal static class FailoverPolicy
 
     /// <summary>Returns the best learner for that primary, or <see langword="null"/> if no node is eligible.</summary>
     public static MasterId? PickLearner(MasterId primary, FailureDetector detector) =>
-        Election.PickLearner(detector.Replies.Values, id => id.StoreId != primary.StoreId && detector.IsEligible(id));
+        Election.PickLearner(detector.Replies.Values.Where(reply => reply.Id.StoreId != primary.StoreId && detector.CanLearn(reply)));
 
     /// <summary>Returns a restart reservation for a master that stops, if its place may be kept.</summary>
     public static RestartReservation? TryReserve(MasterView view, MasterId master, FailureDetector detector, RegistrySettings settings)
@@ -156,7 +156,9 @@ internal static class FailoverPolicy
         PingReply[] whole = [.. inSync.Where(reply => !detector.IsOlder(reply, view))];
         if (whole.Length > 0)
         {
-            return new FailoverDecision(new ViewChange(NextView(view, Election.LongestLog(whole).Id, detector), reason), detector);
+            // A master that is no longer eligible stays one if no other has the data.
+            PingReply chosen = Election.LongestLog(whole.Where(static reply => reply.IsEligible).DefaultIfEmpty(whole[0]));
+            return new FailoverDecision(new ViewChange(NextView(view, chosen.Id, detector), reason), detector);
         }
 
         PingReply longest = Election.LongestLog(inSync);
@@ -172,8 +174,9 @@ internal static class FailoverPolicy
 
     private static bool IsStillReserved(MasterView view, RestartReservation reservation, FailureDetector detector, RegistrySettings settings)
     {
-        bool hasNewStore = detector.Replies.Values.Any(reply => reply.Id.Name == reservation.Name && reply.Id.StoreId != reservation.StoreId);
-        return !hasNewStore && detector.ReservationAge(reservation) < reservation.Duration && CanReserve(view, reservation, detector, settings);
+        bool isGivenUp = detector.Replies.Values.Any(reply =>
+            reply.Id.StoreId == reservation.StoreId ? !reply.IsEligible : reply.Id.Name == reservation.Name);
+        return !isGivenUp && detector.ReservationAge(reservation) < reservation.Duration && CanReserve(view, reservation, detector, settings);
     }
 
     // The primary must be able to continue alone, and must have all changes that the stopped master misses.
@@ -199,9 +202,8 @@ internal static class FailoverPolicy
         long compactedThrough = detector.Replies[view.Primary.Name].CompactedThrough;
         return detector.Replies.Values
             .Where(reply => reply.Id.StoreId != view.Primary.StoreId && reply.Id.StoreId != learner.StoreId)
-            .Where(static reply => !reply.IsLeaving && !reply.HasSteppedDown)
+            .Where(reply => detector.CanLearn(reply) && !reply.HasSteppedDown)
             .Where(reply => reply.History == view.History && reply.SyncPosition != LogPosition.Zero && reply.SyncPosition.Sequence >= compactedThrough)
-            .Where(reply => detector.IsEligible(reply.Id))
             .MaxBy(static reply => reply.SyncPosition)?.Id;
     }
 }

@@ -126,7 +126,7 @@ internal sealed record FailureDetector
         && (Replies.TryGetValue(master.Name, out PingReply? reply) ? reply.Id.StoreId != master.StoreId : !Members.Contains(master.Name));
 
     /// <summary>Returns whether a node may be chosen as the learner. A node that was dropped has to wait.</summary>
-    public bool IsEligible(MasterId id) => !BackOffs.TryGetValue(id, out TimeSpan since) || Now - since >= BackOff;
+    public bool CanLearn(PingReply node) => node.CanTakeRole && (!BackOffs.TryGetValue(node.Id, out TimeSpan since) || Now - since >= BackOff);
 
     /// <summary>
     /// Returns whether a learner has taken no page for too long, or is fully synced but was not added to the in-sync

@@ -59,6 +59,11 @@ internal static class ViewRecovery
             return new OperatorReply(RoleOutcome.UnknownNode, $"no live node named {node} answers", stored);
         }
 
+        if (!chosen.IsEligible)
+        {
+            return new OperatorReply(RoleOutcome.Refused, $"{node} has Masters:Eligible=false; choose another node, or change that setting", stored);
+        }
+
         MasterView? remembered = HighestRemembered(readers.Values, stored);
         bool isViewLost = remembered is not null && (stored is null || stored.Epoch < remembered.Epoch);
         MasterView? view = isViewLost ? remembered : stored;

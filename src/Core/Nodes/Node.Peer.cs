@@ -227,6 +227,12 @@ public sealed partial class Node
         StoreState state = store.State;
         IReadOnlyList<KeptStore> kept = _context.KeptStores?.All ?? [];
         string[] warnings = [.. _context.Settings.Warnings(), .. kept.Select(static store => store.Warning), .. _partition.Scrubber.Warnings];
+        if (!_context.Settings.IsEligible && _partition.Role != NodeRole.Copies)
+        {
+            warnings = [.. warnings, $"this node is a master despite Masters:Eligible=false, because it had the only copy of the data; "
+                + $"run 'diststore step-down {Name}' until it has no role"];
+        }
+
         return new PingReply(
             _context.Self,
             state.View,
@@ -253,7 +259,8 @@ public sealed partial class Node
             Voters: _context.Settings.Voters() is { Voters.Length: > 0 } voters ? voters : null,
             Kept: kept.Count > 0 ? [.. kept] : null,
             Committed: FindCommitted(state),
-            VerifiedThrough: _partition.Scrubber.VerifiedThrough);
+            VerifiedThrough: _partition.Scrubber.VerifiedThrough,
+            IsEligible: _context.Settings.IsEligible);
     }
 
     // The masters have applied what this node has applied, and all changes that its copies include.

@@ -139,7 +139,7 @@ public sealed partial class Node
         while (_partition.Role != NodeRole.Copies)
         {
             PingReply?[] others = await _context.PingOthersAsync();
-            if (others.Any(other => other is not null && (isServing || !other.IsLeaving)))
+            if (others.Any(other => other is not null && (isServing || other.CanTakeRole)))
             {
                 heard = _context.Time.GetTimestamp();
             }

@@ -9,6 +9,9 @@ public sealed record NodeSettings
     /// <summary>How long a who-has query waits for an answer. Afterwards the node asks the primary.</summary>
     public TimeSpan WhoHasTimeout { get; init; } = TimeSpan.FromMilliseconds(100);
 
+    /// <summary>Whether the node may become a master. If false, it only keeps copies.</summary>
+    public bool IsEligible { get; init; } = true;
+
     /// <summary>The primary refuses writes while the in-sync set has fewer members than this: 1 or 2.</summary>
     public int MinInSync { get; init; } = 1;
 

@@ -215,6 +215,7 @@ public sealed record LearnerReport(
 /// <param name="Committed">The newest position of its view's history that it knows to be applied on a master.</param>
 /// <param name="Kept">The stores that it has set aside; <see langword="null"/> for none.</param>
 /// <param name="VerifiedThrough">The applied position at which its last scrub found its store whole; zero for none.</param>
+/// <param name="IsEligible">Whether its settings allow it to become a master.</param>
 [GenerateSerializer, Immutable, Alias("diststore.pingreply")]
 public sealed record PingReply(
     [property: Id(0)] MasterId Id,
@@ -242,8 +243,12 @@ public sealed record PingReply(
     [property: Id(22)] VoterReport? Voters = null,
     [property: Id(23)] LogPosition Committed = default,
     [property: Id(24)] KeptStore[]? Kept = null,
-    [property: Id(25)] LogPosition VerifiedThrough = default)
+    [property: Id(25)] LogPosition VerifiedThrough = default,
+    [property: Id(26)] bool IsEligible = true)
 {
+    /// <summary>Whether the node may get a master's role now.</summary>
+    public bool CanTakeRole => IsEligible && !IsLeaving;
+
     /// <summary>The damaged stores that the node has set aside, if they may hold replicated entries.</summary>
     public IEnumerable<KeptStore> DamagedStores => Kept?.Where(static store => store.HasDamagedData) ?? [];
 

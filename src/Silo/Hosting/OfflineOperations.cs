@@ -48,6 +48,12 @@ internal static class OfflineOperations
                 + "To delete its store, so that it takes its data from the others, run 'diststore restore --empty'.");
         }
 
+        if (!settings.IsEligible)
+        {
+            throw new ConfigurationException(
+                $"Nothing was changed: {settings.NodeName} has Masters:Eligible=false, so a cluster cannot begin there. Use another node.");
+        }
+
         if (request.IsDryRun)
         {
             return $"{Describe(backup, settings)} All nodes and gateways of the cluster must be stopped.";

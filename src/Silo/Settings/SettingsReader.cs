@@ -144,6 +144,11 @@ internal static class SettingsReader
             throw new ConfigurationException($"{Section}:{names} and Silo:GatewayPort must differ{distance}.");
         }
 
+        if (settings.Join.Count == 0 && !settings.IsEligible)
+        {
+            throw new ConfigurationException($"{Section}:Masters:Eligible=false needs Cluster:Join. Otherwise no node could become a master.");
+        }
+
         if (settings.Join.Count > 0 && count > 1)
         {
             throw new ConfigurationException($"{Section}:Cluster:Join cannot be combined with --nodes, which runs a whole cluster in one process.");

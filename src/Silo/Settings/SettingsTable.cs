@@ -40,6 +40,7 @@ internal static class SettingsTable
         new("Multicast:Port", "4983", PortWords, (s, v) => TakePort(v, x => s.MulticastPort = x), "1", "65535"),
         new("Multicast:TimeoutMilliseconds", "100", "1 to 10000",
             (s, v) => TakeInt(v, 1, 10_000, x => s.WhoHasTimeout = TimeSpan.FromMilliseconds(x)), "1", "10000"),
+        new("Masters:Eligible", "true", "true or false", (s, v) => TakeBool(v, x => s.IsEligible = x)),
         new("Masters:MinInSync", "1", "1 or 2", (s, v) => TakeInt(v, 1, 2, x => s.MinInSync = x), "1", "2"),
         new("Masters:TombstoneRetention", "01:00:00", SpanWords + "from 00:00:01 to 366 days",
             (s, v) => TakeSpan(v, s_second, s_maxRetention, x => s.TombstoneRetention = x), "00:00:01", "366.00:00:00"),

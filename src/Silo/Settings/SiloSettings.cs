@@ -60,6 +60,8 @@ internal sealed record SiloSettings : CommonSettings
 
     public TimeSpan WhoHasTimeout { get; set; } = TimeSpan.FromMilliseconds(100);
 
+    public bool IsEligible { get; set; } = true;
+
     public int MinInSync { get; set; } = 1;
 
     public TimeSpan TombstoneRetention { get; set; } = TimeSpan.FromHours(1);
@@ -87,6 +89,7 @@ internal sealed record SiloSettings : CommonSettings
     {
         Name = NodeName,
         WhoHasTimeout = WhoHasTimeout,
+        IsEligible = IsEligible,
         MinInSync = MinInSync,
         DataMaxBytes = DataMaxBytes,
         LocalMaxBytes = LocalMaxBytes,
