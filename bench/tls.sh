@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures what TLS costs, as the servers' processor time per request: hits by HTTPS and by HTTP at one node, and durable
-# PUTs with and without TLS between three nodes. Rounds alternate. Prints a table in Markdown.
+# PUTs with and without a cluster key, and thus TLS, between three nodes. Rounds alternate. Prints a table in Markdown.
 #
 #   bench/tls.sh [ROUNDS [SECONDS]]        default: 7 rounds of 4 s
 set -euo pipefail
@@ -11,10 +11,10 @@ bytes=100 connections=64
 disk=$(on_disk)
 need curl wrk dotnet
 build src/Silo src/Cli bench/Load
-dotnet "$(program src/Cli diststore)" certificates "$work/certificates" --silo node-1=127.1.3.1 --silo node-2=127.1.3.2 --silo node-3=127.1.3.3 >/dev/null
+dotnet "$(program src/Cli diststore)" certificates "$work/certificates" --https node-1=127.1.3.1 --https node-2=127.1.3.2 --https node-3=127.1.3.3 >/dev/null
 top=$work
-# files SECTION NUMBER: prints the options for a node's certificate.
-files() { echo "--Diststore:$1:CertificateFile=$top/certificates/node-$2.pem --Diststore:$1:KeyFile=$top/certificates/node-$2-key.pem"; }
+# files NUMBER: prints the options for a node's certificate.
+files() { echo "--Diststore:Https:CertificateFile=$top/certificates/node-$1.pem --Diststore:Https:KeyFile=$top/certificates/node-$1-key.pem"; }
 
 # Two clusters, each with its own folder and ports. Only one is under load at a time.
 declare -A silos all
@@ -22,9 +22,12 @@ for kind in plain tls; do
   work=$top/$kind
   mkdir "$work"
   use_ports $((base + 10))
+  if [[ $kind == plain ]]; then
+    common=("${common[0]}") # the name without the key
+    use_voters 3
+  fi
   for number in 1 2 3; do
-    options="--Diststore:Https:Port=$((base + 8)) $(files Https "$number")"
-    if [[ $kind == tls ]]; then options+=" $(files Security:Tls "$number") --Diststore:Security:Tls:CaFile=$top/certificates/ca.pem"; fi
+    options="--Diststore:Https:Port=$((base + 8)) $(files "$number")"
     # shellcheck disable=SC2086 # several options
     run_silo "$number" $options
   done

@@ -9,116 +9,85 @@ using Orleans.Connections.Security;
 
 namespace Diststore.Connections;
 
-/// <summary>How a process uses TLS inside the cluster. A running cluster passes the modes in this order.</summary>
-public enum TlsMode
+/// <summary>
+/// Encrypts connections inside the cluster. The server shows a self-signed certificate that its process has made. The client checks
+/// neither dates, names nor issuer: the <see cref="Handshake"/> proves the cluster key over the certificate's hash. This is the channel
+/// binding <c>tls-server-end-point</c> of RFC 5929.
+/// </summary>
+internal static class ClusterTls
 {
-    /// <summary>Accepts connections with and without TLS, and opens them without.</summary>
-    Accept,
+    private const byte ClientHello = 0x16; // the type of the first record, RFC 8446, section 5.1
 
-    /// <summary>Accepts both, and opens connections with TLS.</summary>
-    Dial,
+    private static readonly Lazy<SslStreamCertificateContext> s_certificate = new(CreateCertificate);
 
-    /// <summary>Accepts and opens only connections with TLS.</summary>
-    Require,
-}
+    /// <summary>The SHA-256 of this process's certificate.</summary>
+    public static byte[] OwnHash => s_certificate.Value.TargetCertificate.GetCertHash(HashAlgorithmName.SHA256);
 
-/// <summary>TLS on the connections between silos and gateways. Both ends check the certificate and the role of the other.</summary>
-/// <param name="files">The process's certificate and the CAs.</param>
-/// <param name="mode">Whether connections without TLS are accepted and opened.</param>
-public sealed class ClusterTls(CertificateFiles files, TlsMode mode)
-{
-    internal const byte ClientHello = 0x16; // the type of the first record, RFC 8446, section 5.1
+    /// <summary>Returns the SHA-256 of the certificate that the server of a connection has shown.</summary>
+    public static byte[] ServerHash(ConnectionContext connection) =>
+        connection.Features.Get<ITlsConnectionFeature>()!.RemoteCertificate!.GetCertHash(HashAlgorithmName.SHA256);
 
-    /// <summary>Decrypts the connections that clients of a role open.</summary>
-    internal void Accept(IConnectionBuilder builder, string clientUri) => builder.Use(next =>
+    /// <summary>Decrypts the connections that clients open, and refuses those without TLS.</summary>
+    public static void Accept(IConnectionBuilder builder)
     {
-        var encrypted = new ConnectionBuilder(builder.ApplicationServices);
-        encrypted.UseServerTls(new TlsOptions
+        builder.Use(static next => async connection =>
         {
-            // The options for each connection contain all checks.
-            RemoteCertificateMode = RemoteCertificateMode.NoCertificate,
-            LocalServerCertificateSelector = (_, _) => files.Current.TargetCertificate,
-            HandshakeTimeout = ConnectionGuard.Timeout,
-            OnAuthenticateAsServer = (connection, options) =>
-                Apply(connection, clientUri, (SslServerAuthenticationOptions)options.SslServerAuthenticationOptions),
+            await RequireTlsAsync(connection.Transport.Input, OpeningConnection.Of(connection).Timeout);
+            await next(connection);
         });
-        encrypted.Run(connection => next(connection));
-        ConnectionDelegate serveEncrypted = encrypted.Build();
-        return async connection =>
+        SslStreamCertificateContext certificate = s_certificate.Value;
+        builder.UseServerTls(new TlsOptions
         {
-            OpeningConnection opening = OpeningConnection.Of(connection);
-            if (await BeginsWithTlsAsync(connection.Transport.Input, opening.Timeout))
-            {
-                await serveEncrypted(connection);
-            }
-            else if (mode == TlsMode.Require)
-            {
-                throw new HandshakeException("does not use TLS");
-            }
-            else
-            {
-                await next(connection);
-            }
-        };
-    });
-
-    /// <summary>Encrypts the connections that this process opens to silos.</summary>
-    internal void Connect(IConnectionBuilder builder)
-    {
-        if (mode == TlsMode.Accept)
-        {
-            return;
-        }
-
-        builder.UseClientTls(new TlsOptions
-        {
+            LocalCertificate = certificate.TargetCertificate,
             RemoteCertificateMode = RemoteCertificateMode.NoCertificate,
             HandshakeTimeout = ConnectionGuard.Timeout,
-            OnAuthenticateAsClient = (connection, options) =>
-                Apply(connection, (SslClientAuthenticationOptions)options.SslClientAuthenticationOptions),
-        });
-        builder.Use(static next => connection =>
-        {
-            X509Certificate2 server = connection.Features.Get<ITlsConnectionFeature>()!.RemoteCertificate!;
-            connection.Features.Set(new ServerCertificateHash(server.GetCertHash(HashAlgorithmName.SHA256)));
-            return next(connection);
+            OnAuthenticateAsServer = (_, wrapped) =>
+            {
+                var options = (SslServerAuthenticationOptions)wrapped.SslServerAuthenticationOptions;
+                options.ServerCertificateSelectionCallback = null;
+                options.ServerCertificateContext = certificate;
+                options.AllowTlsResume = false; // a resumed session would not prove the certificate
+            },
         });
     }
 
-    private static async Task<bool> BeginsWithTlsAsync(PipeReader reader, CancellationToken cancellation)
+    /// <summary>Encrypts the connections that this process opens.</summary>
+    public static void Connect(IConnectionBuilder builder) => builder.UseClientTls(new TlsOptions
+    {
+        RemoteCertificateMode = RemoteCertificateMode.NoCertificate,
+        HandshakeTimeout = ConnectionGuard.Timeout,
+        OnAuthenticateAsClient = static (_, wrapped) =>
+        {
+            var options = (SslClientAuthenticationOptions)wrapped.SslClientAuthenticationOptions;
+            options.TargetHost = "";
+            options.AllowTlsResume = false;
+            options.CertificateChainPolicy = TlsHandshakes.OfflinePolicy();
+            options.RemoteCertificateValidationCallback = static (_, certificate, _, _) => certificate is not null;
+        },
+    });
+
+    private static async Task RequireTlsAsync(PipeReader reader, CancellationToken cancellation)
     {
         ReadResult read = await reader.ReadAsync(cancellation);
         bool isTls = !read.Buffer.IsEmpty && read.Buffer.FirstSpan[0] == ClientHello;
         reader.AdvanceTo(read.Buffer.Start);
-        return isTls;
+        if (!isTls)
+        {
+            throw new HandshakeException("sent no handshake: it did not wait, or has no cluster key");
+        }
     }
 
-    private void Apply(ConnectionContext connection, SslClientAuthenticationOptions options)
+    private static SslStreamCertificateContext CreateCertificate()
     {
-        SslClientAuthenticationOptions wanted = files.ForClient(CertificateFiles.SiloUri, OpeningConnection.Of(connection).Refuse);
-        options.TargetHost = wanted.TargetHost;
-        options.LocalCertificateSelectionCallback = null;
-        options.ClientCertificateContext = wanted.ClientCertificateContext;
-        options.CertificateChainPolicy = wanted.CertificateChainPolicy;
-        options.RemoteCertificateValidationCallback = wanted.RemoteCertificateValidationCallback;
-        options.EnabledSslProtocols = wanted.EnabledSslProtocols;
-    }
+        using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        X509Certificate2 certificate = new CertificateRequest("CN=diststore", key, HashAlgorithmName.SHA256)
+            .CreateSelfSigned(DateTimeOffset.UnixEpoch, DateTimeOffset.MaxValue);
+        if (OperatingSystem.IsWindows())
+        {
+            // Its TLS cannot use a key that exists only in the memory of this process.
+            certificate = X509CertificateLoader.LoadPkcs12(certificate.Export(X509ContentType.Pkcs12), password: null);
+        }
 
-    private void Apply(ConnectionContext connection, string clientUri, SslServerAuthenticationOptions options)
-    {
-        SslServerAuthenticationOptions wanted = files.ForServer(clientUri, OpeningConnection.Of(connection).Refuse);
-        options.ServerCertificateSelectionCallback = null;
-        options.ServerCertificateContext = wanted.ServerCertificateContext;
-        options.AllowTlsResume = wanted.AllowTlsResume;
-        options.ClientCertificateRequired = wanted.ClientCertificateRequired;
-        options.CertificateChainPolicy = wanted.CertificateChainPolicy;
-        options.RemoteCertificateValidationCallback = wanted.RemoteCertificateValidationCallback;
-        options.EnabledSslProtocols = wanted.EnabledSslProtocols;
-        X509Certificate2 own = wanted.ServerCertificateContext!.TargetCertificate;
-        connection.Features.Set(new ServerCertificateHash(own.GetCertHash(HashAlgorithmName.SHA256)));
+        return SslStreamCertificateContext.Create(certificate, additionalCertificates: null, offline: true);
     }
 }
-
-/// <summary>A feature of encrypted connections: the SHA-256 of the server's certificate.</summary>
-/// <param name="Value">The hash, 32 bytes.</param>
-internal sealed record ServerCertificateHash(ReadOnlyMemory<byte> Value);

@@ -1,14 +1,13 @@
 using System.Diagnostics.Metrics;
 using System.Net;
-using Diststore.Http.Tls;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Connections;
 
 /// <summary>
-/// Requires the <see cref="Handshake"/> on connections inside the cluster, before any other byte is read; with
-/// <see cref="ClusterTls"/>, inside of TLS. Logs each problem of an address once a minute, and five of them at most. Thread-safe.
+/// Requires <see cref="ClusterTls"/> and then the <see cref="Handshake"/> on connections inside the cluster, before any other byte
+/// is read. Logs each problem of an address once a minute, and five of them at most. Thread-safe.
 /// </summary>
 public sealed partial class ConnectionGuard
 {
@@ -28,7 +27,6 @@ public sealed partial class ConnectionGuard
     private static readonly TimeSpan s_logPeriod = TimeSpan.FromMinutes(1);
 
     private readonly string _clusterId;
-    private readonly ClusterTls? _tls;
     private readonly TimeProvider _time;
     private readonly ILogger<ConnectionGuard> _logger;
     private readonly Counter<long>? _refused;
@@ -40,15 +38,14 @@ public sealed partial class ConnectionGuard
     /// <param name="clusterId">The name of the cluster.</param>
     /// <param name="time">The clock.</param>
     /// <param name="logger">The log for failures.</param>
-    /// <param name="tls">Encrypts the connections; <see langword="null"/> for none.</param>
     /// <param name="meter">Counts refused connections; optional.</param>
-    public ConnectionGuard(string clusterId, TimeProvider time, ILogger<ConnectionGuard> logger, ClusterTls? tls = null, Meter? meter = null)
+    public ConnectionGuard(string clusterId, TimeProvider time, ILogger<ConnectionGuard> logger, Meter? meter = null)
     {
-        (_clusterId, _time, _logger, _tls) = (clusterId, time, logger, tls);
+        (_clusterId, _time, _logger) = (clusterId, time, logger);
         _refused = meter?.CreateCounter<long>("diststore.connections.refused", description: "Connections without a valid handshake.");
     }
 
-    /// <summary>Requires TLS, if it is used, and the handshake from clients that connect to a port.</summary>
+    /// <summary>Requires TLS and the handshake from clients that connect to a port.</summary>
     public void Accept(IConnectionBuilder builder, ClusterPort port, IReadOnlyList<string> clusterKeys)
     {
         ArgumentNullException.ThrowIfNull(builder);
@@ -65,17 +62,17 @@ public sealed partial class ConnectionGuard
                 connection.Abort(new ConnectionAbortedException(problem));
             }
         });
-        _tls?.Accept(builder, port == ClusterPort.Gateway ? CertificateFiles.GatewayUri : CertificateFiles.SiloUri);
+        ClusterTls.Accept(builder);
         builder.Use(next => async connection =>
         {
             OpeningConnection opening = OpeningConnection.Of(connection);
-            await Handshake.AcceptAsync(connection.Transport, port, clusterKeys, Context(connection), opening.Timeout);
+            await Handshake.AcceptAsync(connection.Transport, port, clusterKeys, Handshake.Context(_clusterId, ClusterTls.OwnHash), opening.Timeout);
             Complete(opening);
             await next(connection);
         });
     }
 
-    /// <summary>Uses TLS, if required, and sends the handshake when this process connects to a port.</summary>
+    /// <summary>Uses TLS and sends the handshake when this process connects to a port.</summary>
     public void Connect(IConnectionBuilder builder, ClusterPort port, PeerIdentity identity)
     {
         ArgumentNullException.ThrowIfNull(builder);
@@ -91,11 +88,12 @@ public sealed partial class ConnectionGuard
                 throw new ConnectionAbortedException($"{connection.RemoteEndPoint}: it {problem}");
             }
         });
-        _tls?.Connect(builder);
+        ClusterTls.Connect(builder);
         builder.Use(next => async connection =>
         {
             OpeningConnection opening = OpeningConnection.Of(connection);
-            await Handshake.ConnectAsync(connection.Transport, port, identity, Context(connection), opening.Timeout);
+            byte[] context = Handshake.Context(_clusterId, ClusterTls.ServerHash(connection));
+            await Handshake.ConnectAsync(connection.Transport, port, identity, context, opening.Timeout);
             Complete(opening);
             await next(connection);
         });
@@ -123,11 +121,8 @@ public sealed partial class ConnectionGuard
         }
 
         // The TLS middleware returns without an exception if its handshake fails.
-        return opening.IsOpen ? null : opening.Problem ?? "did not complete the TLS handshake. See its log";
+        return opening.IsOpen ? null : opening.Problem ?? "did not complete the TLS handshake: it is stopping, or has no cluster key";
     }
-
-    private byte[] Context(ConnectionContext connection) =>
-        Handshake.Context(_clusterId, connection.Features.Get<ServerCertificateHash>() is { } certificate ? certificate.Value.Span : []);
 
     private void Complete(OpeningConnection opening)
     {

@@ -26,14 +26,14 @@ public sealed class HandshakeException(string message, Exception? inner = null) 
 
 /// <summary>
 /// The handshake at the start of each connection inside the cluster. Both ends prove that they have the key of the opening
-/// process. Afterwards the connection is neither encrypted nor authenticated; that needs TLS.
+/// process. It runs inside <see cref="ClusterTls"/>, which protects the bytes that follow.
 /// <code>
 /// client: "DSC1" length port role name nonce HMAC(K, "hello" + all of these)
 /// server: nonce HMAC(K, "server" + T)
 /// client: HMAC(K, "client" + T)
 /// </code>
-/// T is the hello, the server's nonce, the cluster's name, and with TLS the hash of the server's certificate. A client
-/// without the key gets no byte.
+/// T is the hello, the server's nonce, the cluster's name, and the hash of the server's certificate. So a process in the middle fails,
+/// because it has another certificate. A client without the key gets no reply.
 /// </summary>
 internal static class Handshake
 {
@@ -49,14 +49,14 @@ internal static class Handshake
     public static async Task ConnectAsync(
         IDuplexPipe transport, ClusterPort port, PeerIdentity identity, ReadOnlyMemory<byte> context, CancellationToken cancellation)
     {
-        const string NoReply = "closed the connection: it has another cluster key, or refuses this process's certificate or TLS mode. See its log";
+        const string NoReply = "closed the connection: it has another cluster key. See its log";
         byte[] hello = WriteHello(port, identity);
-        _ = await BeginAsync(transport.Output.WriteAsync(hello, cancellation), NoReply);
-        byte[] reply = await BeginAsync(ReadAsync(transport.Input, NonceBytes + HashBytes, NoReply, cancellation), NoReply);
+        await WriteAsync(transport.Output, hello, cancellation);
+        byte[] reply = await ReadAsync(transport.Input, NonceBytes + HashBytes, NoReply, cancellation);
         byte[] transcript = [.. hello, .. reply.AsSpan(0, NonceBytes), .. context.Span];
         if (!IsMac(identity.Key, "server"u8, transcript, reply.AsSpan(NonceBytes)))
         {
-            throw new HandshakeException("does not have the cluster key, or belongs to a cluster of another name");
+            throw new HandshakeException("does not have the cluster key, belongs to a cluster of another name, or another process answers for it");
         }
 
         await WriteAsync(transport.Output, Mac(identity.Key, "client"u8, transcript), cancellation);
@@ -68,14 +68,8 @@ internal static class Handshake
         IDuplexPipe transport, ClusterPort port, IReadOnlyList<string> clusterKeys, ReadOnlyMemory<byte> context, CancellationToken cancellation)
     {
         const string NoHello = "sent no handshake: it did not wait, or has no cluster key";
-        const string Closed = "sent no handshake: it did not wait, has no cluster key, or refuses this process's certificate";
-        byte[] header = await BeginAsync(ReadAsync(transport.Input, HeaderBytes, Closed, cancellation), Closed);
+        byte[] header = await ReadAsync(transport.Input, HeaderBytes, NoHello, cancellation);
         int length = BinaryPrimitives.ReadUInt16BigEndian(header.AsSpan(Magic.Length));
-        if (header[0] == ClusterTls.ClientHello)
-        {
-            throw new HandshakeException("uses TLS, but this process does not");
-        }
-
         if (!header.AsSpan().StartsWith(Magic) || length is < FixedBytes or > FixedBytes + ClusterKey.MaxNameBytes)
         {
             throw new HandshakeException(NoHello);
@@ -154,23 +148,18 @@ internal static class Handshake
         }
     }
 
-    // With TLS 1.3, the other end can refuse this process's certificate after the TLS handshake. Then the first
-    // transfer fails.
-    private static async ValueTask<T> BeginAsync<T>(ValueTask<T> transfer, string reason)
-    {
-        try
-        {
-            return await transfer;
-        }
-        catch (IOException exception) when (exception is not HandshakeException)
-        {
-            throw new HandshakeException(reason, exception);
-        }
-    }
-
     private static async ValueTask<byte[]> ReadAsync(PipeReader reader, int length, string reasonAtEnd, CancellationToken cancellation)
     {
-        ReadResult read = await reader.ReadAtLeastAsync(length, cancellation);
+        ReadResult read;
+        try
+        {
+            read = await reader.ReadAtLeastAsync(length, cancellation);
+        }
+        catch (IOException exception)
+        {
+            throw new HandshakeException(reasonAtEnd, exception); // a peer that refuses resets the connection
+        }
+
         if (read.Buffer.Length < length)
         {
             throw new HandshakeException(read.IsCanceled ? "was not served, because this process is stopping" : reasonAtEnd);

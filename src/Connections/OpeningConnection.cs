@@ -34,9 +34,6 @@ internal sealed class OpeningConnection : IDisposable
     /// <summary>Stores the reason why the connection is not opened. Completes "it ...".</summary>
     public void Fail(string problem) => Problem = problem;
 
-    /// <summary>Stores what is wrong with the peer's certificate, as a sentence.</summary>
-    public void Refuse(string problem) => Fail($"was refused: {problem}");
-
     /// <summary>Ends the timeout, because the connection is open.</summary>
     public void Complete()
     {

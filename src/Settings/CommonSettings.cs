@@ -37,17 +37,8 @@ public abstract record CommonSettings
     /// <summary>The files of <see cref="Https"/>.</summary>
     public TlsFiles HttpsFiles { get; set; } = TlsFiles.None;
 
-    /// <summary>The files of <see cref="ClusterCertificate"/>.</summary>
-    public TlsFiles ClusterFiles { get; set; } = TlsFiles.None;
-
-    /// <summary>The certificate for connections inside the cluster, or <see langword="null"/> if they do not use TLS.</summary>
-    public CertificateFiles? ClusterCertificate { get; private set; }
-
     /// <summary>The certificate of the HTTP API, or <see langword="null"/> if it is not served with TLS.</summary>
     public CertificateFiles? Https { get; private set; }
-
-    /// <summary>Whether connections inside the cluster must use TLS, with <see cref="ClusterCertificate"/>.</summary>
-    public TlsMode TlsMode { get; set; } = TlsMode.Require;
 
     /// <summary>The name of the cluster.</summary>
     public string ClusterId { get; set; } = "diststore";
@@ -139,13 +130,6 @@ public abstract record CommonSettings
             (s, v) => TakeInt(v, 1, DiststoreHttpOptions.MaxStreamsUpperBound, x => s.MaxStreams = x), "1", $"{DiststoreHttpOptions.MaxStreamsUpperBound}"),
         new("Security:ClusterKey", "none", keyFormat, takeKey),
         new("Security:ClusterKeyFile", "none", $"a file that holds only Security:ClusterKey, {keyFormat}", takeKey) { FileOf = "Security:ClusterKey" },
-        new("Security:Tls:CertificateFile", "none", "a PEM file: the certificate, then its intermediate certificates",
-            (s, v) => v.Length > 0 && Do(s.ClusterFiles = s.ClusterFiles with { Certificate = v })),
-        new("Security:Tls:KeyFile", "none", "a PEM file with the key of Security:Tls:CertificateFile, without a passphrase",
-            (s, v) => v.Length > 0 && Do(s.ClusterFiles = s.ClusterFiles with { Key = v })),
-        new("Security:Tls:CaFile", "none", "a PEM file with one or more CAs",
-            (s, v) => v.Length > 0 && Do(s.ClusterFiles = s.ClusterFiles with { Authorities = v })),
-        new("Security:Tls:Mode", "Require", "Accept, Dial or Require", (s, v) => TakeWord<TlsMode>(v, x => s.TlsMode = x)),
         new("Security:AllowInsecure", "false", "true or false", (s, v) => TakeBool(v, x => s.AllowInsecure = x)),
         new("Security:Tokens", "none", "one or more bearer tokens without spaces, separated by commas", (s, v) => TakeTokens(v, x => s.Tokens = x)),
         new("Security:TokensFile", "none",
@@ -161,8 +145,7 @@ public abstract record CommonSettings
     public string NameAndUrl => $"{NodeName} {Url}";
 
     /// <summary>The problems that an operator should act on now, such as an expiring certificate.</summary>
-    public IReadOnlyList<string> CurrentWarnings =>
-        [.. Https?.Warnings ?? [], .. ClusterCertificate?.Warnings ?? [], .. TokensFile?.Warnings ?? []];
+    public IReadOnlyList<string> CurrentWarnings => [.. Https?.Warnings ?? [], .. TokensFile?.Warnings ?? []];
 
     /// <summary>Copies the settings of the HTTP API to its options.</summary>
     public void ApplyTo(DiststoreHttpOptions http)
@@ -193,39 +176,20 @@ public abstract record CommonSettings
     }
 
     /// <summary>Adds the guard of connections inside the cluster to a host.</summary>
-    public void AddConnectionGuard(IServiceCollection services)
-    {
-        services.AddSingleton(provider => new ConnectionGuard(
-            ClusterId,
-            TimeProvider.System,
-            provider.GetRequiredService<ILogger<ConnectionGuard>>(),
-            ClusterCertificate is null ? null : new ClusterTls(ClusterCertificate, TlsMode),
-            provider.GetRequiredService<IMeterFactory>().CreateFor(NodeName, ConnectionGuard.MeterName)));
-        if (ClusterCertificate is not null)
-        {
-            services.ReloadCertificates(ClusterCertificate, NodeName);
-        }
-    }
+    public void AddConnectionGuard(IServiceCollection services) => services.AddSingleton(provider => new ConnectionGuard(
+        ClusterId,
+        TimeProvider.System,
+        provider.GetRequiredService<ILogger<ConnectionGuard>>(),
+        provider.GetRequiredService<IMeterFactory>().CreateFor(NodeName, ConnectionGuard.MeterName)));
 
-    /// <summary>Opens the certificates.</summary>
+    /// <summary>Opens the certificate for HTTPS.</summary>
     /// <exception cref="ConfigurationException">A file is missing or invalid.</exception>
-    internal void OpenCertificates()
+    internal void OpenCertificate()
     {
-        Https = HttpsFiles.Open("Https", "ClientCaFile");
-        ClusterCertificate = ClusterFiles.Open("Security:Tls", "CaFile");
+        Https = HttpsFiles.Open();
         if (Https is null && !HttpEnabled)
         {
             throw new ConfigurationException($"{Section}:Https:CertificateFile is missing. It is required with {Section}:Http:Enabled=false.");
-        }
-
-        if (ClusterCertificate is { HasAuthorities: false })
-        {
-            throw new ConfigurationException($"{Section}:Security:Tls:CaFile is missing. Nodes and gateways check each other's certificates with it.");
-        }
-
-        if (ClusterCertificate is not null && !HasClusterKey)
-        {
-            throw new ConfigurationException($"{Section}:Security:ClusterKey is missing. It is required with {Section}:Security:Tls:CertificateFile.");
         }
     }
 

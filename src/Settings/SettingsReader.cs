@@ -36,7 +36,7 @@ public sealed class SettingsReader<T>(IReadOnlyList<Setting<T>> table)
             }
         }
 
-        settings.OpenCertificates();
+        settings.OpenCertificate();
     }
 
     /// <summary>Returns the settings part of the help text.</summary>

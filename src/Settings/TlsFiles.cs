@@ -1,19 +1,17 @@
 namespace Diststore.Settings;
 
-/// <summary>The paths of a certificate's files.</summary>
+/// <summary>The paths of the files for HTTPS.</summary>
 /// <param name="Certificate">The certificate.</param>
 /// <param name="Key">Its key.</param>
-/// <param name="Authorities">The CAs of peers. If set, peers need a certificate.</param>
+/// <param name="Authorities">The CAs of clients. If set, clients need a certificate.</param>
 public sealed record TlsFiles(string? Certificate, string? Key, string? Authorities)
 {
     /// <summary>No certificate.</summary>
     public static readonly TlsFiles None = new(null, null, null);
 
     /// <summary>Opens the files. Returns <see langword="null"/> if none is set.</summary>
-    /// <param name="section">The section of their settings.</param>
-    /// <param name="authoritiesName">The name of the setting for <see cref="Authorities"/>.</param>
     /// <exception cref="ConfigurationException">A file is missing or invalid.</exception>
-    internal CertificateFiles? Open(string section, string authoritiesName)
+    internal CertificateFiles? Open()
     {
         if (this == None)
         {
@@ -22,13 +20,13 @@ public sealed record TlsFiles(string? Certificate, string? Key, string? Authorit
 
         if (Certificate is null || Key is null)
         {
-            throw new ConfigurationException($"{CommandLine.Section}:{section}:{(Certificate is null ? "CertificateFile" : "KeyFile")} is missing.");
+            throw new ConfigurationException($"{CommandLine.Section}:Https:{(Certificate is null ? "CertificateFile" : "KeyFile")} is missing.");
         }
 
         try
         {
-            SettingFile? authorities = Authorities is null ? null : new($"{section}:{authoritiesName}", Authorities);
-            return CertificateFiles.Open(new($"{section}:CertificateFile", Certificate), new($"{section}:KeyFile", Key), authorities);
+            SettingFile? authorities = Authorities is null ? null : new("Https:ClientCaFile", Authorities);
+            return CertificateFiles.Open(new("Https:CertificateFile", Certificate), new("Https:KeyFile", Key), authorities);
         }
         catch (InvalidDataException exception)
         {

@@ -13,14 +13,13 @@ public sealed class CertificatesCommandTests : IDisposable
     [Fact]
     public async Task Servers_accept_the_certificates_and_commands_reach_them()
     {
-        CliRun made = await RunAsync("certificates", _folder, "--silo", "a=127.0.0.1", "--https", "ann");
+        CliRun made = await RunAsync("certificates", _folder, "--https", "a=127.0.0.1", "--https", "ann");
         Assert.Equal((0, ""), (made.Code, made.Error));
         Assert.Equal([PathOf("a"), PathOf("ann"), PathOf("ca")], made.Output.Split('\n', StringSplitOptions.RemoveEmptyEntries));
         CertificateFiles files = CertificateFiles.Open(
             new("certificate", PathOf("a")), new("key", PathOf("a-key")), new("ca", PathOf("ca")));
-        using X509Certificate2 silo = X509CertificateLoader.LoadCertificateFromFile(PathOf("a"));
-        Assert.Null(files.FindPeerProblem(silo, null, CertificateFiles.SiloUri));
-        Assert.NotNull(files.FindPeerProblem(silo, null, CertificateFiles.GatewayUri));
+        using X509Certificate2 own = X509CertificateLoader.LoadCertificateFromFile(PathOf("a"));
+        Assert.Null(files.FindPeerProblem(own, null));
 
         string client = PathOf("client");
         await File.WriteAllTextAsync(client, await File.ReadAllTextAsync(PathOf("ann")) + await File.ReadAllTextAsync(PathOf("ann-key")));
@@ -41,7 +40,7 @@ public sealed class CertificatesCommandTests : IDisposable
     [Fact]
     public async Task Keys_are_private_and_no_file_is_replaced()
     {
-        Assert.Equal(0, (await RunAsync("certificates", _folder, "--gateway", "web", "--days", "7")).Code);
+        Assert.Equal(0, (await RunAsync("certificates", _folder, "--https", "web", "--days", "7")).Code);
         foreach (string key in (string[])["ca-key", "web-key"])
         {
             Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(PathOf(key)));
@@ -50,24 +49,24 @@ public sealed class CertificatesCommandTests : IDisposable
         using X509Certificate2 first = X509CertificateLoader.LoadCertificateFromFile(PathOf("web"));
         Assert.InRange(first.NotAfter, DateTime.Now.AddDays(6), DateTime.Now.AddDays(8));
         string[] before = [.. Directory.GetFiles(_folder).Order().Select(File.ReadAllText)];
-        CliRun again = await RunAsync("certificates", _folder, "--silo", "b", "--gateway", "web");
+        CliRun again = await RunAsync("certificates", _folder, "--https", "b", "--https", "web");
         Assert.Equal(ExitCode.Usage, again.Code);
         Assert.Contains($"{PathOf("web")} exists; nothing was created", again.Error, StringComparison.Ordinal);
         Assert.Equal(before, Directory.GetFiles(_folder).Order().Select(File.ReadAllText));
 
         // Another certificate comes from the same CA.
-        Assert.Equal(0, (await RunAsync("certificates", _folder, "--silo", "b")).Code);
+        Assert.Equal(0, (await RunAsync("certificates", _folder, "--https", "b")).Code);
         using X509Certificate2 second = X509CertificateLoader.LoadCertificateFromFile(PathOf("b"));
         CertificateFiles files = CertificateFiles.Open(new("", PathOf("web")), new("", PathOf("web-key")), new("", PathOf("ca")));
-        Assert.Null(files.FindPeerProblem(second, null, CertificateFiles.SiloUri));
+        Assert.Null(files.FindPeerProblem(second, null));
     }
 
     [Theory]
     [InlineData]
-    [InlineData("--silo", "../a")]
-    [InlineData("--silo", "=10.0.0.1")]
-    [InlineData("--silo", "ca")]
-    [InlineData("--silo", "a", "--days", "0")]
+    [InlineData("--https", "../a")]
+    [InlineData("--https", "=10.0.0.1")]
+    [InlineData("--https", "ca")]
+    [InlineData("--https", "a", "--days", "0")]
     public async Task Invalid_requests_create_nothing(params string[] options)
     {
         Assert.Equal(ExitCode.Usage, (await RunAsync(["certificates", _folder, .. options])).Code);

@@ -75,9 +75,7 @@ public sealed class HandshakeTests
         Assert.Contains("does not have the cluster key", refused.Message, StringComparison.Ordinal);
     }
 
-    /// <summary>
-    /// With TLS 1.3, both ends can refuse a certificate after the TLS handshake. That can look like a network error.
-    /// </summary>
+    /// <summary>A refusal can look like a network error.</summary>
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
@@ -88,12 +86,12 @@ public sealed class HandshakeTests
         Task connecting = Handshake.ConnectAsync(client, ClusterPort.Silo, Node, Context, default);
         await server.Output.CompleteAsync(error);
         HandshakeException refused = await Assert.ThrowsAsync<HandshakeException>(() => connecting);
-        Assert.Contains("has another cluster key, or refuses this process's certificate", refused.Message, StringComparison.Ordinal);
+        Assert.Contains("has another cluster key", refused.Message, StringComparison.Ordinal);
 
         (client, server) = Pair();
         await client.Output.CompleteAsync(error);
         refused = await Assert.ThrowsAsync<HandshakeException>(() => Handshake.AcceptAsync(server, ClusterPort.Silo, [Key], Context, default));
-        Assert.Contains("has no cluster key, or refuses this process's certificate", refused.Message, StringComparison.Ordinal);
+        Assert.Contains("has no cluster key", refused.Message, StringComparison.Ordinal);
     }
 
     [Fact]

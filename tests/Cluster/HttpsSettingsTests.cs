@@ -40,7 +40,7 @@ public sealed class HttpsSettingsTests : IDisposable
     [Fact]
     public void An_expiring_certificate_is_a_warning_of_the_node()
     {
-        _folder.Replace(CertificateFolder.Issue(_authority, null, -1, 5));
+        _folder.Replace(CertificateFolder.Issue(_authority, -1, 5));
         string warning = Assert.Single(Assert.Single(Read(null)).ToNodeSettings().Warnings());
         Assert.StartsWith("the certificate of Https:CertificateFile expires on", warning, StringComparison.Ordinal);
     }

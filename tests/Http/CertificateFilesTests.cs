@@ -8,7 +8,7 @@ using Diststore.Cli;
 
 namespace Diststore.Http.Tests;
 
-/// <summary>Certificates from files, and real handshakes between peers that check each other.</summary>
+/// <summary>Certificates from files, and real handshakes in which a server checks its client.</summary>
 public sealed class CertificateFilesTests : IDisposable
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(30);
@@ -16,56 +16,43 @@ public sealed class CertificateFilesTests : IDisposable
     private readonly TrialAuthority _authority = CertificateFolder.NewAuthority();
     private readonly TrialAuthority _stranger = CertificateFolder.NewAuthority();
     private readonly ManualTime _time = new();
-    private readonly CertificateFolder _silo;
-    private readonly CertificateFolder _gateway;
+    private readonly CertificateFolder _server;
+    private readonly CertificateFolder _client;
 
     public CertificateFilesTests()
     {
-        _silo = new CertificateFolder(_authority, CertificateFiles.SiloUri);
-        _gateway = new CertificateFolder(_authority, CertificateFiles.GatewayUri);
+        _server = new CertificateFolder(_authority);
+        _client = new CertificateFolder(_authority);
     }
 
     public void Dispose()
     {
-        _silo.Dispose();
-        _gateway.Dispose();
+        _server.Dispose();
+        _client.Dispose();
         _authority.Dispose();
         _stranger.Dispose();
     }
 
     [Fact]
-    public async Task Peers_with_certificates_of_the_CA_accept_each_other() =>
-        Assert.Equal((null, null), await ShakeHandsAsync(_silo.Open(true), _gateway.Open(true)));
+    public async Task A_client_with_a_certificate_of_the_CA_is_accepted() =>
+        Assert.Null(await ShakeHandsAsync());
 
     [Fact]
     public async Task A_certificate_of_a_second_CA_is_accepted_if_both_are_in_the_file()
     {
-        _gateway.Replace(CertificateFolder.Issue(_stranger, CertificateFiles.GatewayUri));
-        Assert.Contains("was not issued by a known CA", (await ShakeHandsAsync(_silo.Open(true), _gateway.Open(true))).Server, StringComparison.Ordinal);
-        _silo.ReplaceAuthorities(_authority, _stranger);
-        Assert.Equal((null, null), await ShakeHandsAsync(_silo.Open(true), _gateway.Open(true)));
+        _client.Replace(CertificateFolder.Issue(_stranger));
+        Assert.Contains("was not issued by a known CA", await ShakeHandsAsync(), StringComparison.Ordinal);
+        _server.ReplaceAuthorities(_authority, _stranger);
+        Assert.Null(await ShakeHandsAsync());
     }
 
     [Theory]
-    [InlineData("expired", "has expired or is not valid yet")]
-    [InlineData("early", "has expired or is not valid yet")]
-    [InlineData("silo", "its alternative names lack urn:diststore:gateway")]
-    [InlineData("plain", "its alternative names lack urn:diststore:gateway")]
-    public async Task An_unfit_peer_is_refused_on_both_sides(string fault, string reason)
+    [InlineData(-10, -1)]
+    [InlineData(1, 10)]
+    public async Task A_client_certificate_outside_its_time_is_refused(int fromDays, int toDays)
     {
-        IssuedCertificate unfit = fault switch
-        {
-            "expired" => CertificateFolder.Issue(_authority, CertificateFiles.GatewayUri, -10, -1),
-            "early" => CertificateFolder.Issue(_authority, CertificateFiles.GatewayUri, 1, 10),
-            "silo" => CertificateFolder.Issue(_authority, CertificateFiles.SiloUri),
-            _ => CertificateFolder.Issue(_authority),
-        };
-        _gateway.Replace(unfit);
-        Assert.Contains(reason, (await ShakeHandsAsync(_silo.Open(true), _gateway.Open(true))).Server, StringComparison.Ordinal);
-        Assert.Contains(
-            reason,
-            (await ShakeHandsAsync(_gateway.Open(true), _silo.Open(true), CertificateFiles.SiloUri, CertificateFiles.GatewayUri)).Client,
-            StringComparison.Ordinal);
+        _client.Replace(CertificateFolder.Issue(_authority, fromDays, toDays));
+        Assert.Contains("has expired or is not valid yet", await ShakeHandsAsync(), StringComparison.Ordinal);
     }
 
     [Fact]
@@ -75,7 +62,7 @@ public sealed class CertificateFilesTests : IDisposable
         (Stream server, Stream client) = await ConnectAsync();
         using var serving = new SslStream(server);
         using var calling = new SslStream(client);
-        Task accepted = serving.AuthenticateAsServerAsync(_silo.Open(true).ForServer(null, problem => refused = problem)).WaitAsync(Deadline);
+        Task accepted = serving.AuthenticateAsServerAsync(_server.Open(true).ForServer(problem => refused = problem)).WaitAsync(Deadline);
         Task called = calling.AuthenticateAsClientAsync(new SslClientAuthenticationOptions
         {
             TargetHost = "localhost",
@@ -90,11 +77,11 @@ public sealed class CertificateFilesTests : IDisposable
     public async Task Intermediate_certificates_are_sent_and_used()
     {
         using TrialAuthority intermediate = Intermediate();
-        IssuedCertificate issued = CertificateFolder.Issue(intermediate, CertificateFiles.GatewayUri);
-        _gateway.Replace(issued);
-        Assert.NotNull((await ShakeHandsAsync(_silo.Open(true), _gateway.Open(true))).Server);
-        _gateway.Replace(issued with { Certificate = issued.Certificate + "\n" + intermediate.Own.Certificate });
-        Assert.Equal((null, null), await ShakeHandsAsync(_silo.Open(true), _gateway.Open(true)));
+        IssuedCertificate issued = CertificateFolder.Issue(intermediate);
+        _client.Replace(issued);
+        Assert.NotNull(await ShakeHandsAsync());
+        _client.Replace(issued with { Certificate = issued.Certificate + "\n" + intermediate.Own.Certificate });
+        Assert.Null(await ShakeHandsAsync());
     }
 
     [Fact]
@@ -103,8 +90,8 @@ public sealed class CertificateFilesTests : IDisposable
         using var server = new TcpListener(IPAddress.Loopback, 0);
         server.Start();
         IssuedCertificate issued = Issue(_stranger, new X509AuthorityInformationAccessExtension(null, [$"http://{server.LocalEndpoint}/ca.cer"]));
-        _gateway.Replace(issued);
-        Assert.NotNull((await ShakeHandsAsync(_silo.Open(true), _gateway.Open(true))).Server);
+        _client.Replace(issued);
+        Assert.NotNull(await ShakeHandsAsync());
         Assert.False(server.Pending());
 
         // The framework's own policy would connect.
@@ -120,22 +107,22 @@ public sealed class CertificateFilesTests : IDisposable
     [Fact]
     public async Task A_certificate_for_servers_is_not_one_for_clients()
     {
-        _gateway.Replace(Issue(_authority, new X509EnhancedKeyUsageExtension([new Oid("1.3.6.1.5.5.7.3.1")], critical: false)));
-        Assert.Contains("NotValidForUsage", (await ShakeHandsAsync(_silo.Open(true), _gateway.Open(true))).Server, StringComparison.Ordinal);
+        _client.Replace(Issue(_authority, new X509EnhancedKeyUsageExtension([new Oid("1.3.6.1.5.5.7.3.1")], critical: false)));
+        Assert.Contains("NotValidForUsage", await ShakeHandsAsync(), StringComparison.Ordinal);
     }
 
     [Fact]
     public void Changed_files_are_loaded_once_they_are_complete()
     {
-        CertificateFiles files = _silo.Open(time: _time);
+        CertificateFiles files = _server.Open(time: _time);
         string before = files.Current.TargetCertificate.SerialNumber;
         IssuedCertificate next = CertificateFolder.Issue(_authority);
-        File.WriteAllText(_silo.Certificate.Path, next.Certificate);
+        File.WriteAllText(_server.Certificate.Path, next.Certificate);
         Check(files);
         Assert.Equal(before, files.Current.TargetCertificate.SerialNumber);
         Assert.False(files.IsOutdated);
 
-        File.WriteAllText(_silo.Key.Path, next.Key);
+        File.WriteAllText(_server.Key.Path, next.Key);
         Check(files);
         files.Reload(); // of another node in the same process, at the same time
         Assert.Equal(before, files.Current.TargetCertificate.SerialNumber);
@@ -152,22 +139,22 @@ public sealed class CertificateFilesTests : IDisposable
     [InlineData("expired", "which expired on")]
     public void Invalid_files_keep_the_certificate_until_they_are_mended(string fault, string reason)
     {
-        CertificateFiles files = _silo.Open(time: _time);
+        CertificateFiles files = _server.Open(time: _time);
         SslStreamCertificateContext before = files.Current;
-        string good = File.ReadAllText(_silo.Certificate.Path);
+        string good = File.ReadAllText(_server.Certificate.Path);
         switch (fault)
         {
             case "key":
-                File.WriteAllText(_silo.Certificate.Path, CertificateFolder.Issue(_authority).Certificate);
+                File.WriteAllText(_server.Certificate.Path, CertificateFolder.Issue(_authority).Certificate);
                 break;
             case "garbage":
-                File.WriteAllText(_silo.Certificate.Path, "no PEM");
+                File.WriteAllText(_server.Certificate.Path, "no PEM");
                 break;
             case "gone":
-                File.Delete(_silo.Certificate.Path);
+                File.Delete(_server.Certificate.Path);
                 break;
             default:
-                _silo.Replace(CertificateFolder.Issue(_authority, null, -10, -1));
+                _server.Replace(CertificateFolder.Issue(_authority, -10, -1));
                 break;
         }
 
@@ -181,11 +168,11 @@ public sealed class CertificateFilesTests : IDisposable
 
         if (fault == "expired")
         {
-            _silo.Replace(CertificateFolder.Issue(_authority));
+            _server.Replace(CertificateFolder.Issue(_authority));
         }
         else
         {
-            File.WriteAllText(_silo.Certificate.Path, good);
+            File.WriteAllText(_server.Certificate.Path, good);
         }
 
         Check(files);
@@ -197,9 +184,9 @@ public sealed class CertificateFilesTests : IDisposable
     [Fact]
     public void A_certificate_for_later_is_loaded_once_it_is_valid()
     {
-        CertificateFiles files = _silo.Open(time: _time);
+        CertificateFiles files = _server.Open(time: _time);
         SslStreamCertificateContext before = files.Current;
-        _silo.Replace(CertificateFolder.Issue(_authority, null, 1));
+        _server.Replace(CertificateFolder.Issue(_authority, 1));
         Check(files);
         Check(files);
         Assert.Same(before, files.Current);
@@ -213,8 +200,8 @@ public sealed class CertificateFilesTests : IDisposable
     [Fact]
     public void Two_weeks_before_the_end_of_a_certificate_there_is_a_warning()
     {
-        _silo.Replace(CertificateFolder.Issue(_authority, null, -10, 20));
-        CertificateFiles files = _silo.Open(time: _time);
+        _server.Replace(CertificateFolder.Issue(_authority, -10, 20));
+        CertificateFiles files = _server.Open(time: _time);
         Assert.Empty(files.Warnings);
         _time.Ahead = TimeSpan.FromDays(7);
         Assert.StartsWith("the certificate of Https:CertificateFile expires on 20", Assert.Single(files.Warnings), StringComparison.Ordinal);
@@ -227,34 +214,39 @@ public sealed class CertificateFilesTests : IDisposable
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         string passphrase = key.ExportEncryptedPkcs8PrivateKeyPem("sesame", new PbeParameters(PbeEncryptionAlgorithm.Aes256Cbc, HashAlgorithmName.SHA256, 1));
-        File.WriteAllText(_silo.Key.Path, passphrase);
-        Assert.Equal($"Https:KeyFile names {_silo.Key.Path}, which has a passphrase; remove it and protect the file instead", Problem());
-        File.WriteAllText(_silo.Key.Path, key.ExportPkcs8PrivateKeyPem());
+        File.WriteAllText(_server.Key.Path, passphrase);
+        Assert.Equal($"Https:KeyFile names {_server.Key.Path}, which has a passphrase; remove it and protect the file instead", Problem());
+        File.WriteAllText(_server.Key.Path, key.ExportPkcs8PrivateKeyPem());
         Assert.Contains("that fits the first certificate of", Problem(), StringComparison.Ordinal);
-        File.WriteAllBytes(_silo.Key.Path, new byte[600_000]);
+        File.WriteAllBytes(_server.Key.Path, new byte[600_000]);
         Assert.Contains("which is longer than", Problem(), StringComparison.Ordinal);
 
         IssuedCertificate issued = CertificateFolder.Issue(_authority);
-        _silo.Replace(issued);
-        File.WriteAllText(_silo.Authorities.Path, issued.Certificate);
-        Assert.Equal($"Https:ClientCaFile names {_silo.Authorities.Path}, which has no self-signed CA certificate", Problem());
-        File.WriteAllText(_silo.Authorities.Path, issued.Certificate.Replace("MII", "AAA", StringComparison.Ordinal));
-        Assert.Equal($"Https:ClientCaFile names {_silo.Authorities.Path}, which has a damaged certificate", Problem());
+        _server.Replace(issued);
+        File.WriteAllText(_server.Authorities.Path, issued.Certificate);
+        Assert.Equal($"Https:ClientCaFile names {_server.Authorities.Path}, which has no self-signed CA certificate", Problem());
+        File.WriteAllText(_server.Authorities.Path, issued.Certificate.Replace("MII", "AAA", StringComparison.Ordinal));
+        Assert.Equal($"Https:ClientCaFile names {_server.Authorities.Path}, which has a damaged certificate", Problem());
 
-        string Problem() => Assert.Throws<InvalidDataException>(() => _silo.Open(true)).Message;
+        string Problem() => Assert.Throws<InvalidDataException>(() => _server.Open(true)).Message;
     }
 
-    // Performs a handshake, and sends a byte each way. Returns why either side has refused the other one.
-    private static async Task<(string? Server, string? Client)> ShakeHandsAsync(
-        CertificateFiles server, CertificateFiles client, string clientUri = CertificateFiles.GatewayUri, string serverUri = CertificateFiles.SiloUri)
+    // Performs a handshake, and sends a byte each way. Returns why the server has refused the client.
+    private async Task<string?> ShakeHandsAsync()
     {
-        string? byServer = null;
-        string? byClient = null;
+        string? refused = null;
+        SslServerAuthenticationOptions server = _server.Open(true).ForServer(problem => refused = problem);
+        var client = new SslClientAuthenticationOptions
+        {
+            TargetHost = "",
+            ClientCertificateContext = _client.Open().Current,
+            RemoteCertificateValidationCallback = static (_, certificate, _, _) => certificate is not null,
+        };
         (Stream accepted, Stream connected) = await ConnectAsync();
         await Task.WhenAll(
-            RunAsync(new SslStream(accepted), stream => stream.AuthenticateAsServerAsync(server.ForServer(clientUri, problem => byServer = problem))),
-            RunAsync(new SslStream(connected), stream => stream.AuthenticateAsClientAsync(client.ForClient(serverUri, problem => byClient = problem))));
-        return (byServer, byClient);
+            RunAsync(new SslStream(accepted), stream => stream.AuthenticateAsServerAsync(server)),
+            RunAsync(new SslStream(connected), stream => stream.AuthenticateAsClientAsync(client)));
+        return refused;
 
         async Task RunAsync(SslStream stream, Func<SslStream, Task> authenticate)
         {
@@ -265,7 +257,7 @@ public sealed class CertificateFilesTests : IDisposable
                 await end.WriteAsync(new byte[1]);
                 Assert.Equal(1, await end.ReadAsync(new byte[1]).AsTask().WaitAsync(Deadline));
             });
-            Assert.True(failure is null || (byServer ?? byClient) is not null, $"{failure}");
+            Assert.True(failure is null || refused is not null, $"{failure}");
         }
     }
 

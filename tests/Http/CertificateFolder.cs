@@ -9,9 +9,9 @@ internal sealed class CertificateFolder : IDisposable
     private readonly string _folder = Directory.CreateTempSubdirectory("diststore-certificates-").FullName;
 
     /// <summary>Writes a certificate that is valid for a year.</summary>
-    public CertificateFolder(TrialAuthority authority, string? uri = null)
+    public CertificateFolder(TrialAuthority authority)
     {
-        Replace(Issue(authority, uri));
+        Replace(Issue(authority));
         ReplaceAuthorities(authority);
     }
 
@@ -25,8 +25,8 @@ internal sealed class CertificateFolder : IDisposable
         TrialAuthority.Create("a CA for tests", DateTimeOffset.UtcNow.AddYears(-2), DateTimeOffset.UtcNow.AddYears(2));
 
     /// <summary>Issues a certificate for localhost.</summary>
-    public static IssuedCertificate Issue(TrialAuthority authority, string? uri = null, int fromDays = -100, int toDays = 265) =>
-        authority.Issue("localhost", ["localhost", "127.0.0.1"], uri, DateTimeOffset.UtcNow.AddDays(fromDays), DateTimeOffset.UtcNow.AddDays(toDays));
+    public static IssuedCertificate Issue(TrialAuthority authority, int fromDays = -100, int toDays = 265) =>
+        authority.Issue("localhost", ["localhost", "127.0.0.1"], DateTimeOffset.UtcNow.AddDays(fromDays), DateTimeOffset.UtcNow.AddDays(toDays));
 
     public static X509Certificate2 WithKey(IssuedCertificate issued) => X509Certificate2.CreateFromPem(issued.Certificate, issued.Key);
 

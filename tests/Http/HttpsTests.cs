@@ -101,7 +101,7 @@ public sealed class HttpsTests : IDisposable
         Assert.Null(await TryAsync(null));
         Assert.Contains("it sent no certificate", await server.Log.FirstAsync(Refused).WaitAsync(Deadline), StringComparison.Ordinal);
         Assert.Null(await TryAsync(CertificateFolder.Issue(stranger)));
-        Assert.Null(await TryAsync(CertificateFolder.Issue(_authority, null, -10, -1)));
+        Assert.Null(await TryAsync(CertificateFolder.Issue(_authority, -10, -1)));
 
         // Also for a client that resumes its session.
         _folder.ReplaceAuthorities(stranger);

@@ -7,12 +7,16 @@ namespace Diststore.Simulation;
 /// <summary>Runs the voters' register under random faults. A failure names its seed, which replays exactly.</summary>
 public sealed class RegisterTests(ITestOutputHelper output)
 {
+    private const int RunsPerSeed = 10;
+
     private static readonly TimeSpan FaultDuration = TimeSpan.FromSeconds(20);
 
+    /// <summary>A run is short, so each seed of <see cref="ProtocolTests"/> stands for several.</summary>
     [Theory]
-    [InlineData(0, 150)]
+    [MemberData(nameof(ProtocolTests.SeedRanges), MemberType = typeof(ProtocolTests))]
     public void The_register_has_one_history(int from, int to)
     {
+        (from, to) = (from * RunsPerSeed, to * RunsPerSeed);
         var runs = new ConcurrentBag<SimRegister>();
         var failures = new ConcurrentBag<string>();
         Parallel.ForEach(Partitioner.Create(Enumerable.Range(from, to - from), EnumerablePartitionerOptions.NoBuffering), seed =>

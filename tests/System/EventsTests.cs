@@ -21,7 +21,7 @@ public sealed class EventsTests
         await cluster.StartAgainAsync();
         await WaitForAsync(cluster, gateway.Http, "joined", $"{lost} joined the cluster");
 
-        SiloProcess stranger = cluster.Another("stranger", "127.1.2.9", settings: "Security:ClusterKey=the key of another cluster");
+        SiloProcess stranger = cluster.Another("stranger", "127.1.2.9", key: "the key of another cluster");
         stranger.Start();
         await WaitForAsync(cluster, gateway.Http, "refused", "it has another cluster key");
         stranger.Kill();

@@ -14,7 +14,7 @@ public sealed class HttpsTests
         int[] ports = Ports.Free(6, [IPAddress.Loopback]);
         (int node, int gateway, int silo, int silosGateway, int[] clear) = (ports[0], ports[1], ports[2], ports[3], ports[4..]);
         string trial = Path.Combine(directory.Path, "trial");
-        Assert.Equal("", await RunAsync("certificates", trial, "--silo", "a=127.0.0.1", "--gateway", "web=127.0.0.1", "--days", "10"));
+        Assert.Equal("", await RunAsync("certificates", trial, "--https", "a=127.0.0.1", "--https", "web=127.0.0.1", "--days", "10"));
 
         using ChildProcess first = ChildProcess.Start(directory.Path, "node",
         [

@@ -1,7 +1,9 @@
 using System.Net;
+using System.Net.Security;
 using System.Net.Sockets;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
 using System.Text;
-using Diststore.Cli;
 using Diststore.Connections;
 using Diststore.Contracts;
 using Diststore.Core.Failover;
@@ -44,71 +46,49 @@ public sealed class IntruderTests
         Assert.Equal("2", (await cluster[1].Http.FetchAsync("/v1/kv/key?consistency=strong")).Text);
     }
 
-    /// <summary>Each node lacks one thing: the key, TLS, or a certificate for silos that is valid.</summary>
-    [SkippableFact, Trait("Category", "long")]
-    public async Task Nodes_with_a_wrong_key_or_certificate_do_not_join_and_both_sides_say_why()
+    [SkippableFact]
+    public async Task Nodes_with_another_key_or_none_do_not_join_and_both_sides_say_why()
     {
-        using var folder = new TempDirectory();
-        WriteCertificates(folder.Path);
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, Settings = Tls("silo") });
-        using var stop = new CancellationTokenSource();
-        var writer = new OwnKeysWriter(1, new UpNodes([.. cluster.Nodes]));
-        Task writing = writer.RunAsync(stop.Token);
-        foreach ((string name, string[] settings, string reason) in new[]
+        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 1 });
+        foreach ((string name, string? key, string atCluster, string atIntruder) in new[]
         {
-            ("other-key", ["Security:ClusterKey=the key of another cluster"], "has another cluster key"),
-            ("clear-text", ["Security:Tls:Mode=Accept"], "does not use TLS"),
-            ("other-ca", Tls("foreign"), "was refused: its certificate (CN=foreign) was not issued by a known CA"),
-            ("expired", Tls("expired"), "was refused: its certificate (CN=expired) has expired or is not valid yet"),
-            ("gateway", Tls("web"), "was refused: its certificate (CN=web) is not for this role: its alternative names lack urn:diststore:silo"),
+            ("other-key", "the key of another cluster", "has another cluster key", "it has another cluster key"),
+            ("no-key", null, "sent no handshake: it did not wait, or has no cluster key", "cluster key"),
         })
         {
-            SiloProcess intruder = cluster.Another(name, "127.1.2.9", settings: settings);
+            SiloProcess intruder = cluster.Another(name, "127.1.2.9", key: key);
             intruder.Start();
-            await CheckRefusedAsync(cluster, intruder, reason);
-            int before = writer.Acknowledged;
-            await Eventually.TrueAsync(
-                () => Task.FromResult(writer.Acknowledged > before ? null : "no write is acknowledged"), Eventually.Timeout, cluster.Tails);
+            await cluster[1].WaitForLogAsync($"to the Voter port: it {atCluster}");
+            await intruder.WaitForLogAsync(atIntruder);
+            Assert.Equal([cluster[1].Name], (await cluster[1].Http.ClusterAsync()).Nodes.Keys);
             intruder.Kill();
         }
-
-        await stop.CancelAsync();
-        await writing;
-        await OwnKeysWriter.CheckAsync(cluster[2].Http, writer.AcknowledgedWrites(), cluster.Tails(), strongly: true);
-
-        string[] Tls(string name) =>
-        [
-            $"Security:Tls:CertificateFile={folder.Path}/{name}.pem", $"Security:Tls:KeyFile={folder.Path}/{name}-key.pem",
-            $"Security:Tls:CaFile={folder.Path}/ca.pem",
-        ];
     }
 
-    private static async Task CheckRefusedAsync(TestCluster cluster, SiloProcess intruder, string reason)
+    /// <summary>The process in the middle ends TLS with a certificate of its own, and passes all bytes on.</summary>
+    [SkippableFact]
+    public async Task A_process_in_the_middle_cannot_pass_on_the_handshake()
     {
-        await Eventually.TrueAsync(
-            () => Task.FromResult(
-                !cluster.Nodes.Any(node => node.HasLogged($"to the Voter port: it {reason}")) ? "no node has logged the reason"
-                : !intruder.HasLogged("See its log") ? "the intruder has not logged where to look" : null),
-            Eventually.Timeout,
-            () => $"{reason}\n--- {intruder.Name}\n{intruder.Output}\n{cluster.Tails()}");
-        Assert.Empty((await cluster[1].Http.ClusterAsync()).Nodes.Keys.Except(cluster.Nodes.Select(static node => node.Name)));
-    }
+        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 1 });
+        using var listener = new TcpListener(IPAddress.Loopback, 0);
+        listener.Start();
+        PeerIdentity gateway = ClusterKey.IdentityOf(TestCluster.Key, PeerRole.Gateway, "web");
+        Task<IHost> connecting = ConnectAsync(cluster, gateway, (IPEndPoint)listener.LocalEndpoint);
 
-    private static void WriteCertificates(string folder)
-    {
-        DateTimeOffset now = DateTimeOffset.UtcNow;
-        using TrialAuthority authority = TrialAuthority.Create("the cluster's CA", now.AddDays(-9), now.AddDays(9));
-        using TrialAuthority foreign = TrialAuthority.Create("another CA", now.AddDays(-9), now.AddDays(9));
-        File.WriteAllText(Path.Combine(folder, "ca.pem"), authority.Own.Certificate);
-        foreach ((string name, TrialAuthority issuer, string role, int days) in new[]
-        {
-            ("silo", authority, "silo", 8), ("foreign", foreign, "silo", 8), ("expired", authority, "silo", -1), ("web", authority, "gateway", 8),
-        })
-        {
-            IssuedCertificate issued = issuer.Issue(name, ["localhost"], $"urn:diststore:{role}", now.AddDays(-8), now.AddDays(days));
-            File.WriteAllText(Path.Combine(folder, $"{name}.pem"), issued.Certificate);
-            File.WriteAllText(Path.Combine(folder, $"{name}-key.pem"), issued.Key);
-        }
+        using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        using X509Certificate2 forged = new CertificateRequest("CN=diststore", key, HashAlgorithmName.SHA256)
+            .CreateSelfSigned(DateTimeOffset.UnixEpoch, DateTimeOffset.MaxValue);
+        using TcpClient accepted = await listener.AcceptTcpClientAsync().WaitAsync(Silence), connected = new();
+        listener.Stop();
+        await connected.ConnectAsync(cluster[1].Address, cluster.SiloGatewayPort);
+        await using SslStream toClient = new(accepted.GetStream()), toServer = new(connected.GetStream(), false, static (_, shown, _, _) => shown is not null);
+        await Task.WhenAll(toClient.AuthenticateAsServerAsync(forged), toServer.AuthenticateAsClientAsync(""));
+        Task passing = Task.WhenAny(toClient.CopyToAsync(toServer), toServer.CopyToAsync(toClient));
+
+        await Assert.ThrowsAnyAsync<Exception>(() => connecting);
+        await passing.WaitAsync(Silence);
+        connected.Close();
+        await cluster[1].WaitForLogAsync("another process answers for it");
     }
 
     private static async Task AttackAsync(IClusterClient client, TestCluster cluster)
@@ -138,12 +118,12 @@ public sealed class IntruderTests
         Assert.Equal(view.Epoch, Assert.Single((await node.GetStatusAsync()).Partitions).View.Epoch);
     }
 
-    private static async Task<IHost> ConnectAsync(TestCluster cluster, PeerIdentity? identity)
+    private static async Task<IHost> ConnectAsync(TestCluster cluster, PeerIdentity? identity, IPEndPoint? through = null)
     {
         var guard = new ConnectionGuard(cluster.Id, TimeProvider.System, NullLogger<ConnectionGuard>.Instance);
         IHost host = Host.CreateDefaultBuilder().UseOrleansClient(client =>
         {
-            client.UseStaticClustering(new IPEndPoint(cluster[1].Address, cluster.SiloGatewayPort));
+            client.UseStaticClustering(through ?? new IPEndPoint(cluster[1].Address, cluster.SiloGatewayPort));
             client.Configure<ClusterOptions>(options => options.ClusterId = options.ServiceId = cluster.Id);
             client.UseConnectionRetryFilter(static (_, _) => Task.FromResult(false));
             if (identity is not null)

@@ -1,6 +1,6 @@
 namespace Diststore.SystemTests;
 
-/// <summary>The connection of its own that the primary has to the other master, between machines and with TLS.</summary>
+/// <summary>The connection of its own that the primary has to the other master, between machines.</summary>
 [Trait("Category", "long")]
 public sealed class MasterConnectionTests
 {
@@ -9,10 +9,8 @@ public sealed class MasterConnectionTests
     public async Task It_is_open_to_each_new_secondary_after_the_former_one_was_cut_off()
     {
         Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
-        using var directory = new TempDirectory();
-        string[] tls = await CreateCertificatesAsync(directory.Path);
         using Lan lan = Lan.Create(3);
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, Lan = lan, Settings = tls });
+        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, Lan = lan });
         await cluster[1].Http.PostUntilDoneAsync("key", "first", cluster.Tails);
         var opened = new Dictionary<string, int>(); // connections so far, by both ends
         for (int round = 0; round < 3; round++)
@@ -47,18 +45,5 @@ public sealed class MasterConnectionTests
         }
 
         Assert.Equal("after 2", (await cluster[2].Http.ReadStrongAsync("key")).Text);
-    }
-
-    private static async Task<string[]> CreateCertificatesAsync(string directory)
-    {
-        string folder = Path.Combine(directory, "trial");
-        (int code, string output) = await ChildProcess.RunAsync(
-            directory, [.. Programs.Cli, "certificates", folder, "--silo", "node=127.0.0.1", "--gateway", "web=127.0.0.1"]);
-        Assert.True(code == 0, output);
-        return
-        [
-            "Security:Tls:Mode=Require", $"Security:Tls:CertificateFile={folder}/node.pem", $"Security:Tls:KeyFile={folder}/node-key.pem",
-            $"Security:Tls:CaFile={folder}/ca.pem",
-        ];
     }
 }

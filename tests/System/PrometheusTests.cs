@@ -216,7 +216,7 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
 
     private void IssueCertificate(int days)
     {
-        IssuedCertificate issued = _authority.Issue("node", ["localhost"], null, DateTimeOffset.UtcNow.AddDays(-1), DateTimeOffset.UtcNow.AddDays(days));
+        IssuedCertificate issued = _authority.Issue("node", ["localhost"], DateTimeOffset.UtcNow.AddDays(-1), DateTimeOffset.UtcNow.AddDays(days));
         File.WriteAllText(CertificateFile, issued.Certificate + "\n" + issued.Key);
         if (!OperatingSystem.IsWindows())
         {

@@ -40,10 +40,9 @@ internal sealed class TrialAuthority : IDisposable
     /// <summary>Issues a certificate for servers and clients.</summary>
     /// <param name="name">The common name.</param>
     /// <param name="hosts">Host names and IP addresses.</param>
-    /// <param name="uri">The URI of a role, or <see langword="null"/>.</param>
     /// <param name="notBefore">The beginning of its validity.</param>
     /// <param name="notAfter">The end of its validity.</param>
-    public IssuedCertificate Issue(string name, IEnumerable<string> hosts, string? uri, DateTimeOffset notBefore, DateTimeOffset notAfter)
+    public IssuedCertificate Issue(string name, IEnumerable<string> hosts, DateTimeOffset notBefore, DateTimeOffset notAfter)
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         CertificateRequest request = Request(name, key);
@@ -58,11 +57,6 @@ internal sealed class TrialAuthority : IDisposable
             {
                 names.AddDnsName(host);
             }
-        }
-
-        if (uri is not null)
-        {
-            names.AddUri(new Uri(uri));
         }
 
         request.CertificateExtensions.Add(names.Build());

@@ -17,9 +17,12 @@ internal sealed class CertificatesCommand : ExampleCommand
         HelpName = "FOLDER",
     };
 
-    private readonly Option<string[]> _silos = Names("--silo", "Certificate for a silo, and for HTTPS at these hosts and addresses.");
-    private readonly Option<string[]> _gateways = Names("--gateway", "Certificate for a gateway, and for HTTPS at these hosts and addresses.");
-    private readonly Option<string[]> _servers = Names("--https", "Certificate for HTTPS only, also for clients.");
+    private readonly Option<string[]> _names = new("--https")
+    {
+        Description = "Certificate for a server at these hosts and addresses, or for a client. Repeat it for several.",
+        HelpName = "NAME[=HOST,...]",
+    };
+
     private readonly Option<int> _days = new("--days")
     {
         Description = $"Days until the certificates expire, up to {MaxDays}.",
@@ -29,12 +32,12 @@ internal sealed class CertificatesCommand : ExampleCommand
 
     public CertificatesCommand(SharedOptions shared, Terminal terminal)
         : base(
-            "certificates", "Create a CA and certificates for trials.", terminal,
-            "diststore certificates trial --silo a=10.0.0.11 --silo b=10.0.0.12 --gateway web=10.0.0.20,shop.example.org",
+            "certificates", "Create a CA and certificates to try HTTPS.", terminal,
+            "diststore certificates trial --https a=10.0.0.11 --https web=10.0.0.20,shop.example.org",
             "diststore certificates trial --https ann")
     {
         _shared = shared;
-        AddParameters(_folder, _silos, _gateways, _servers, _days);
+        AddParameters(_folder, _names, _days);
     }
 
     /// <inheritdoc/>
@@ -42,15 +45,10 @@ internal sealed class CertificatesCommand : ExampleCommand
     {
         string folder = parsed.GetRequiredValue(_folder);
         int days = parsed.GetValue(_days);
-        Wanted[] all =
-        [
-            .. Parse(parsed.GetValue(_silos), "urn:diststore:silo"),
-            .. Parse(parsed.GetValue(_gateways), "urn:diststore:gateway"),
-            .. Parse(parsed.GetValue(_servers), null),
-        ];
+        Wanted[] all = [.. Parse(parsed.GetValue(_names))];
         if (all.Length == 0 || days is < 1 or > MaxDays)
         {
-            throw new UsageException($"name at least one certificate with --silo, --gateway or --https, and 1 to {MaxDays} --days");
+            throw new UsageException($"name at least one certificate with --https, and 1 to {MaxDays} --days");
         }
 
         bool isNew = !File.Exists(PathOf(folder, AuthorityName));
@@ -77,7 +75,7 @@ internal sealed class CertificatesCommand : ExampleCommand
 
         foreach (Wanted one in all)
         {
-            Write(folder, one.Name, authority.Issue(one.Name, one.Hosts, one.Uri, start, end));
+            Write(folder, one.Name, authority.Issue(one.Name, one.Hosts, start, end));
         }
 
         await Terminal.Text.WriteLineAsync(_shared.OutputOf(parsed, Terminal) == OutputKind.Json
@@ -86,17 +84,11 @@ internal sealed class CertificatesCommand : ExampleCommand
         return ExitCode.Success;
     }
 
-    private static Option<string[]> Names(string name, string description) => new(name)
-    {
-        Description = $"{description} Repeat it for several.",
-        HelpName = "NAME[=HOST,...]",
-    };
-
     private static string PathOf(string folder, string name) => Path.Combine(folder, $"{name}.pem");
 
     private static string KeyPathOf(string folder, string name) => Path.Combine(folder, $"{name}-key.pem");
 
-    private static IEnumerable<Wanted> Parse(string[]? given, string? uri)
+    private static IEnumerable<Wanted> Parse(string[]? given)
     {
         foreach (string text in given ?? [])
         {
@@ -107,7 +99,7 @@ internal sealed class CertificatesCommand : ExampleCommand
                 throw new UsageException($"'{name}' is not a name of 1 to {MaxNameLength} letters, digits, dots, dashes or underscores");
             }
 
-            yield return new Wanted(name, hosts.Length > 0 ? hosts : [name], uri);
+            yield return new Wanted(name, hosts.Length > 0 ? hosts : [name]);
         }
     }
 
@@ -144,5 +136,5 @@ internal sealed class CertificatesCommand : ExampleCommand
         file.WriteLine(text);
     }
 
-    private sealed record Wanted(string Name, string[] Hosts, string? Uri);
+    private sealed record Wanted(string Name, string[] Hosts);
 }

@@ -22,12 +22,6 @@ public sealed record SettingFile(string Setting, string Path);
 /// </remarks>
 public sealed class CertificateFiles
 {
-    /// <summary>The URI that identifies the certificate of a silo.</summary>
-    public const string SiloUri = "urn:diststore:silo";
-
-    /// <summary>The URI that identifies the certificate of a gateway.</summary>
-    public const string GatewayUri = "urn:diststore:gateway";
-
     // Bytes of one file. A system's list of all public CAs has about 220 KiB.
     private const int MaxBytes = 512 * 1024;
 
@@ -115,11 +109,10 @@ public sealed class CertificateFiles
     /// </summary>
     /// <param name="certificate">The peer's certificate, or <see langword="null"/> if it sent none.</param>
     /// <param name="received">The callback's chain. It has the intermediate certificates that the peer sent.</param>
-    /// <param name="uri">A required URI in the subject alternative names, such as <see cref="SiloUri"/>.</param>
     /// <returns>The reason to refuse the peer, without a final period, or <see langword="null"/>.</returns>
-    public string? FindPeerProblem(X509Certificate? certificate, X509Chain? received, string? uri = null) =>
+    public string? FindPeerProblem(X509Certificate? certificate, X509Chain? received) =>
         _loaded.Authorities is not { } authorities ? throw new InvalidOperationException($"{Setting} has no CAs.")
-        : certificate is X509Certificate2 peer ? PeerCertificate.FindProblem(peer, received?.ChainPolicy, authorities, uri, _time.GetUtcNow())
+        : certificate is X509Certificate2 peer ? PeerCertificate.FindProblem(peer, received?.ChainPolicy, authorities, _time.GetUtcNow())
         : "it sent no certificate";
 
     /// <summary>Loads changed files. Ignores a change that is too new, because a file could still be written.</summary>

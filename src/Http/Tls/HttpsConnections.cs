@@ -60,7 +60,7 @@ internal sealed partial class HttpsConnections(
 
     private SslServerAuthenticationOptions OptionsFor(ConnectionContext connection)
     {
-        SslServerAuthenticationOptions options = certificates.ForServer(clientUri: null, problem => OnRefused(connection.RemoteEndPoint, problem));
+        SslServerAuthenticationOptions options = certificates.ForServer(problem => OnRefused(connection.RemoteEndPoint, problem));
         options.AllowRenegotiation = false; // RFC 9113, section 9.2.1
         options.ApplicationProtocols = TryBeginHttp2(connection)
             ? [SslApplicationProtocol.Http2, SslApplicationProtocol.Http11]

@@ -34,7 +34,7 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
         ? [.. Case.All.Select(static one => one.Name).Where(name => Regex.IsMatch(name, pattern))]
         : [.. Usual];
 
-    [Theory]
+    [SkippableTheory]
     [MemberData(nameof(Chosen))]
     public async Task No_damage_shows_a_wrong_value_or_loses_what_a_disk_still_has(string name) =>
         output.WriteLine($"{name}: {await rig.RunAsync(Case.All.Single(one => one.Name == name))}");
@@ -87,11 +87,8 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
             int[] logged = [.. damaged.Select(static node => node.Process.Output.Length)];
             for (int i = 0; i < damaged.Length; i++)
             {
-                if (one.File.Find(_cluster.DataOf(damaged[i])) is not { } file)
-                {
-                    return "no such file";
-                }
-
+                string? file = one.File.Find(_cluster.DataOf(damaged[i]));
+                Skip.If(file is null, "the engine has no such file now");
                 StoreFile.Harm(file, one.Damage, (i + 1) / 3.0);
             }
 
@@ -128,6 +125,7 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
         {
             await _savedKeys.WriteAsync(_cluster[1].Http, KnownKeys.Numbered("small", 0, Small), "first ", _cluster.Tails, length: 200);
             await _savedKeys.WriteAsync(_cluster[1].Http, KnownKeys.Numbered("long", 0, Long), "first ", _cluster.Tails, length: 5000);
+            await HttpApi.UntilKnownAsync(() => _cluster[1].Http.SendAsync(HttpMethod.Put, "/v1/kv/expires?ttl=86400", new StringContent("1")));
             await _cluster.WaitForTwoMastersAsync(_cluster[1], Deadline);
             Parallel.ForEach(_cluster.Nodes, static node => node.Kill());
             Start(); // writes tables

@@ -65,6 +65,12 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
         using var copies = new TempDirectory();
         string copy = Path.Combine(copies.Path, "data");
         (SiloProcess newer, SiloProcess older) = await CopySecondaryAsync(cluster, copy);
+        bool restoresVoter = withVoter && Directory.Exists(Path.Combine(copy, "voter"));
+        if (restoresVoter)
+        {
+            await Task.Delay(Stored); // polls: the voters store the position of the last write, so that the copy of the voter is older too
+        }
+
         await keys.WriteAsync(newer.Http, KnownKeys.Numbered("key", 0, Keys / 2), $"after {round}", cluster.Tails);
         await keys.WriteAsync(newer.Http, KnownKeys.Numbered("key", Keys / 2, Keys / 4), null, cluster.Tails);
         await keys.WriteAsync(newer.Http, KnownKeys.Numbered("key", Keys, Keys / 4), $"new in {round}", cluster.Tails);
@@ -77,7 +83,7 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
         await RollBackAsync(cluster.DataOf(older), copy, withVoter);
         SiloProcess[] others = [.. cluster.Nodes.Where(node => node != newer)];
         Array.ForEach(others, static node => node.Start());
-        Outcome outcome = await ObserveAsync(cluster, keys, newer, mayElect: atOnce, mayLackVoters: withVoter);
+        Outcome outcome = await ObserveAsync(cluster, keys, newer, mayElect: atOnce && !(restoresVoter && others.Length == 2), mayLackVoters: withVoter);
         newer.Start();
         await Task.WhenAll(cluster.Nodes.Select(static node => node.WaitUntilReadyAsync()));
         await cluster.WaitUntilCompleteAsync();

@@ -36,6 +36,9 @@ internal sealed class OwnKeysWriter(int number, UpNodes nodes, int padding = 0)
     /// <summary>The number of acknowledged writes.</summary>
     public int Acknowledged => Volatile.Read(ref _acknowledged);
 
+    /// <summary>The last write that failed at a node that is up, or <see langword="null"/>.</summary>
+    public string? LastFailure { get; private set; }
+
     /// <summary>Writes until cancelled.</summary>
     public async Task RunAsync(CancellationToken stop)
     {
@@ -45,7 +48,12 @@ internal sealed class OwnKeysWriter(int number, UpNodes nodes, int padding = 0)
             OwnKey[] usable = [.. _keys.Where(static key => !key.IsOutcomeUnknown)];
             OwnKey key = usable.Length < KeysAtOnce ? New() : usable[random.Next(usable.Length)];
             SiloProcess[] up = nodes.Up;
-            await WriteAsync(up[random.Next(up.Length)].Http, key, deletes: key.Attempted > 0 && random.Next(5) == 0);
+            SiloProcess node = up[random.Next(up.Length)];
+            Answer? answer = await WriteAsync(node.Http, key, deletes: key.Attempted > 0 && random.Next(5) == 0);
+            if (key.IsOutcomeUnknown && nodes.Up.Contains(node))
+            {
+                LastFailure = $"{node.Name}: {answer?.ToString() ?? "no answer"}";
+            }
         }
     }
 
@@ -92,7 +100,7 @@ internal sealed class OwnKeysWriter(int number, UpNodes nodes, int padding = 0)
         return key;
     }
 
-    private async Task WriteAsync(HttpApi http, OwnKey key, bool deletes)
+    private async Task<Answer?> WriteAsync(HttpApi http, OwnKey key, bool deletes)
     {
         int attempt = ++key.Attempted;
         if (deletes)
@@ -120,5 +128,7 @@ internal sealed class OwnKeysWriter(int number, UpNodes nodes, int padding = 0)
         {
             key.IsOutcomeUnknown = true;
         }
+
+        return answer;
     }
 }

@@ -38,6 +38,9 @@ internal sealed record ClusterShape
 
     /// <summary>More settings for every node, as <c>Section:Name=value</c> below <c>Diststore:</c>.</summary>
     public IReadOnlyList<string> Settings { get; init; } = [];
+
+    /// <summary>Returns more settings for one node, by its name.</summary>
+    public Func<string, IReadOnlyList<string>> SettingsOf { get; init; } = static _ => [];
 }
 
 /// <summary>
@@ -79,11 +82,12 @@ internal sealed class TestCluster : IAsyncDisposable
         [
             voter is null ? Join(addresses.Take(Voters), ports[5]) : $"Cluster:Join={voter.Address}",
             $"Cluster:Port={ports[5]}", $"Cluster:Id={Id}", $"Silo:Port={ports[1]}", $"Silo:GatewayPort={ports[2]}", $"Multicast:Port={ports[3]}",
-            .. shape.Key is { } key ? [$"Security:ClusterKey={key}"] : Array.Empty<string>(), .. shape.Settings,
+            .. shape.Settings,
         ];
         (_http, _nodeSettings) = (http, settings);
         _nodes = [.. addresses.Select((address, index) => (address, index, name: $"node-{index + 1:00}")).Select(node => new SiloProcess(
-            node.name, node.address, http, _directory.Path, settings, shape.Lan?.Machines[node.index] ?? shape.Network, shape.Prefix(node.name)))];
+            node.name, node.address, http, _directory.Path, [.. KeySetting(shape.Key), .. settings, .. shape.SettingsOf(node.name)],
+            shape.Lan?.Machines[node.index] ?? shape.Network, shape.Prefix(node.name)))];
     }
 
     /// <summary>The name of the cluster.</summary>
@@ -160,10 +164,11 @@ internal sealed class TestCluster : IAsyncDisposable
     /// <summary>
     /// Creates another node in the network of the others without starting it. It is not in <see cref="Nodes"/>.
     /// </summary>
-    public SiloProcess Another(string name, string address, string? directory = null, IReadOnlyList<string>? prefix = null, params string[] settings)
+    public SiloProcess Another(
+        string name, string address, string? directory = null, IReadOnlyList<string>? prefix = null, string? key = Key, params string[] settings)
     {
         var node = new SiloProcess(
-            name, IPAddress.Parse(address), _http, directory ?? _directory.Path, [.. _nodeSettings, .. settings], _network, prefix ?? []);
+            name, IPAddress.Parse(address), _http, directory ?? _directory.Path, [.. KeySetting(key), .. _nodeSettings, .. settings], _network, prefix ?? []);
         _others.Add(node);
         return node;
     }
@@ -264,6 +269,8 @@ internal sealed class TestCluster : IAsyncDisposable
 
     /// <summary>Returns the last lines of every node, for failure messages.</summary>
     public string Tails() => string.Join('\n', _nodes.Select(static node => $"--- {node.Name}\n{node.Tail}"));
+
+    private static string[] KeySetting(string? key) => key is null ? [] : [$"Security:ClusterKey={key}"];
 
     private static NetworkNamespace? NetworkOf(ClusterShape shape) => shape.Lan?.Server ?? shape.Network;
 
