@@ -34,6 +34,7 @@ public sealed class DataDirectory : IDisposable
     private const int BootIdAt = 4 * NumberBytes;
     private const int WatermarkBytes = BootIdAt + 16;
 
+    private const int MaxNewLogBytes = 256; // a new store's log has only its identity
     private const string ManifestPrefix = "MANIFEST-";
 
     // All files except the lock. The watermark is deleted last: until then the folder is recognized as the remains of a
@@ -67,6 +68,10 @@ public sealed class DataDirectory : IDisposable
         File.Exists(Path.Combine(_path, WatermarkName))
         || Directory.EnumerateFiles(_path, "*.sst").Any()
         || Directory.EnumerateFiles(_path, "*.log").Any();
+
+    /// <summary>True if the engine's files have more than a new store has. Such a folder is never the remains of an interrupted creation.</summary>
+    public bool HasData =>
+        Directory.EnumerateFiles(_path, "*.sst").Any() || new DirectoryInfo(_path).EnumerateFiles("*.log").Sum(static log => log.Length) > MaxNewLogBytes;
 
     /// <summary>The length of the engine's manifest as recorded last, in bytes. It grows with each new or deleted table file.</summary>
     public long ManifestLength { get; private set; }
@@ -262,6 +267,7 @@ public sealed class DataDirectory : IDisposable
 
         RandomAccess.Write(_watermark, bytes, 0);
         MarkManifest();
+        RandomAccess.FlushToDisk(_watermark);
     }
 
     /// <summary>Records the last synced write. Does not sync the watermark, as an older one is also correct.</summary>

@@ -129,7 +129,7 @@ public static class DiststoreSiloBuilderExtensions
             Texts = new OperatorTexts(
                 $"{nameof(DiststoreOptions)}.{nameof(options.NodeName)}",
                 $"{nameof(DiststoreOptions)}.{nameof(options.DataPath)}",
-                "If the data of this node does not count, delete its directory, and the node joins."),
+                "This node may have the newer data. If you move its directory elsewhere, it joins without that data."),
         };
     }
 

@@ -85,6 +85,14 @@ public sealed class KeptStores(RocksStoreOptions options) : IDisposable
         Keep(KeptReason.Damaged, text, id, state);
     }
 
+    /// <inheritdoc cref="IKeptStores.Describe"/>
+    public void Describe(KeptStore store)
+    {
+        ArgumentNullException.ThrowIfNull(store);
+        Write(store, ReadFile(store.Name).HasLocalEntries, description => _folders.WriteDescription(store.Name, description));
+        _known = [];
+    }
+
     /// <inheritdoc cref="IKeptStores.Delete"/>
     public void Delete(KeptStore store)
     {
@@ -136,9 +144,7 @@ public sealed class KeptStores(RocksStoreOptions options) : IDisposable
         }
 
         // This comes last, so that an interrupted repair starts again.
-        bool hasLocalEntries = ReadFile(damaged.Name).HasLocalEntries;
-        Write(damaged with { Repair = attempt }, hasLocalEntries, description => _folders.WriteDescription(damaged.Name, description));
-        _known = [];
+        Describe(damaged with { Repair = attempt });
         return (attempt, isUsed);
     }
 

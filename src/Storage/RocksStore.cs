@@ -102,6 +102,9 @@ public sealed partial class RocksStore : IStore, IBackupSource, IDiskMonitor, IK
     void IKeptStores.Keep(KeptReason reason, string text) => _kept.Keep(reason, text, Id, State);
 
     /// <inheritdoc/>
+    void IKeptStores.Describe(KeptStore store) => _kept.Describe(store);
+
+    /// <inheritdoc/>
     void IKeptStores.Delete(KeptStore store) => _ = Task.Run(() =>
     {
         try

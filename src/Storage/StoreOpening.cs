@@ -27,7 +27,8 @@ internal static class StoreOpening
         }
 
         (long watermark, bool isManifestCut) = ReadWatermark(path, directory);
-        if (watermark == 0 && !HasAllFamilies(path))
+        bool mayBeNew = watermark == 0 && !directory.HasData;
+        if (mayBeNew && !HasAllFamilies(path))
         {
             return true; // the process ended while it created the store
         }
@@ -43,7 +44,7 @@ internal static class StoreOpening
         if (identity is null)
         {
             // Without any writes, the process ended while it created the store.
-            return sequence == 0 && watermark == 0 ? true : throw Damaged(path, "its identity is missing, as after an interrupted restore");
+            return sequence == 0 && mayBeNew ? true : throw Damaged(path, "its identity is missing, as after an interrupted restore");
         }
 
         int format = Read(path, () => MetaRows.ReadFormat(identity));
@@ -65,7 +66,7 @@ internal static class StoreOpening
             ? false
             : throw new StoreOpenException(
                 StoreOpenProblem.Truncated,
-                $"the log in the data directory {path} was cut off: it ends at write {sequence} but reached write {watermark}");
+                $"the log in the data directory {path} was cut off or is damaged: only {sequence} of its {watermark} records can be read");
     }
 
     /// <summary>Opens the store for writing, and creates it if it is new.</summary>

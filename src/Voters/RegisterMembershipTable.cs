@@ -7,9 +7,9 @@ namespace Diststore.Voters;
 /// row changes the table's version anyway.
 /// </summary>
 /// <param name="register">The register.</param>
-/// <param name="isMaster">Returns whether this node acts as a master.</param>
+/// <param name="storeId">Returns the id of this node's store.</param>
 /// <param name="stopping">Cancelled when this silo begins to stop.</param>
-public sealed class RegisterMembershipTable(RegisterClient register, Func<bool> isMaster, CancellationToken stopping) : IMembershipTable
+public sealed class RegisterMembershipTable(RegisterClient register, Func<Guid> storeId, CancellationToken stopping) : IMembershipTable
 {
     // The last nodes of a cluster stop without a majority. Orleans would try to sign off until the time for the stop is over.
     private static readonly TimeSpan s_signOffTimeout = TimeSpan.FromSeconds(1);
@@ -50,7 +50,7 @@ public sealed class RegisterMembershipTable(RegisterClient register, Func<bool> 
     public Task UpdateIAmAlive(MembershipEntry entry)
     {
         ArgumentNullException.ThrowIfNull(entry);
-        return register.ReportAliveAsync(new SignOfLife(entry.SiloAddress.ToParsableString(), entry.IAmAliveTime, isMaster()));
+        return register.ReportAliveAsync(new SignOfLife(entry.SiloAddress.ToParsableString(), entry.IAmAliveTime, storeId()));
     }
 
     private async Task<T> UnlessAloneAsync<T>(Func<Task<T>> call, T? alone)

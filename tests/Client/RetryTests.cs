@@ -20,6 +20,18 @@ public sealed partial class RetryTests
     }
 
     [Fact]
+    public async Task The_reason_of_a_server_is_reported_although_later_addresses_refuse_the_connection()
+    {
+        Script script = Enumerable.Range(0, 1000).Aggregate(new Script().Refuses(503, "nothing-done"), static (next, _) => next.NoConnection());
+        using DiststoreClient client = script.Client();
+
+        DiststoreUnavailableException failure = await Assert.ThrowsAsync<DiststoreUnavailableException>(() => client.GetAsync("k"));
+
+        Assert.Equal(DiststoreProblem.NothingDone, failure.Problem);
+        Assert.True(script.Sent.Count > 1);
+    }
+
+    [Fact]
     public async Task A_write_is_sent_again_with_the_same_key_and_the_same_body()
     {
         Script script = new Script().Refuses(503, "outcome-unknown").Loses().NoConnection().Refuses(500, "failed").Answers(502, "<html>")

@@ -14,7 +14,7 @@ namespace Diststore.Cluster.Tests;
 public sealed class MembershipTableRepairTests
 {
     private readonly IMembershipTable _table =
-        new RegisterMembershipTable(new LoneVoter(NullLoggerFactory.Instance).Register, static () => false, CancellationToken.None);
+        new RegisterMembershipTable(new LoneVoter(NullLoggerFactory.Instance).Register, static () => Guid.Empty, CancellationToken.None);
 
     private readonly LocalSilo _local = new(
         Options.Create(new SiloOptions { SiloName = "a" }),

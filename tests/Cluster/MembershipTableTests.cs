@@ -143,7 +143,7 @@ public sealed class LoneVoterMembershipTableTests : MembershipTableContract
     public override Task DisposeAsync() => Task.CompletedTask;
 
     internal override Task<IMembershipTable> CreateAsync() => Task.FromResult<IMembershipTable>(
-        new RegisterMembershipTable(new LoneVoter(NullLoggerFactory.Instance).Register, static () => false, CancellationToken.None));
+        new RegisterMembershipTable(new LoneVoter(NullLoggerFactory.Instance).Register, static () => Guid.Empty, CancellationToken.None));
 }
 
 public sealed class RegisterMembershipTableTests : MembershipTableContract
@@ -155,6 +155,6 @@ public sealed class RegisterMembershipTableTests : MembershipTableContract
     internal override async Task<IMembershipTable> CreateAsync()
     {
         _voters = await VoterGroup.StartAsync();
-        return new RegisterMembershipTable(_voters.Register(), static () => false, CancellationToken.None);
+        return new RegisterMembershipTable(_voters.Register(), static () => Guid.Empty, CancellationToken.None);
     }
 }

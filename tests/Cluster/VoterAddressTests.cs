@@ -31,6 +31,16 @@ public sealed class VoterAddressTests
     }
 
     [Fact]
+    public async Task A_voter_at_an_address_that_is_not_listed_gives_up_its_former_one()
+    {
+        await using VoterGroup voters = await VoterGroup.StartAsync();
+        await voters.StopAsync(0);
+        voters.Address = "127.0.0.2";
+        await voters.StartAsync(0);
+        Assert.Contains((await voters.Register(1).GetAsync()).Voters.Members, static voter => voter.Address.StartsWith("127.0.0.2:", StringComparison.Ordinal));
+    }
+
+    [Fact]
     public async Task A_voter_is_not_replaced_by_itself()
     {
         await using VoterGroup voters = await VoterGroup.StartAsync();

@@ -207,7 +207,8 @@ public sealed class VoterProcessTests
     [InlineData("nothing", -1, null)]
     [InlineData("nothing", 1, null)]
     [InlineData("a write", 1, "its last write is from ")]
-    [InlineData("a live master", -1, "old is the primary")]
+    [InlineData("a live master", -1, "the master old runs with its data")]
+    [InlineData("a view in an empty register", -1, "new was elected just now")]
     [InlineData("an election", -1, "new was elected just now")]
     public async Task A_restored_store_does_not_replace_newer_data(string since, int hours, string? reason)
     {
@@ -221,7 +222,11 @@ public sealed class VoterProcessTests
             await views.ReadAsync(), view, new CommittedLog(view.History, new LogPosition(7, 1), DateTimeOffset.UtcNow.AddHours(hours))));
         MasterView old = ViewOf("old");
         MasterView restored = ViewOf(settings.NodeName);
-        await StoreAsync(old);
+        Guid live = since == "a live master" ? old.Primary.StoreId : Guid.NewGuid();
+        if (since != "a view in an empty register")
+        {
+            await StoreAsync(old);
+        }
 
         await voters.StopAsync(0);
         VotersCluster.BeginWith(restored, settings);
@@ -234,9 +239,9 @@ public sealed class VoterProcessTests
         Task joining = JoinAsync();
         for (int second = 0; since != "nothing" && !joining.IsCompleted; second++)
         {
-            await voters.Register(1).ReportAliveAsync(new SignOfLife("old", DateTime.UnixEpoch.AddSeconds(second), IsMaster: since == "a live master"));
+            await voters.Register(1).ReportAliveAsync(new SignOfLife("old", DateTime.UnixEpoch.AddSeconds(second), live));
             await Task.Delay(TimeSpan.FromSeconds(1)); // polls: live nodes report again and again
-            if (since == "an election" && second == 2)
+            if (since is "an election" or "a view in an empty register" && second == 2)
             {
                 await StoreAsync(ViewOf("new"));
             }

@@ -3,7 +3,7 @@ namespace Diststore.Core.Tests;
 /// <summary>Failover decisions: a view and rounds of ping replies give the next view.</summary>
 public sealed class FailoverPolicyTests
 {
-    private static readonly Guid History = Guid.NewGuid(), Fresh = Guid.NewGuid(), Cluster = Guid.NewGuid();
+    private static readonly Guid History = Guid.NewGuid(), Fresh = new("00000007-0000-4000-8000-000000000000"), Cluster = Guid.NewGuid();
     private static readonly TimeSpan Tick = MasterRegistry.TickPeriod;
     private static readonly DateTimeOffset Clock = new(2026, 1, 2, 3, 4, 5, TimeSpan.Zero);
     private static readonly MasterId A = Id("a"), B = Id("b"), C = Id("c"), D = Id("d");
@@ -44,12 +44,12 @@ public sealed class FailoverPolicyTests
         ["both are back, the longer log becomes the primary"] = new(
             Pair,
             [[Ping(Anew(A)) with { Last = new LogPosition(5, 8) }, Ping(Anew(B)) with { Last = new LogPosition(5, 9) }]],
-            "6 b, learner a: the masters restarted"),
+            "1013 b, learner a: the masters restarted"),
         ["one of both is back, the other is waited for"] = new(Pair, [[Ping(Anew(B))], .. Rounds(9, Ping(Anew(B)))], null, Members: ["a", "b"]),
         ["one of both is back, the other has been waited for"] = new(
-            Pair, Rounds(11, Ping(Anew(B))), "6 b: all masters had stopped, and only this one is back", Members: ["b"]),
+            Pair, Rounds(11, Ping(Anew(B))), "1013 b: all masters had stopped, and only this one is back", Members: ["b"]),
         ["one of both is back, and its log reaches the committed position"] = new(
-            Pair, Rounds(11, Back(B, 5, 20)), "6 b: all masters had stopped, and only this one is back", Members: ["b"], Committed: At(History, 5, 20)),
+            Pair, Rounds(11, Back(B, 5, 20)), "1013 b: all masters had stopped, and only this one is back", Members: ["b"], Committed: At(History, 5, 20)),
         ["one of both is back without committed writes"] = new(
             Pair, Rounds(30, Back(B, 5, 19)), null, Members: ["b"], Committed: At(History, 5, 20)),
         ["one of both is back with a longer log of an earlier epoch"] = new(
@@ -57,15 +57,15 @@ public sealed class FailoverPolicyTests
         ["one of both is back with data of another history"] = new(
             Pair, Rounds(30, Back(B, 9, 90) with { History = Fresh }), null, Members: ["b"], Committed: At(History, 5, 20)),
         ["the committed position is of a former history"] = new(
-            Pair, Rounds(11, Back(B, 5, 19)), "6 b: all masters had stopped, and only this one is back", Members: ["b"], Committed: At(Fresh, 5, 20)),
+            Pair, Rounds(11, Back(B, 5, 19)), "1013 b: all masters had stopped, and only this one is back", Members: ["b"], Committed: At(Fresh, 5, 20)),
         ["both are back, and only one reaches the committed position"] = new(
-            Pair, [[Back(A, 5, 20), Back(B, 4, 90)]], "6 a, learner b: the masters restarted", Committed: At(History, 5, 20)),
+            Pair, [[Back(A, 5, 20), Back(B, 4, 90)]], "1013 a, learner b: the masters restarted", Committed: At(History, 5, 20)),
         ["the primary is lost, and the secondary lacks committed writes"] = new(
             Pair, [[Ping(A), Ping(B)], .. Rounds(9, Ping(B) with { Last = new LogPosition(5, 19) })], null, Committed: At(History, 5, 20)),
         ["stores in memory are gone, with committed writes"] = new(
             InMemory(Pair), [[Ping(C)]], "6 c of another history: all masters lost their data", Members: ["c"], Committed: At(History, 5, 20)),
         ["one is back under another name"] = new(
-            Pair, [[Ping(Anew(A, "z")), Ping(Anew(B))]], "6 b, learner z: the masters restarted", Members: ["b", "z"]),
+            Pair, [[Ping(Anew(A, "z")), Ping(Anew(B))]], "1013 b, learner z: the masters restarted", Members: ["b", "z"]),
         ["both are lost, a learner does not follow"] = new(Learning, [[Ping(A), Ping(B)], .. Rounds(5, Ping(B))], null),
         ["stores in memory are gone, and no node is left"] = new(InMemory(Pair), [[]], null, Members: []),
         ["stores in memory are gone"] = new(InMemory(Pair), [[Ping(C)]], "6 c of another history: all masters lost their data", Members: ["c"]),
@@ -79,8 +79,8 @@ public sealed class FailoverPolicyTests
             Learning, [[Ping(A), Pulling(B, 1, fully: true), Holding(C) with { IsEligible = false }]], null),
         ["the owner of a reservation is back, but not eligible"] = new(
             Keeping, [[Ping(A), Small(Anew(B)), Ping(C)]], "6 a, learner c: a second master is needed"),
-        ["both are back, and one is no longer eligible"] = new(Pair, [[Small(Anew(A)), Ping(Anew(B))]], "6 b: the masters restarted"),
-        ["the only master is back, and no longer eligible"] = new(Single, [[Small(Anew(A)), Ping(C)]], "6 a, learner c: the masters restarted"),
+        ["both are back, and one is no longer eligible"] = new(Pair, [[Small(Anew(A)), Ping(Anew(B))]], "1013 b: the masters restarted"),
+        ["the only master is back, and no longer eligible"] = new(Single, [[Small(Anew(A)), Ping(C)]], "1013 a, learner c: the masters restarted"),
         ["stores in memory are gone, and no node is eligible"] = new(InMemory(Pair), [[Small(C)]], null, Members: ["c"]),
         ["a learner is lost"] = new(
             Learning, [[Ping(A), Ping(B), Ping(C)], .. Rounds(3, Ping(A), Ping(C))], "6 a, learner c: a second master is needed"),
@@ -141,7 +141,7 @@ public sealed class FailoverPolicyTests
             Keeping with { Primary = InMemory(A) }, [[Ping(InMemory(A)), Ping(C)]], "6 a, learner c: a second master is needed"),
         ["a reservation, but two masters must be in sync"] = new(
             Keeping, [[Ping(A), Ping(C)]], "6 a, learner c: a second master is needed", Settings: new RegistrySettings(MinInSync: 2)),
-        ["a reservation, and the primary has restarted"] = new(Keeping, [[Ping(Anew(A)), Ping(C)]], "6 a, learner c: the masters restarted"),
+        ["a reservation, and the primary has restarted"] = new(Keeping, [[Ping(Anew(A)), Ping(C)]], "1013 a, learner c: the masters restarted"),
         ["stores in memory are gone, and the last node has seen no view"] = new(
             InMemory(Pair), [[Ping(C) with { HighestEpoch = 0 }]], "6 c of another history: all masters lost their data", Members: ["c"]),
         ["a maintenance lasts"] = new(Maintained(B), Rounds(100, Ping(A), Ping(B)), null),

@@ -7,7 +7,10 @@ public sealed class ScenarioTests
 {
     private static readonly TimeSpan SettlingTime = TimeSpan.FromSeconds(10);
 
-    private readonly SimCluster _cluster = new(seed: 5);
+    private readonly List<string> _logged = [];
+    private readonly SimCluster _cluster;
+
+    public ScenarioTests() => _cluster = new SimCluster(seed: 5, new SimOptions { OnLogged = _logged.Add });
 
     [Fact]
     public void A_primary_that_steps_down_swaps_roles_with_the_other_master()
@@ -173,6 +176,48 @@ public sealed class ScenarioTests
         _ = other.Node!.ScrubAsync();
         _cluster.RunFor(TimeSpan.FromMinutes(4));
         Assert.Empty(damaged.Kept);
+    }
+
+    [Fact]
+    public void A_damaged_store_with_lost_writes_is_reported_and_never_deleted()
+    {
+        SimNode newer = LoseWrites(restartsBefore: false);
+        newer.DamageDisk(new HashSet<string>());
+        _cluster.StartIfDown(newer);
+        _cluster.RunFor(TimeSpan.FromMinutes(5));
+        Assert.Equal(KeptReason.LostWrites, Assert.Single(newer.Kept).Reason);
+    }
+
+    [Fact]
+    public void A_secondary_says_that_it_drops_a_write_that_it_had_not_applied_yet()
+    {
+        _cluster.AllowLosses();
+        Put("key", 1);
+        _cluster.RunFor(SettlingTime);
+        (SimNode primary, SimNode secondary) = (_cluster.Masters[0], _cluster.Masters[1]);
+        int length = primary.DiskLength;
+        Call(primary, node => node.WriteAsync(new Write("key", [2])));
+        Array.ForEach([.. _cluster.Nodes], static node => node.KillProcess());
+        Kill(_cluster.Nodes);
+        LogPosition dropped = Assert.Single(secondary.Disk.State.Pending).Last;
+
+        primary.RollBackDisk(length);
+        Array.ForEach([.. _cluster.Nodes.Except([secondary])], _cluster.StartIfDown);
+        _cluster.RunFor(SettlingTime);
+        _cluster.StartIfDown(secondary);
+        _cluster.RunFor(SettlingTime);
+        Assert.Single(_logged, line => line.Contains($"{secondary.Name}: This node drops writes from {dropped} to {dropped}", StringComparison.Ordinal));
+    }
+
+    /// <summary>The same epochs and sequences would make other writes look like the lost ones.</summary>
+    [Fact]
+    public void A_loss_is_reported_although_the_registry_has_forgotten_the_epochs_of_the_lost_writes()
+    {
+        SimNode newer = LoseWrites(restartsBefore: true);
+        _cluster.StartIfDown(newer);
+        _cluster.RunFor(3 * SettlingTime);
+        Assert.Contains(_cluster.Nodes, static node => node.Kept.Any(static store => store.Reason == KeptReason.LostWrites));
+        Assert.All(_cluster.Nodes, node => Assert.Equal(Get("key"), Get("key", node)));
     }
 
     [Fact]
@@ -362,6 +407,31 @@ public sealed class ScenarioTests
     private SimNode AnyNode => _cluster.Nodes.First(static node => node.IsResponsive);
 
     private SimNode NonMaster() => _cluster.Nodes.First(node => View.RoleOf(node.Node!.Id) == NodeRole.Copies);
+
+    // The secondary's disk and the registry's storage go back, and the cluster continues without the primary. Returns that node.
+    private SimNode LoseWrites(bool restartsBefore)
+    {
+        _cluster.AllowLosses();
+        Put("key", 1);
+        _cluster.RunFor(SettlingTime);
+        SimNode[] masters = _cluster.Masters;
+        (MasterView view, CommittedLog? committed, int length) = (View, _cluster.Storage.Committed, masters[1].DiskLength);
+        Kill(_cluster.Nodes.Except(restartsBefore ? [] : masters));
+        Array.ForEach(masters, _cluster.StartIfDown);
+        _cluster.RunFor(SettlingTime);
+        Put("key", 2);
+        _cluster.RunFor(SettlingTime);
+
+        Array.ForEach(masters, static master => master.KillProcess());
+        Kill(masters);
+        masters[1].RollBackDisk(length);
+        _cluster.Storage.Forget(view, committed);
+        Array.ForEach([.. _cluster.Nodes.Except([masters[0]])], _cluster.StartIfDown);
+        _cluster.RunFor(2 * SettlingTime);
+        Put("other", 1);
+        Put("other", 2);
+        return masters[0];
+    }
 
     // The nodes stay down until the test starts them again.
     private void Kill(params IEnumerable<SimNode> nodes)

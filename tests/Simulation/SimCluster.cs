@@ -47,7 +47,7 @@ internal sealed partial class SimCluster
         options ??= new SimOptions();
         _applied = new AppliedLog(versionsAreUnique: options.Restores);
         _pump = new Pump(seed);
-        ILoggerFactory logs = TraceLog.Open($"{(options.Durable ? "durable" : "memory")}-{seed}", () => _pump.Elapsed);
+        ILoggerFactory logs = TraceLog.Open($"{(options.Durable ? "durable" : "memory")}-{seed}", () => _pump.Elapsed, options.OnLogged);
         _log = logs.CreateLogger<SimCluster>();
         _network = new SimNetwork(_pump);
         Storage = options.UsesVoters ? new SimVoters(_pump, _network, logs) : new SimStorageServer(_pump);

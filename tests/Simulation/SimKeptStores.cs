@@ -24,6 +24,9 @@ internal sealed class SimKeptStores(Pump pump, AppliedLog applied)
         All.Add(KeptStore.Of(KeptReason.Damaged, "rows cannot be read", DateTimeOffset.UnixEpoch, id, state) with { Name = name });
     }
 
+    /// <inheritdoc cref="IKeptStores.Describe"/>
+    public void Describe(KeptStore store) => All[All.FindIndex(kept => kept.Name == store.Name)] = store;
+
     /// <summary>Returns this version from a damaged disk, applied or pending.</summary>
     public Entry? Read(KeyVersion wanted) => _damaged.Values
         .SelectMany(disk => disk.Content.State.Pending.SelectMany(static batch => batch.Entries)
@@ -57,7 +60,7 @@ internal sealed class SimKeptStores(Pump pump, AppliedLog applied)
         RepairedStore repaired = content.State.Repaired(
             content.Id, RandomIds.Create(pump.Random), CountOf(entries), isLogWhole: true, isIndexWhole: missing.Count == 0);
         var attempt = new RepairAttempt(repaired.IsComplete, missing.Count, [.. missing.Take(RepairAttempt.MaxNamed)], [.. source.Nodes]);
-        All[All.FindIndex(store => store.Name == damaged.Name)] = damaged with { Repair = attempt };
+        Describe(damaged with { Repair = attempt });
         Repaired = new SimDisk(pump, repaired.Id, durable: true, applied, new SimBackup(repaired.State, entries));
         return (attempt, IsUsed: true);
     }

@@ -20,4 +20,7 @@ internal sealed record SimOptions
 
     /// <summary>True to roll back the disk of a master once.</summary>
     public bool RollsBackDisk { get; init; }
+
+    /// <summary>Receives each line of the nodes' logs.</summary>
+    public Action<string>? OnLogged { get; init; }
 }

@@ -132,6 +132,8 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     public Task<(RepairAttempt Attempt, bool IsUsed)> RepairAsync(KeptStore damaged, IRepairSource source, CancellationToken cancellation) =>
         Kept.RepairAsync(damaged, source);
 
+    public void Describe(KeptStore store) => Kept.Describe(store);
+
     public void Delete(KeptStore store) => Kept.All.Remove(store);
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;

@@ -35,6 +35,14 @@ internal abstract class SimViewStorage(Pump pump)
     /// <summary>Returns to a view that was stored before, as a restored storage does.</summary>
     public abstract void ReturnTo(MasterView view);
 
+    /// <summary>Returns to an earlier view and its committed position, and allows the later epochs to be used again.</summary>
+    public void Forget(MasterView view, CommittedLog? committed)
+    {
+        ReturnTo(view);
+        Committed = committed;
+        All.RemoveAll(later => later.Epoch > view.Epoch);
+    }
+
     /// <summary>Checks and records a new view.</summary>
     protected void OnStored(MasterView next, bool replacesNone)
     {

@@ -10,19 +10,19 @@ namespace Diststore.Simulation;
 /// </summary>
 internal sealed class TraceLog : ILoggerFactory, ILogger
 {
-    private readonly StreamWriter _file;
+    private readonly StreamWriter? _file;
     private readonly Func<TimeSpan> _now;
+    private readonly Action<string>? _onLine;
 
-    private TraceLog(string path, Func<TimeSpan> now)
+    private TraceLog(StreamWriter? file, Func<TimeSpan> now, Action<string>? onLine) => (_file, _now, _onLine) = (file, now, onLine);
+
+    public static ILoggerFactory Open(string run, Func<TimeSpan> now, Action<string>? onLine = null)
     {
-        _file = new StreamWriter(path) { AutoFlush = true };
-        _now = now;
+        StreamWriter? file = Environment.GetEnvironmentVariable("DISTSTORE_TRACE") is { } folder
+            ? new StreamWriter(Path.Combine(Directory.CreateDirectory(folder).FullName, $"{run}.log")) { AutoFlush = true }
+            : null;
+        return file is null && onLine is null ? NullLoggerFactory.Instance : new TraceLog(file, now, onLine);
     }
-
-    public static ILoggerFactory Open(string run, Func<TimeSpan> now) =>
-        Environment.GetEnvironmentVariable("DISTSTORE_TRACE") is { } folder
-            ? new TraceLog(Path.Combine(Directory.CreateDirectory(folder).FullName, $"{run}.log"), now)
-            : NullLoggerFactory.Instance;
 
     public ILogger CreateLogger(string categoryName) => this;
 
@@ -36,8 +36,10 @@ internal sealed class TraceLog : ILoggerFactory, ILogger
     public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
     {
         string source = (TaskScheduler.Current as SimScheduler)?.Name ?? "faults";
-        _file.WriteLine(string.Create(CultureInfo.InvariantCulture, $"{_now()} {source}: {formatter(state, exception)} {exception?.Message}"));
+        string line = string.Create(CultureInfo.InvariantCulture, $"{_now()} {source}: {formatter(state, exception)} {exception?.Message}");
+        _file?.WriteLine(line);
+        _onLine?.Invoke(line);
     }
 
-    public void Dispose() => _file.Dispose();
+    public void Dispose() => _file?.Dispose();
 }

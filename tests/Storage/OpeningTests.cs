@@ -160,6 +160,17 @@ public sealed class OpeningTests : IDisposable
     }
 
     [Fact]
+    public async Task A_store_without_its_watermark_and_most_of_its_manifest_is_not_taken_for_a_new_one()
+    {
+        await MakeAsync();
+        await File.WriteAllBytesAsync(Path.Combine(_folder.Options.Path, "diststore.mark"), []);
+        string manifest = Directory.EnumerateFiles(_folder.Options.Path, "MANIFEST-*").Single();
+        await File.WriteAllBytesAsync(manifest, (await File.ReadAllBytesAsync(manifest))[..200]);
+        StoreOpenException refusal = Assert.Throws<StoreOpenException>(_folder.Open);
+        Assert.True(refusal.IsDamaged, refusal.Message);
+    }
+
+    [Fact]
     public async Task A_wiped_folder_gets_a_new_store()
     {
         Guid id = await MakeAsync();

@@ -100,7 +100,8 @@ internal sealed partial class CallRunner : IDisposable
 
                 mayBeApplied |= call.RetryCondition != RetryCondition.Always
                     && failure.Kind is (FailureKind.Unknown or FailureKind.InvalidResponse or FailureKind.ResponseTooLarge);
-                lastReason = failure.IsLate ? lastReason : (failure, _endpoints[current]);
+                bool isOutweighed = failure.Kind == FailureKind.NotSent && lastReason?.Failure.Status is not null; // a server has said why
+                lastReason = failure.IsLate || isOutweighed ? lastReason : (failure, _endpoints[current]);
                 address = IsTransient(failure.Kind) ? _endpoints.MoveOn(current) : current;
                 TimeSpan delay = _backoff.GetDelay(attempt, _endpoints.Count, failure.RetryAfter);
                 if (CanRetry(call, failure.Kind) && clock.Elapsed + delay < timeout)
@@ -120,7 +121,7 @@ internal sealed partial class CallRunner : IDisposable
 
                 // The last attempt gets only the remaining time. If it timed out, an earlier failure says more.
                 bool isCutShort = limit < _options.AttemptTimeout && failure.IsLate;
-                (failure, Uri failedAt) = isCutShort && lastReason is { } earlier ? earlier : (failure, _endpoints[current]);
+                (failure, Uri failedAt) = (isCutShort || isOutweighed) && lastReason is { } earlier ? earlier : (failure, _endpoints[current]);
                 LogFailure(call.Operation, attempt, failedAt, failure.Text);
                 operation.Ended(failedAt, failure.Status, failure.ErrorType, failure.Text);
                 throw CreateException(call, failure, mayBeApplied, attempt, failedAt);

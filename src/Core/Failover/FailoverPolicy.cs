@@ -19,7 +19,7 @@ internal static class FailoverPolicy
     /// <param name="view">The stored view.</param>
     /// <param name="detector">The observations, including the latest round of pings.</param>
     /// <param name="settings">The registry's settings.</param>
-    /// <param name="newId">A random id for a new history.</param>
+    /// <param name="newId">A random id, for a new history or a random number.</param>
     public static FailoverDecision Decide(MasterView view, FailureDetector detector, RegistrySettings settings, Guid newId)
     {
         if (view.IsContested)
@@ -132,12 +132,12 @@ internal static class FailoverPolicy
         view.Reservation is null ? null : new ViewChange(view with { Epoch = view.Epoch + 1, Reservation = null }, "the reservation has ended");
 
     // No member of the in-sync set is alive as the process that the view names.
-    private static FailoverDecision ReplaceAllMasters(MasterView view, FailureDetector detector, Guid newHistory)
+    private static FailoverDecision ReplaceAllMasters(MasterView view, FailureDetector detector, Guid newId)
     {
         List<MasterId> members = [.. view.InSyncSet.Where(member => !detector.IsStoreLost(member))];
         if (members.Count == 0)
         {
-            MasterView? first = Election.CreateFirstView([.. detector.Replies.Values], writer: null, newHistory, view.ClusterIdentity);
+            MasterView? first = Election.CreateFirstView([.. detector.Replies.Values], writer: null, newId, view.ClusterIdentity);
             return new FailoverDecision(
                 first is null ? null : new ViewChange(first with { Epoch = Math.Max(first.Epoch, view.Epoch + 1) }, "all masters lost their data"),
                 detector);
@@ -147,7 +147,7 @@ internal static class FailoverPolicy
         string reason = returned.Count == members.Count ? "the masters restarted" : "all masters had stopped, and only this one is back";
         return returned.Count == 0 || (returned.Count < members.Count && detector.OutageDuration < StoreWaitLimit)
             ? new FailoverDecision(null, detector)
-            : ElectInSync(view, returned, reason, detector);
+            : ElectInSync(view with { Epoch = ViewRecovery.SkipEpochs(view.Epoch, newId) }, returned, reason, detector);
     }
 
     // Elects the master in sync with the longest log, unless each log misses acknowledged writes.

@@ -11,6 +11,10 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
 
     private MasterId? _checked; // the last primary whose log has all that this store has applied
 
+    // What this node had persisted as the secondary when its last process ended. The primary may have acknowledged it or not.
+    private IReadOnlyList<Batch> _unconfirmed =
+        context.Store.State is { View: { OtherInSync: true } last } state && last.Other!.StoreId == context.Store.Id ? state.Pending : [];
+
     /// <summary>Repeats the check until it succeeds or a newer view is known.</summary>
     public async Task RunAsync(MasterView view)
     {
@@ -20,34 +24,84 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
         }
     }
 
-    /// <summary>Returns whether no writes were lost. If the primary cannot tell yet, this is also <see langword="false"/>.</summary>
+    /// <summary>Returns whether the node's store has no lost writes. If the primary cannot tell yet, this is also <see langword="false"/>.</summary>
     public async Task<bool> CheckAsync(MasterView view)
     {
-        LogPosition applied = context.Store.State.Applied;
-        if (!context.Self.Durable || context.KeptStores is null || applied == LogPosition.Zero || _checked == view.Primary)
+        if (!context.Self.Durable || context.KeptStores is not { } kept || _checked == view.Primary)
         {
             return true;
         }
 
-        var request = new LogRequest(view, applied);
-        LogReply? reply = await context.CallAsync(view.Primary.Name, p => p.FindInLogAsync(request), context.Settings.ReplyTimeout);
-        switch (reply?.Presence)
+        LogPosition applied = context.Store.State.Applied;
+        if (!await CheckDamagedAsync(view, kept))
         {
-            case LogPresence.Contained or LogPresence.TooOld:
-                _checked = view.Primary;
-                return true;
-            case LogPresence.Missing when views.IsNewest(view):
-                context.Log.WritesLost(applied, view.Primary.Name);
-                context.KeepStore(
-                    KeptReason.LostWrites, $"it has applied acknowledged writes through {applied}, which the primary {view.Primary.Name} does not have");
-                return false;
-            default:
-                if (reply?.View is { } newer)
-                {
-                    views.Adopt(newer);
-                }
-
-                return false;
+            return false;
         }
+
+        // A log that has the end of this one has all of it.
+        bool? hasEnd = _unconfirmed.Count > 0 && _unconfirmed[^1].Last > applied ? await HasAsync(view, _unconfirmed[^1].Last) : false;
+        bool? hasApplied = hasEnd == false ? await HasAsync(view, applied) : hasEnd;
+        if (hasApplied == false)
+        {
+            context.Log.WritesLost(applied, view.Primary.Name);
+            context.KeepStore(KeptReason.LostWrites, LossText(view, applied));
+        }
+        else if (hasApplied == true)
+        {
+            Entry[] dropped = [.. _unconfirmed.Where(batch => hasEnd == false && batch.Last > applied).SelectMany(static batch => batch.Entries)];
+            if (dropped.Length > 0)
+            {
+                context.Log.DroppingWrites(dropped[0].Version, dropped[^1].Version, view.Primary.Name);
+            }
+
+            (_checked, _unconfirmed) = (view.Primary, []);
+        }
+
+        return hasApplied == true;
+    }
+
+    private static string LossText(MasterView view, LogPosition applied) =>
+        $"it has applied acknowledged writes through {applied}, which the primary {view.Primary.Name} does not have";
+
+    // A damaged store is deleted some time later, unless it has lost writes. Returns false if the primary cannot tell yet.
+    private async Task<bool> CheckDamagedAsync(MasterView view, IKeptStores kept)
+    {
+        foreach (KeptStore damaged in kept.All.Where(static store => store.HasDamagedData).ToArray())
+        {
+            switch (await HasAsync(view, damaged.Applied))
+            {
+                case null:
+                    return false;
+                case false:
+                    context.Log.WritesLost(damaged.Applied, view.Primary.Name);
+                    kept.Describe(damaged with { Reason = KeptReason.LostWrites, Text = $"{LossText(view, damaged.Applied)}; also {damaged.Text}" });
+                    break;
+            }
+        }
+
+        return true;
+    }
+
+    // Returns whether the primary's log has a position; null if it cannot tell now.
+    private async Task<bool?> HasAsync(MasterView view, LogPosition position)
+    {
+        if (position == LogPosition.Zero)
+        {
+            return true;
+        }
+
+        var request = new LogRequest(view, position);
+        LogReply? reply = await context.CallAsync(view.Primary.Name, p => p.FindInLogAsync(request), context.Settings.ReplyTimeout);
+        if (reply?.View is { } newer)
+        {
+            views.Adopt(newer);
+        }
+
+        return reply?.Presence switch
+        {
+            LogPresence.Contained or LogPresence.TooOld => true,
+            LogPresence.Missing when views.IsNewest(view) => false,
+            _ => null,
+        };
     }
 }

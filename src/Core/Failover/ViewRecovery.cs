@@ -6,6 +6,9 @@ internal static class ViewRecovery
     // A lost view may have had successors that no node remembers. Skipping epochs ensures that none is used twice.
     private const int EpochsSkipped = 1000;
 
+    // Two restarts from the same state choose the same epoch once in so many times.
+    private const int MaxEpochsAdded = 9000;
+
     /// <summary>Returns the newest view that a node remembers, of the same history as the stored one.</summary>
     public static MasterView? HighestRemembered(IEnumerable<PingReply> replies, MasterView? stored) => replies
         .Select(static reply => reply.View)
@@ -16,6 +19,12 @@ internal static class ViewRecovery
     /// <summary>Returns an epoch that is higher than any that a lost view may have used.</summary>
     public static long NextEpoch(MasterView? known, IReadOnlyDictionary<string, PingReply> replies) =>
         Math.Max(known?.Epoch ?? 0, replies.Values.Max(static reply => reply.HighestEpoch)) + EpochsSkipped;
+
+    /// <summary>
+    /// Skips a random number of epochs, after all masters were down. Their disks and those of the voters may have gone back meanwhile. With
+    /// the next epochs again, new writes would get the versions of lost ones, and no node could notice the loss.
+    /// </summary>
+    public static long SkipEpochs(long epoch, Guid random) => epoch + EpochsSkipped + (BitConverter.ToUInt32(random.ToByteArray()) % MaxEpochsAdded);
 
     /// <summary>Returns a contested view if a node replied that was in sync in another history.</summary>
     public static ViewChange? FindConflict(MasterView view, IReadOnlyDictionary<string, PingReply> replies)

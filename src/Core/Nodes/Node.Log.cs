@@ -82,6 +82,10 @@ internal static partial class NodeLog
         "Acknowledged writes were lost: this node has applied the log through {Applied}, which {Primary} does not have. It keeps its data aside")]
     public static partial void WritesLost(this ILogger log, LogPosition applied, string primary);
 
+    [LoggerMessage(26, LogLevel.Warning,
+        "This node drops writes from {First} to {Last}, which {Primary} does not have. They were acknowledged only if a disk has gone back")]
+    public static partial void DroppingWrites(this ILogger log, LogPosition first, LogPosition last, string primary);
+
     [LoggerMessage(30, LogLevel.Warning, "No whole master is left: repairing the store that is kept in {Folder}, with what {Nodes} have")]
     public static partial void Repairing(this ILogger log, string folder, string nodes);
 

@@ -16,6 +16,9 @@ public interface IKeptStores
     /// <param name="text">The reason as a sentence without a full stop.</param>
     void Keep(KeptReason reason, string text);
 
+    /// <summary>Replaces the description of the kept store of that name.</summary>
+    void Describe(KeptStore store);
+
     /// <summary>Deletes a kept store in the background. If that fails, the store stays in <see cref="All"/>.</summary>
     void Delete(KeptStore store);
 

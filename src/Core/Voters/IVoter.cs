@@ -77,8 +77,8 @@ public sealed record VoterReply(Guid Voter, bool IsGranted, Ballot Promised, Bal
 /// <summary>A member's report that it is alive.</summary>
 /// <param name="Member">The member.</param>
 /// <param name="Time">The time at the member.</param>
-/// <param name="IsMaster">Whether it acts as a master.</param>
-public sealed record SignOfLife(string Member, DateTime Time, bool IsMaster = false);
+/// <param name="StoreId">The id of its store; empty if it has none yet.</param>
+public sealed record SignOfLife(string Member, DateTime Time, Guid StoreId = default);
 
 /// <summary>The reports that a voter has received since it started.</summary>
 /// <param name="Since">When it started, UTC. Members without a report may have reported before.</param>

@@ -1,3 +1,5 @@
+using System.Net;
+
 namespace Diststore.Core.Voters;
 
 /// <summary>
@@ -164,9 +166,12 @@ internal sealed class Proposer(VoterContext context, Voter own)
 
     /// <summary>Returns the address of this process for the register: the listed one that leads here.</summary>
     /// <param name="place">The place of this process among the voters. Its address stays if it is right, or if its name may not be known yet.</param>
-    public string FindAddress(VoterId? place) =>
-        context.Listed.FirstOrDefault(LeadsHere)
-            ?? (place is not null && (LeadsHere(place.Address) || context.Listed.Contains(place.Address)) ? place.Address : context.Address);
+    public string FindAddress(VoterId? place)
+    {
+        bool IsListedName(string address) => context.Listed.Contains(address) && !IPEndPoint.TryParse(address, out _);
+        return context.Listed.FirstOrDefault(LeadsHere)
+            ?? (place is not null && (LeadsHere(place.Address) || IsListedName(place.Address)) ? place.Address : context.Address);
+    }
 
     /// <summary>Returns the address at which a voter answers. Thread-safe.</summary>
     public string AddressOf(VoterId voter) => _moved.GetValueOrDefault(voter, voter.Address);

@@ -30,7 +30,7 @@ internal abstract class Clustering(RegisterClient register) : IAsyncDisposable
     {
         silo.Services.AddSingleton<IMembershipTable>(services => new RegisterMembershipTable(
             register,
-            () => services.GetService<Node>()?.Role is not (null or NodeRole.Copies),
+            () => services.GetService<Node>()?.Id.StoreId ?? Guid.Empty,
             services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping));
         silo.Services.AddSingleton<IViewStorage>(Views);
     }

@@ -36,7 +36,7 @@ internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings) :
 
             // If this node has refused the last restore, the operator knows what the cluster had then.
             Guid known = File.Exists(file) && Read(file).Refused is var refused && refused != Guid.Empty ? refused : ReadKnown(settings.VoterPath!);
-            File.WriteAllText(file, JsonSerializer.Serialize(new FirstView(view, TimeProvider.System.GetUtcNow(), known)));
+            Write(file, new FirstView(view, TimeProvider.System.GetUtcNow(), known));
             return true;
         });
     }
@@ -57,7 +57,7 @@ internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings) :
             StoredView stored = await Views.ReadAsync();
 
             // A lone voter was away, so nothing was elected without it.
-            if (stored.Committed is not null && voter.Report.Voters.Length != 1)
+            if (voter.Report.Voters.Length != 1)
             {
                 onWaiting("a backup was restored here, so it looks for newer data on the other nodes");
                 stored = await RefuseNewerDataAsync(first, file, stored, stop);
@@ -79,20 +79,33 @@ internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings) :
         await Task.Delay(s_lookTime, TimeProvider.System, stop);
         Guid tag = (await voter.Register.GetAsync()).View.Tag;
         StoredView stored = await Views.ReadAsync();
-        string? newer = before.View?.Primary != stored.View?.Primary ? $"{stored.View?.Primary.Name} was elected just now"
-            : await HasLiveMasterAsync(signs) ? $"{stored.View?.Primary.Name} is the primary"
-            : tag != first.Known && stored.Committed?.At > first.Restored ? $"its last write is from {stored.Committed.At.UtcDateTime:u}"
+        string? newer = stored.Committed is null ? null
+            : before.View?.Primary != stored.View?.Primary ? $"{stored.View?.Primary.Name} was elected just now"
+            : await FindLiveMasterAsync(signs, stored.View) is { } master ? $"the master {master.Name} runs with its data"
+            : tag != first.Known && stored.Committed.At > first.Restored ? $"its last write is from {stored.Committed.At.UtcDateTime:u}"
             : null;
         if (newer is null)
         {
             return stored;
         }
 
-        await File.WriteAllTextAsync(file, JsonSerializer.Serialize(first with { Refused = tag }), stop);
+        Write(file, first with { Refused = tag });
         throw new ConfigurationException(
             $"A backup was restored here, but the cluster has newer data: {newer}. To keep that, run 'diststore restore --empty' here and "
             + "start this node, which then copies it. To lose it and use the backup, stop all nodes, run 'diststore restore --source "
             + $"{settings.NodeName}' here and 'diststore restore --empty' on all others, then start all.");
+    }
+
+    // A power loss must leave the former file or the new one. The node cannot start with a part of it.
+    private static void Write(string file, FirstView first)
+    {
+        using (FileStream next = File.Create(file + ".new"))
+        {
+            JsonSerializer.Serialize(next, first);
+            next.Flush(flushToDisk: true);
+        }
+
+        File.Move(file + ".new", file, overwrite: true);
     }
 
     private static FirstView Read(string file) => JsonSerializer.Deserialize<FirstView>(File.ReadAllText(file))!;
@@ -112,8 +125,11 @@ internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings) :
     }
 
     // Compares what each node reports, not clocks: a node that has reported again since then is alive.
-    private async Task<bool> HasLiveMasterAsync(SignsOfLife before) => (await voter.Register.GetSignsAsync()).Latest
-        .Any(sign => sign.IsMaster && !before.Latest.Contains(sign));
+    private async Task<MasterId?> FindLiveMasterAsync(SignsOfLife before, MasterView? view)
+    {
+        SignOfLife[] live = [.. (await voter.Register.GetSignsAsync()).Latest.Except(before.Latest)];
+        return view?.InSyncSet.FirstOrDefault(master => live.Any(sign => sign.StoreId == master.StoreId));
+    }
 
     public override ValueTask DisposeAsync() => voter.DisposeAsync();
 

@@ -58,7 +58,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     }
 
     /// <summary>
-    /// Starts the node. If its disk is full, or a majority of the voters goes away meanwhile, <see cref="WatchAsync"/> starts it later.
+    /// Starts the node. If its disk is full, or it fails or loses the voters meanwhile, <see cref="WatchAsync"/> starts it later.
     /// </summary>
     /// <exception cref="ConfigurationException">The node cannot start.</exception>
     /// <exception cref="JoinRefusedException">The node may not join the cluster.</exception>
@@ -77,6 +77,10 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         catch (Exception exception) when (exception.GetBaseException() is RegisterUnavailableException)
         {
             _fault.OnFatalException(this, Innermost(exception), null); // the voters were there before, and will be again
+        }
+        catch (Exception exception) when (exception.GetBaseException() is OperationCanceledException && _fault.Reason.IsCompleted)
+        {
+            // The node has failed while its host started, for instance because it keeps its store. WatchAsync reports that.
         }
         catch (Exception exception) when (exception is not (ConfigurationException or JoinRefusedException) && !stop.IsCancellationRequested)
         {

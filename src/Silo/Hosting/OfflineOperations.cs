@@ -114,7 +114,7 @@ internal static class OfflineOperations
     {
         if (!Exists(settings))
         {
-            return $"There is no store in {settings.DataPath}, so nothing is deleted.";
+            return $"There is no store in {settings.DataPath}, so nothing is deleted. If the node has another directory, name its settings with --config FILE.";
         }
 
         if (isDryRun)

@@ -119,7 +119,8 @@ internal sealed record SiloSettings : CommonSettings
         Texts = new OperatorTexts(
             "Diststore:Node:Name",
             "Diststore:Data:Path",
-            "If the data of this node does not count, run 'diststore restore --empty' here, and the node joins. If it counts and that of the cluster "
+            "Either this node or the cluster may have the newer data, so first copy this node's directory and run 'diststore backup'. "
+            + "If the data of this node does not count, run 'diststore restore --empty' here, and the node joins. If it counts and that of the cluster "
             + $"does not, stop all nodes and gateways, and run 'diststore restore --source {NodeName}' here and "
             + "'diststore restore --empty' on every other machine. Both commands take the node's --config."),
     };
