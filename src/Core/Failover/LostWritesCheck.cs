@@ -1,3 +1,5 @@
+using System.Collections.Immutable;
+
 namespace Diststore.Core.Failover;
 
 /// <summary>
@@ -12,7 +14,7 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
     private MasterId? _checked; // the last primary whose log has all that this store has applied
 
     // What this node had persisted as the secondary when its last process ended. The primary may have acknowledged it or not.
-    private IReadOnlyList<Batch> _unconfirmed =
+    private ImmutableList<Batch> _unconfirmed =
         context.Store.State is { View: { OtherInSync: true } last } state && last.Other!.StoreId == context.Store.Id ? state.Pending : [];
 
     /// <summary>Repeats the check until it succeeds or a newer view is known.</summary>

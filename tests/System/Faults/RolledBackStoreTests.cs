@@ -37,10 +37,13 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
         Elected,
     }
 
-    [SkippableTheory]
-    [InlineData(3)]
-    [InlineData(5)]
-    public async Task A_rolled_back_store_is_refused_or_its_losses_are_reported(int nodes)
+    [Fact]
+    public Task With_three_nodes_a_rolled_back_store_is_refused_or_its_losses_are_reported() => RunRoundsAsync(nodes: 3);
+
+    [Fact]
+    public Task With_five_nodes_a_rolled_back_store_is_refused_or_its_losses_are_reported() => RunRoundsAsync(nodes: 5);
+
+    private async Task RunRoundsAsync(int nodes)
     {
         await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = nodes });
         var keys = new KnownKeys();

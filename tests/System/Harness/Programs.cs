@@ -24,9 +24,15 @@ internal static class Programs
         .Select(directory => Path.Combine(directory, program))
         .FirstOrDefault(File.Exists);
 
-    /// <summary>Returns the path of a program in its project's output directory, from which a user runs it too.</summary>
-    public static string Built(string project, string assembly) =>
-        Path.Combine(Root(), project, "bin", Configuration, "net10.0", assembly + ".dll");
+    /// <summary>
+    /// Returns the path of a program. It is the published one if the folder <c>DISTSTORE_PROGRAMS</c> has it, below the project's path.
+    /// Otherwise it is in the project's output directory.
+    /// </summary>
+    public static string Built(string project, string assembly) => Path.Combine(
+        Environment.GetEnvironmentVariable("DISTSTORE_PROGRAMS") is { } published && Directory.Exists(Path.Combine(published, project))
+            ? Path.Combine(published, project)
+            : Path.Combine(Root(), project, "bin", Configuration, "net10.0"),
+        assembly + ".dll");
 
     /// <summary>Returns the root directory of the repository.</summary>
     public static string Root()

@@ -1,0 +1,32 @@
+#!/usr/bin/env bash
+# Shows that the tests with real processes find faults. Each patch here plants one in the node, behind the variable
+# DISTSTORE_FAULT, and names the test that must then fail. The tests must be built.
+#
+#   tests/System/Planted/run.sh [NAME...]        default: all
+set -euo pipefail
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+root=$(cd "$here/../../.." && pwd)
+copy=$(mktemp -d "${TMPDIR:-/tmp}/diststore-faults.XXXXXX")
+trap 'rm -rf "$copy"' EXIT
+names=("$@")
+if ((${#names[@]} == 0)); then mapfile -t names < <(basename -s .patch "$here"/*.patch); fi
+
+tar -C "$root" --exclude=bin --exclude=obj --exclude=data -cf - src global.json Directory.Build.props Directory.Packages.props | tar -C "$copy" -xf -
+(cd "$copy" && git apply "$here"/*.patch)
+dotnet publish "$copy/src/Silo" -c Release -o "$copy/published/src/Silo" --nologo -v quiet -p:RunAnalyzers=false -p:TreatWarningsAsErrors=false -p:WarningLevel=0
+
+missed=0
+for name in "${names[@]}"; do
+  test=$(sed -n 's/^Found by: //p' "$here/$name.patch")
+  DISTSTORE_FAULT=$name DISTSTORE_PROGRAMS=$copy/published dotnet test "$root/tests/System" -c Release --no-build --nologo \
+    --filter "FullyQualifiedName~$test" >"$copy/test.log" 2>&1 || true
+  # The exit code alone would also count a test run that did not start.
+  if message=$(grep -m1 -A2 "^ *Failed .*$test" "$copy/test.log"); then
+    echo "found $name: $(tail -n 1 <<<"$message" | cut -c1-140)"
+  else
+    echo "MISSED $name:"
+    tail -n 5 "$copy/test.log"
+    missed=$((missed + 1))
+  fi
+done
+((missed == 0))
