@@ -1,6 +1,9 @@
 # shellcheck shell=bash
 # Sourced by the other scripts. Installs and builds what they need, and starts silos and a gateway on loopback.
 # At the exit it stops exactly these processes. All data is below TMPDIR (/tmp).
+#
+# BENCH_COMPARE=COMMIT runs a script with the node and the gateway of that commit and with the present ones, in turns.
+# BENCH_TURNS sets how often (2).
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 work=$(mktemp -d "${TMPDIR:-/tmp}/diststore-bench.XXXXXX")
 pids=()
@@ -47,6 +50,21 @@ trap 'exit 130' INT TERM
 
 say() { echo "$@" >&2; }
 
+if [[ -n ${BENCH_COMPARE:-} ]]; then
+  mkdir "$work/source"
+  git -C "$root" archive "$BENCH_COMPARE" | tar -x -C "$work/source"
+  for ((turn = 1; turn <= ${BENCH_TURNS:-2}; turn++)); do
+    printf '\n### %s, turn %d\n' "$BENCH_COMPARE" $turn
+    BENCH_COMPARE='' BENCH_NO_BUILD='' BENCH_SOURCE=$work/source "$0" "$@"
+    printf '\n### now, turn %d\n' $turn
+    BENCH_COMPARE='' "$0" "$@"
+  done
+  exit
+fi
+
+# folder_of PROJECT: prints the folder of a project. The load generators are always the present ones.
+folder_of() { if [[ $1 == src/* ]]; then echo "${BENCH_SOURCE:-$root}/$1"; else echo "$root/$1"; fi; }
+
 # need PROGRAM[:PACKAGE]...: installs the Debian packages of missing programs.
 need() {
   local pair missing=()
@@ -75,7 +93,7 @@ build() {
   if [[ -n ${BENCH_NO_BUILD:-} ]]; then return; fi
   local project
   for project in "$@"; do
-    dotnet build -c Release -v quiet --nologo "$root/$project" >"$work/build.log" || { cat "$work/build.log" >&2; exit 1; }
+    dotnet build -c Release -v quiet --nologo "$(folder_of "$project")" >"$work/build.log" || { cat "$work/build.log" >&2; exit 1; }
   done
 }
 
@@ -83,14 +101,14 @@ build() {
 publish() {
   local project
   for project in "$@"; do
-    dotnet publish "$root/$project" -c Release -o "$work/published/$project" -v quiet --nologo >"$work/build.log" || { cat "$work/build.log" >&2; exit 1; }
+    dotnet publish "$(folder_of "$project")" -c Release -o "$work/published/$project" -v quiet --nologo >"$work/build.log" || { cat "$work/build.log" >&2; exit 1; }
   done
 }
 
 # program FOLDER ASSEMBLY: prints the path of the published program, or else of the built one.
 program() {
   local published=$work/published/$1/$2.dll
-  if [[ -e $published ]]; then echo "$published"; else echo "$root/$1/bin/Release/net10.0/$2.dll"; fi
+  if [[ -e $published ]]; then echo "$published"; else echo "$(folder_of "$1")/bin/Release/net10.0/$2.dll"; fi
 }
 
 # start NAME COMMAND...: runs a command in the background, with its output in NAME.log.

@@ -2,17 +2,22 @@
 # Measures the write outage when a master is lost: the longest time without an acknowledgement for any of 64 writers.
 # They use all nodes, and send a failed write to the next one at once. Both masters sync every write to disk.
 #
-# In three silos, the primary is killed, then stopped (SIGSTOP), then killed together with the registry. For comparison, the
-# leader of three etcd members is killed under the same load. Prints a table in Markdown.
+# In three silos, the primary is killed, then stopped (SIGSTOP), then killed together with the registry. Then the third silo gets
+# Masters:Eligible=false, and either master is killed. For comparison, the leader of three etcd members is killed under the same
+# load. Prints a table in Markdown.
 #
-#   bench/failover.sh [ROUNDS]        default: 10 rounds; a third as many with SIGSTOP and with the registry
+#   bench/failover.sh [ROUNDS [KIND...]]        default: 10 rounds; a third as many with SIGSTOP and with the registry
+#                                               kinds: killed stopped both small etcd; default: all
 set -euo pipefail
 # shellcheck source=bench/cluster.sh
 . "$(dirname "${BASH_SOURCE[0]}")/cluster.sh"
 rounds=${1:-10}
+kinds=" ${*:2} "
 fewer=$(((rounds + 2) / 3))
 disk=$(on_disk)
-need curl dotnet etcd:etcd-server
+wants() { [[ $kinds == '  ' || $kinds == *" $1 "* ]]; }
+need curl dotnet
+if wants etcd; then need etcd:etcd-server; fi
 build src/Silo bench/Load
 
 step_down() { curl -fsS -m 10 -o /dev/null -X POST "${nodes[$1 - 1]}/v1/cluster/step-down"; }
@@ -61,6 +66,22 @@ lose() {
   until_complete "$other" 3
 }
 
+# lose_beside_small ROLE: kills the master with that role, and starts it again after writes have gone on. Otherwise like lose.
+lose_beside_small() {
+  local lost
+  write_on v1 "${nodes[@]}"
+  sleep 3
+  lost=$(cluster_of 3 | named "$1")
+  since >/dev/null
+  stop "silo-$lost"
+  until_cluster 3 "\"primary\":\"node-$((3 - lost))\",\"secondary\":null"
+  sleep 1 # until every writer has an acknowledgement
+  since >"$work/now"
+  end_writing
+  start_silo "$lost"
+  until_complete 3 3
+}
+
 # leader: prints the number of the etcd member that reports to be the leader.
 leader() {
   local number status
@@ -105,17 +126,28 @@ say "warming up"
 write_on v1 "${nodes[@]}"
 sleep 10
 end_writing
-rounds_of killed "$rounds" lose kill
-rounds_of stopped "$fewer" lose stop
-rounds_of both "$fewer" lose both
+if wants killed; then rounds_of killed "$rounds" lose kill; fi
+if wants stopped; then rounds_of stopped "$fewer" lose stop; fi
+if wants both; then rounds_of both "$fewer" lose both; fi
+if wants small; then
+  until_complete 1 3
+  stop silo-3
+  start_silo 3 --Diststore:Masters:Eligible=false
+  until_complete 3 3
+  rounds_of small-primary "$rounds" lose_beside_small primary
+  rounds_of small-secondary "$rounds" lose_beside_small secondary
+fi
 for number in 1 2 3; do stop "silo-$number"; done
 
-start_etcd
-rounds_of etcd "$rounds" lose_leader
+if wants etcd; then
+  start_etcd
+  rounds_of etcd "$rounds" lose_leader
+fi
 
 # row NAME FILE [MEDIAN MAX]: prints a row of the table, with the bars in milliseconds.
 row() {
   local median max bars=" | |"
+  [[ -e $work/$2 ]] || return 0
   median=$(median "$work/$2") max=$(sort -g "$work/$2" | tail -1)
   if (($# > 2)); then
     bars="median under $3${4:+, maximum under $4} | $(met "$median" '<' "$3")${4:+, $(met "$max" '<' "$4")} |"
@@ -123,12 +155,14 @@ row() {
   echo "| $1 | $(wc -l <"$work/$2") | $median | $max | $bars"
 }
 echo
-echo "\`bench/failover.sh $rounds\`: milliseconds from the last acknowledgement before to the first one after, over 64 writers of 100-byte values," \
-  "three silos, data on $disk, $(nproc) cores shared with the writers; etcd $(etcd --version | awk '/^etcd/ { print $3 }'), three members, JSON gateway."
+echo "\`bench/failover.sh $*\`: milliseconds from the last acknowledgement before to the first one after, over 64 writers of 100-byte values," \
+  "three silos, data on $disk, $(nproc) cores shared with the writers$(! wants etcd || etcd --version | awk '/^etcd/ { print "; etcd " $3 ", three members, JSON gateway" }')."
 echo
 echo "| lost under writes | rounds | median ms | maximum ms | bar | |"
 echo "| --- | --- | --- | --- | --- | --- |"
 row "primary, kill -9" killed 1000 3000
 row "primary, SIGSTOP" stopped 3000
 row "primary and registry on one silo, kill -9" both 2000
+row "primary beside a small third node, kill -9" small-primary 1000
+row "secondary beside a small third node, kill -9" small-secondary 1000
 row "etcd's leader, kill -9" etcd

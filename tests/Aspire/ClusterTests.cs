@@ -9,7 +9,7 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Aspire.Tests;
 
 /// <summary>Starts <c>samples/Aspire</c> with its real nodes.</summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class ClusterTests
 {
     private static readonly TimeSpan s_timeout = TimeSpan.FromMinutes(5);

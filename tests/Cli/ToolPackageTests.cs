@@ -10,7 +10,7 @@ public sealed class ToolPackageTests : IDisposable
 
     public void Dispose() => Directory.Delete(_folder, recursive: true);
 
-    [Fact, Trait("Category", "long")]
+    [Fact, Trait("Category", "nightly")]
     public async Task A_tool_is_packed_installed_and_runs()
     {
         string project = Path.Combine(Repository.Root, "src/Cli");

@@ -4,7 +4,7 @@ using System.Xml.Linq;
 
 namespace Diststore.Core.Tests;
 
-/// <content>What kind each test is, so that a plain <c>dotnet test</c> stays short and <c>.ci/run</c> runs everything.</content>
+/// <content>What kind each test is, so that a plain <c>dotnet test</c> stays short and CI runs everything.</content>
 public sealed partial class HouseRulesTests
 {
     private static readonly string[] Categories = ["unit", "simulation", "processes"];
@@ -48,7 +48,7 @@ public sealed partial class HouseRulesTests
 
     // A trait that is spelled differently would be filtered by nobody.
     [Fact]
-    public void The_only_other_trait_is_that_a_test_is_long() => None(Find(IsOddTrait, "tests"));
+    public void The_only_other_trait_is_that_a_test_is_long_or_nightly() => None(Find(IsOddTrait, "tests"));
 
     [Theory]
     [InlineData("[Fact, Trai" + "t(\"Category\", \"long\")]", false)]
@@ -68,6 +68,6 @@ public sealed partial class HouseRulesTests
     [GeneratedRegex(@"\[(.*,\s*)?Trait\(")]
     private static partial Regex AnyTrait();
 
-    [GeneratedRegex(@"\[(.*,\s*)?Trait\(""Category"", ""long""\)")]
+    [GeneratedRegex(@"\[(.*,\s*)?Trait\(""Category"", ""(long|nightly)""\)")]
     private static partial Regex LongTrait();
 }

@@ -31,7 +31,7 @@ public sealed class AccessTests : IDisposable
         _directory.Dispose();
     }
 
-    [Fact, Trait("Category", "long")]
+    [Fact, Trait("Category", "nightly")]
     public async Task A_token_allows_the_same_at_a_node_and_at_a_gateway()
     {
         using ChildProcess gateway = StartGateway($"--Diststore:Security:TokensFile={TokensFile}");

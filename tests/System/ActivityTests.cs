@@ -12,7 +12,7 @@ public sealed class ActivityTests
     /// The key of rank n gets 1/n of the reads of the first one, in a random order at all nodes and the gateway. One node
     /// gets additional writes.
     /// </summary>
-    [SkippableFact, Trait("Category", "long")]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task A_hot_key_and_a_loud_client_are_found_at_any_node_and_at_a_gateway()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 4 });

@@ -7,7 +7,7 @@ public sealed class AvailabilityTests : IDisposable
 {
     private readonly TempDirectory _directory = new();
 
-    [SkippableTheory, Trait("Category", "long")]
+    [SkippableTheory, Trait("Category", "nightly")]
     [InlineData(false, "secondary-lost")]
     [InlineData(true, "primary-silent")]
     public async Task Without_voters_a_master_is_lost_and_everybody_says_why_writes_are_refused(bool isPrimary, string refused)

@@ -9,7 +9,7 @@ namespace Diststore.SystemTests;
 /// A master that was away while the other one continued. <c>DISTSTORE_AWAY_KEYS</c>, <c>_SECONDS</c> and <c>_RATE</c>
 /// (writes per second) set a larger test.
 /// </summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class AwayTests(ITestOutputHelper output)
 {
     /// <summary>The limit of entries that a returning master may sync, for any size of the store.</summary>

@@ -60,7 +60,7 @@ public sealed class BackupTests
     }
 
     /// <summary>Asks the secondary, which learns last that a write is committed.</summary>
-    [SkippableFact, Trait("Category", "long")]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task What_was_acknowledged_is_in_a_backup_that_is_asked_for_at_once()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 2 });
@@ -77,7 +77,7 @@ public sealed class BackupTests
     }
 
     /// <summary>The connection breaks during a backup, and the client can detect it.</summary>
-    [SkippableFact, Trait("Category", "long")]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task A_backup_whose_master_dies_under_it_breaks_off_and_is_refused()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 2 });

@@ -9,7 +9,7 @@ using Microsoft.Playwright;
 namespace Diststore.SystemTests;
 
 /// <summary>Hostile web pages in a real browser that reaches a node.</summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class BrowserTests(BrowserTests.Machine machine) : IClassFixture<BrowserTests.Machine>
 {
     private const string MarkPage = "document.documentElement.id = 'marked'";

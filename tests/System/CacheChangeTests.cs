@@ -10,7 +10,7 @@ namespace Diststore.SystemTests;
 /// HybridCache and FusionCache in two processes: each change in one is seen in the other. <c>DISTSTORE_CACHE_CHANGES</c>
 /// sets the number of changes.
 /// </summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class CacheChangeTests(ITestOutputHelper output)
 {
     [SkippableFact]

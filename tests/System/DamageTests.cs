@@ -6,7 +6,7 @@ namespace Diststore.SystemTests;
 /// Damaged tables that a sync, a backup or a watch reads. <see cref="DiskTests"/> covers plain reads and the last
 /// master.
 /// </summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class DamageTests
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);

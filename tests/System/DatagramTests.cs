@@ -3,7 +3,7 @@ namespace Diststore.SystemTests;
 /// <summary>Datagrams only make reads faster. Everything must work without them.</summary>
 public sealed class DatagramTests
 {
-    [Fact, Trait("Category", "long")]
+    [Fact, Trait("Category", "nightly")]
     public async Task Three_nodes_work_with_nothing_installed()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
@@ -11,7 +11,7 @@ public sealed class DatagramTests
         await LocalOnlyIsFoundAsync(cluster);
     }
 
-    [Fact, Trait("Category", "long")]
+    [Fact, Trait("Category", "nightly")]
     public async Task Without_multicast_everything_works()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(
@@ -20,7 +20,7 @@ public sealed class DatagramTests
         await LocalOnlyIsFoundAsync(cluster);
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task With_every_datagram_lost_everything_works()
     {
         Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);

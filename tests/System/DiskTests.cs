@@ -48,7 +48,7 @@ public sealed class DiskTests
         await Damage.CheckAllAsync(damaged.Http, cluster.Tails);
     }
 
-    [Fact, Trait("Category", "long")]
+    [Fact, Trait("Category", "nightly")]
     public async Task The_last_master_keeps_its_damaged_data_and_refuses_writes()
     {
         using var silo = new OneSilo(Damage.SmallCache);
@@ -77,7 +77,7 @@ public sealed class DiskTests
         Assert.NotEmpty(Directory.EnumerateFiles(Path.Combine(silo.Data, "kept"), "*.sst", SearchOption.AllDirectories));
     }
 
-    [Fact, Trait("Category", "long")]
+    [Fact, Trait("Category", "nightly")]
     public async Task A_lone_node_repairs_a_store_whose_pointer_is_lost()
     {
         using var silo = new OneSilo();
@@ -150,7 +150,7 @@ public sealed class DiskTests
         Assert.Empty(Directory.EnumerateFiles(silo.Data, "*.sst"));
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task A_secondary_whose_disk_is_full_is_dropped_and_nothing_is_lost()
     {
         using SmallDisk disk = SmallDisk.Mount("64m");

@@ -5,7 +5,7 @@ namespace Diststore.SystemTests;
 /// <summary>The events that a cluster of processes shows.</summary>
 public sealed class EventsTests
 {
-    [SkippableFact, Trait("Category", "long")]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task Events_tell_why_and_outlive_a_restart_of_every_node()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });

@@ -9,7 +9,7 @@ namespace Diststore.SystemTests;
 /// Reads one key on ten nodes 1000 times per second in total and rewrites it ten times per second. No read may show a
 /// value that was superseded longer ago than the bound. <c>DISTSTORE_FRESHNESS_SECONDS</c> sets a longer run.
 /// </summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class FreshnessTests(ITestOutputHelper output)
 {
     private const int Nodes = 10;

@@ -11,7 +11,7 @@ namespace Diststore.SystemTests;
 /// No read from a gateway's copies is older than the bound, even if the gateway or the node that it follows is
 /// disturbed. <c>DISTSTORE_FRESHNESS_SECONDS</c> sets a longer run.
 /// </summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class GatewayFreshnessTests(ITestOutputHelper output)
 {
     private const string Name = "door";

@@ -6,7 +6,7 @@ namespace Diststore.SystemTests;
 /// <summary>A node and a gateway that serve TLS only, with certificates of <c>diststore certificates</c>.</summary>
 public sealed class HttpsTests
 {
-    [Fact, Trait("Category", "long")]
+    [Fact, Trait("Category", "nightly")]
     public async Task Programs_and_scripts_work_without_clear_text()
     {
         using var directory = new TempDirectory();

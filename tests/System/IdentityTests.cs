@@ -25,7 +25,7 @@ public sealed class IdentityTests : IAsyncLifetime
     }
 
     /// <summary>Follows the first steps of the README on two machines and then joins them.</summary>
-    [SkippableTheory, Trait("Category", "long")]
+    [SkippableTheory, Trait("Category", "nightly")]
     [InlineData(1)]
     [InlineData(2)]
     public async Task Of_two_nodes_with_data_that_are_joined_either_one_can_be_emptied(int emptied)
@@ -64,7 +64,7 @@ public sealed class IdentityTests : IAsyncLifetime
         await joined[emptied - 1].Http.PostUntilDoneAsync("after", "1", Tails);
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task A_lone_node_grows_into_a_cluster_with_its_data_and_an_empty_one_that_was_often_restarted_joins_it()
     {
         await RunAloneAsync(1, starts: 1, key: "kept");
@@ -90,7 +90,7 @@ public sealed class IdentityTests : IAsyncLifetime
             Tails);
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task A_node_with_data_of_another_cluster_ends_with_a_sentence_and_its_data_can_be_made_the_clusters()
     {
         SiloProcess first = Node(1, joined: true);

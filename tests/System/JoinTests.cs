@@ -3,7 +3,7 @@ using Diststore.Testing;
 namespace Diststore.SystemTests;
 
 /// <summary>Nodes with the name or the data of another one, and nodes whose clock was wrong.</summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class JoinTests
 {
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(45);

@@ -6,7 +6,7 @@ namespace Diststore.SystemTests;
 /// The keys of nodes and a gateway, changed in rolling restarts while clients write and read.
 /// <c>DISTSTORE_RESTART_CLIENTS</c> sets their number.
 /// </summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class KeyRotationTests : IDisposable
 {
     private const string NextKey = "the next key of the cluster under test";

@@ -1,14 +1,13 @@
 namespace Diststore.SystemTests;
 
 /// <summary>A backup that was restored on one node, while the voters of the cluster kept their folders.</summary>
-[Trait("Category", "long")]
 public sealed class LateRestoreTests
 {
     private const int Keys = 50;
 
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
 
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "long")]
     public async Task A_restored_node_that_starts_late_does_not_take_over_a_live_cluster()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
@@ -34,7 +33,7 @@ public sealed class LateRestoreTests
     }
 
     /// <summary>The steps of the runbook.</summary>
-    [SkippableTheory]
+    [SkippableTheory, Trait("Category", "nightly")]
     [InlineData(true)]
     [InlineData(false)]
     public async Task With_the_others_emptied_the_restored_node_is_the_source_whichever_starts_first(bool isFirst)

@@ -1,7 +1,7 @@
 namespace Diststore.SystemTests;
 
 /// <summary>The connection of its own that the primary has to the other master, between machines.</summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class MasterConnectionTests
 {
     /// <summary>Each round leaves a half-open connection behind. The first secondary returns in the third round.</summary>

@@ -3,7 +3,7 @@ using Diststore.Testing;
 namespace Diststore.SystemTests;
 
 /// <summary>The voter loses the membership and the view while the silos run.</summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class MembershipLostTests
 {
     private const int Writers = 16;

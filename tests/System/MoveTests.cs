@@ -5,7 +5,7 @@ using Xunit.Abstractions;
 namespace Diststore.SystemTests;
 
 /// <summary>A cluster whose machines get names, and other addresses.</summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class MoveTests(ITestOutputHelper output)
 {
     private const int Writers = 4;

@@ -8,7 +8,7 @@ namespace Diststore.SystemTests;
 /// No read through a client's near cache is older than the bound, even if its process or the node that it polls is
 /// disturbed. <c>DISTSTORE_FRESHNESS_SECONDS</c> sets a longer run.
 /// </summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class NearCacheFreshnessTests(ITestOutputHelper output)
 {
     private static readonly TimeSpan Bound = TimeSpan.FromSeconds(1); // the default of NearCacheOptions.MaxStaleness

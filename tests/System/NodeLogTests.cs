@@ -6,7 +6,7 @@ public sealed class NodeLogTests
     // Only this category reports that a process was paused.
     private const string Pauses = "Orleans.Runtime.MembershipService.LocalSiloHealthMonitor[";
 
-    [SkippableFact, Trait("Category", "long")]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task Killed_and_paused_nodes_are_reported_without_lines_of_Orleans()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });

@@ -3,7 +3,7 @@ using System.Net;
 namespace Diststore.SystemTests;
 
 /// <summary>Programs whose output is never read or cannot be written.</summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class OutputTests
 {
     private const int Requests = 3000;

@@ -7,12 +7,11 @@ using Microsoft.Playwright;
 namespace Diststore.SystemTests;
 
 /// <summary>The page at <c>/ui/</c>, in a real browser and with real nodes.</summary>
-[Trait("Category", "long")]
 public sealed class PageTests(PageTests.Machine machine) : IClassFixture<PageTests.Machine>
 {
     private static readonly string[] Views = ["", "hot", "keys", "keys?new", "events", "operate"];
 
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "long")]
     public async Task A_new_key_appears_in_the_list_and_among_the_live_changes()
     {
         Skip.IfNot(Browser.Missing is null, Browser.Missing);
@@ -33,7 +32,7 @@ public sealed class PageTests(PageTests.Machine machine) : IClassFixture<PageTes
         await page.CloseAsync();
     }
 
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task Of_two_tabs_that_edit_a_key_the_second_is_told()
     {
         Skip.IfNot(Browser.Missing is null, Browser.Missing);
@@ -67,7 +66,7 @@ public sealed class PageTests(PageTests.Machine machine) : IClassFixture<PageTes
         async Task<string> ReadAsync() => (await machine.Api.ReadStrongAsync("shared")).Text;
     }
 
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task Every_view_can_be_used_with_a_screen_reader()
     {
         Skip.IfNot(Browser.Missing is null, Browser.Missing);
@@ -91,7 +90,7 @@ public sealed class PageTests(PageTests.Machine machine) : IClassFixture<PageTes
         await page.CloseAsync();
     }
 
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task A_hot_key_and_a_loud_client_are_on_one_page()
     {
         Skip.IfNot(Browser.Missing is null, Browser.Missing);
@@ -113,7 +112,7 @@ public sealed class PageTests(PageTests.Machine machine) : IClassFixture<PageTes
         await page.CloseAsync();
     }
 
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task A_slow_disk_is_named_by_the_page_and_by_top()
     {
         Skip.IfNot(Browser.Missing is null, Browser.Missing);
@@ -134,7 +133,7 @@ public sealed class PageTests(PageTests.Machine machine) : IClassFixture<PageTes
         await page.CloseAsync();
     }
 
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task The_page_and_top_show_how_far_a_long_sync_is()
     {
         Skip.IfNot(Browser.Missing is null, Browser.Missing);
@@ -162,7 +161,7 @@ public sealed class PageTests(PageTests.Machine machine) : IClassFixture<PageTes
         await secondary.WaitUntilReadyAsync();
     }
 
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task The_page_goes_on_when_the_primary_that_served_it_is_lost()
     {
         Skip.IfNot(Browser.Missing is null, Browser.Missing);

@@ -10,7 +10,7 @@ namespace Diststore.SystemTests;
 /// The files in <c>observability</c> with a real Prometheus, which watches three nodes and a gateway. The test replaces
 /// only addresses and times.
 /// </summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposable
 {
     private const string WritesRefused = "DiststoreWritesRefused";

@@ -7,31 +7,6 @@ namespace Diststore.SystemTests;
 public sealed partial class RestartTests
 {
     [SkippableFact, Trait("Category", "long")]
-    public async Task A_master_that_restarts_relearns_what_it_missed_and_no_more()
-    {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 2 });
-        ClusterView view = await FillAsync(cluster, 100);
-        SiloProcess away = cluster[view.Secondary!];
-        SiloProcess primary = cluster[view.Primary!];
-
-        away.Kill();
-        await primary.Http.PostUntilDoneAsync("meanwhile", "1", cluster.Tails);
-        await cluster.StartAgainAsync();
-        await cluster.WaitForTwoMastersAsync(primary, Eventually.Timeout);
-
-        await away.WaitForLogAsync("Changes, from ");
-        string output = away.Output;
-        Match from = SyncedFrom().Match(output);
-        Assert.True(from.Success && long.Parse(from.Groups[1].Value, null) >= 90, output);
-        Assert.DoesNotContain("Full, from", output, StringComparison.Ordinal);
-
-        // It must have all data, including what it missed.
-        primary.Kill();
-        await away.Http.PostUntilDoneAsync("after", "1", cluster.Tails);
-        await HoldsAsync(cluster, away, [.. Keys(100), "meanwhile", "after"]);
-    }
-
-    [SkippableFact, Trait("Category", "long")]
     public async Task Both_masters_killed_at_once_resume_from_their_disks()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
@@ -75,7 +50,7 @@ public sealed partial class RestartTests
         }
     }
 
-    [SkippableTheory, Trait("Category", "long")]
+    [SkippableTheory, Trait("Category", "nightly")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task A_whole_cluster_stopped_and_started_again_serves_every_key(bool killed)
@@ -105,28 +80,7 @@ public sealed partial class RestartTests
         }
     }
 
-    [SkippableFact, Trait("Category", "long")]
-    public async Task A_master_that_returns_with_an_empty_disk_is_a_learner_and_syncs_in_full()
-    {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 2 });
-        ClusterView view = await FillAsync(cluster, 50);
-        SiloProcess wiped = cluster[view.Secondary!];
-        string before = StoreId().Match(wiped.Output).Value;
-
-        wiped.Kill();
-        Directory.Delete(cluster.DataOf(wiped), recursive: true);
-        await cluster.StartAgainAsync();
-        await cluster.WaitForTwoMastersAsync(cluster[view.Primary!], Eventually.Timeout);
-
-        await wiped.WaitForLogAsync("Learner in ");
-        await wiped.WaitForLogAsync("Full, from");
-        Assert.NotEqual(before, StoreId().Match(wiped.Output).Value);
-        cluster[view.Primary!].Kill();
-        await wiped.Http.PostUntilDoneAsync("after", "1", cluster.Tails);
-        await HoldsAsync(cluster, wiped, [.. Keys(50), "after"]);
-    }
-
-    [Theory, Trait("Category", "long")]
+    [Theory, Trait("Category", "nightly")]
     [InlineData(1)]
     [InlineData(3)]
     public async Task A_killed_process_serves_every_key_after_a_restart(int nodes)
@@ -198,9 +152,6 @@ public sealed partial class RestartTests
         Answer answer = await HttpApi.UntilKnownAsync(() => http.GetAsync(key), explain);
         Assert.True(answer.Status == 200 && answer.Text == ValueOf(key), $"{key} at {http.Url}: {answer}\n{explain()}");
     }
-
-    [GeneratedRegex(@"Syncing from .*: Changes, from \d+-(\d+)")]
-    private static partial Regex SyncedFrom();
 
     [GeneratedRegex("id [0-9a-f-]{36}")]
     private static partial Regex StoreId();

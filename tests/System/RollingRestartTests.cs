@@ -11,7 +11,6 @@ namespace Diststore.SystemTests;
 /// <c>DISTSTORE_RESTART_ROUNDS</c> sets more rounds, <c>DISTSTORE_RESTART_MEGABYTES</c> more data,
 /// <c>DISTSTORE_RESTART_CLIENTS</c> more clients.
 /// </summary>
-[Trait("Category", "long")]
 public sealed class RollingRestartTests(ITestOutputHelper output)
 {
     /// <summary>The number of clients that write and read during the restarts.</summary>
@@ -20,7 +19,7 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
     /// <summary>The time limit until both masters are in sync again, for a slow machine with much data.</summary>
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(60);
 
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "long")]
     public async Task No_request_through_the_gateway_fails()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
@@ -45,7 +44,7 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
         Assert.True(load.Failed == 0, $"{load.Failed} of {load.Answered} requests failed\n{load}\n{gateway.Process.Tail()}\n{cluster.Tails()}");
     }
 
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task Masters_in_maintenance_keep_their_roles_and_no_node_syncs_in_full()
     {
         int megabytes = LongRun.Number("DISTSTORE_RESTART_MEGABYTES", 64);

@@ -35,7 +35,7 @@ public sealed partial class RunbookTests
         Assert.All(Pages, static page => Assert.NotEmpty(Block.Of(page)));
     }
 
-    [SkippableFact, Trait("Category", "long")]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task Every_command_works_as_written()
     {
         Skip.If(NetworkNamespace.Missing is not null, NetworkNamespace.Missing);

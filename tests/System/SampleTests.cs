@@ -5,7 +5,7 @@ using System.Text.RegularExpressions;
 namespace Diststore.SystemTests;
 
 /// <summary>Runs the commands of <c>samples/README.md</c> and compares their output with the one that it shows.</summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed partial class SampleTests
 {
     private static readonly string Readme = File.ReadAllText(Path.Combine(Programs.Root(), "samples", "README.md"));

@@ -12,7 +12,7 @@ namespace Diststore.SystemTests;
 /// <summary>
 /// Two instances of <c>samples/Shop</c> while the primary is killed. <c>DISTSTORE_SHOP_SECONDS</c> sets a longer run.
 /// </summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class ShopTests(ITestOutputHelper output)
 {
     private const string Product = "cup";

@@ -8,31 +8,12 @@ public sealed class StartFailureTests
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
-    /// <summary>Invalid settings, and the text that the message must contain.</summary>
-    public static TheoryData<string, string> WrongSettings => new()
-    {
-        { "--Diststore:Node:Nmae=a", "Node:Nmae" },
-        { "--Diststore:Nodes:Name=a", "Nodes" },
-        { "--Diststore:Http:Port=http", "Http:Port" },
-        { "--Diststore:Http:Port=70000", "Http:Port" },
-        { "--Diststore:Node:Address=here", "Node:Address" },
-        { "--Diststore:Multicast:Group=10.1.1.1", "Multicast:Group" },
-        { "--Diststore:Masters:MinInSync=3", "Masters:MinInSync" },
-        { "--Diststore:Masters:ReplyTimeout=-00:00:01", "Masters:ReplyTimeout" },
-        { "--Diststore:Copies:MaxBytes=lots", "Copies:MaxBytes" },
-        { "--Diststore:Limits:MaxValueBytes=0", "Limits:MaxValueBytes" },
-    };
+    // The tests of the settings have all other ones.
+    [Fact]
+    public Task A_node_names_the_setting_that_is_wrong() => FailsWithOneLineAsync(Programs.Silo, ["--Diststore:Node:Nmae=a"], "Node:Nmae");
 
-    [Theory]
-    [MemberData(nameof(WrongSettings))]
-    public Task A_node_names_the_setting_that_is_wrong(string argument, string named) => FailsWithOneLineAsync(Programs.Silo, [argument], named);
-
-    [Theory]
-    [InlineData("--Diststore:Http:Prot=1", "Http:Prot")]
-    [InlineData("--Diststore:Http:Port=http", "Http:Port")]
-    [InlineData("--Diststore:Cluster:Join=,", "Cluster:Join")]
-    public Task A_gateway_names_the_setting_that_is_wrong(string argument, string named) =>
-        FailsWithOneLineAsync(Programs.Gateway, [argument], named);
+    [Fact]
+    public Task A_gateway_names_the_setting_that_is_wrong() => FailsWithOneLineAsync(Programs.Gateway, ["--Diststore:Cluster:Join=,"], "Cluster:Join");
 
     [Theory]
     [InlineData("Http:Port")]

@@ -5,7 +5,7 @@ namespace Diststore.SystemTests;
 /// <summary>Traces of requests, as a receiver gets them by OTLP.</summary>
 public sealed class TraceTests
 {
-    [SkippableFact, Trait("Category", "long")]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task A_put_and_a_cold_get_show_each_step_at_each_node()
     {
         await using var receiver = new TraceReceiver();

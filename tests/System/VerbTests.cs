@@ -5,10 +5,10 @@ namespace Diststore.SystemTests;
 /// <summary>Runs each verb at every node and at a gateway, in memory and on disk.</summary>
 public sealed class VerbTests
 {
-    [SkippableFact, Trait("Category", "long")]
+    [SkippableFact, Trait("Category", "nightly")]
     public Task A_verb_does_the_same_wherever_it_is_asked_for() => RunAsync("Fsync");
 
-    [SkippableFact, Trait("Category", "long")]
+    [SkippableFact, Trait("Category", "nightly")]
     public Task A_verb_does_the_same_in_memory() => RunAsync("Memory");
 
     private static async Task RunAsync(string durability)

@@ -3,7 +3,7 @@ using System.Diagnostics;
 namespace Diststore.SystemTests;
 
 /// <summary>A cluster whose voters are away for a while.</summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class VoterOutageTests
 {
     private const int Writers = 4;

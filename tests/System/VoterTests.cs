@@ -1,14 +1,13 @@
 namespace Diststore.SystemTests;
 
 /// <summary>Voters whose machines or disks are lost for good.</summary>
-[Trait("Category", "long")]
 public sealed class VoterTests
 {
     private const int Keys = 50;
 
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(45);
 
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task Another_machine_takes_the_place_of_a_lost_one_by_one_command_and_no_write_fails()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
@@ -34,7 +33,7 @@ public sealed class VoterTests
         await primary.Http.PostUntilDoneAsync("after", "1", cluster.Tails);
     }
 
-    [SkippableTheory]
+    [SkippableTheory, Trait("Category", "long")]
     [InlineData(2)]
     [InlineData(3)]
     public async Task After_a_majority_of_the_voters_lost_their_disks_every_acknowledged_write_is_there(int count)

@@ -3,7 +3,7 @@ using System.Diagnostics;
 namespace Diststore.SystemTests;
 
 /// <summary>Concurrent writers.</summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class WriteTests
 {
     private const int Writes = 800;

@@ -5,7 +5,7 @@ using Xunit.Abstractions;
 namespace Diststore.SystemTests;
 
 /// <summary>Clients that compete for one key with conditional writes.</summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class CasStormTests(ITestOutputHelper output)
 {
     private const string Key = "contended";

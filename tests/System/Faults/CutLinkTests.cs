@@ -5,7 +5,7 @@ using Xunit.Abstractions;
 namespace Diststore.SystemTests;
 
 /// <summary>Links between machines that drop all packets.</summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class CutLinkTests(ITestOutputHelper output)
 {
     private const int Attempts = 8; // requests of each kind to the node that is cut off

@@ -10,7 +10,7 @@ namespace Diststore.SystemTests;
 /// forces a failover. <c>DISTSTORE_DAMAGE</c> selects other cases than the usual ones: those whose name matches this regular
 /// expression, so all for a dot.
 /// </summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelper output) : IClassFixture<DamageMatrixTests.Rig>
 {
     private const int Small = 300;

@@ -6,7 +6,7 @@ namespace Diststore.SystemTests;
 /// <summary>
 /// Datagrams that are lost, duplicated, reordered and forged at once. <see cref="DatagramTests"/> loses all of them.
 /// </summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class DatagramFaultTests(ITestOutputHelper output)
 {
     private const double Lost = 0.3;

@@ -4,12 +4,11 @@ namespace Diststore.SystemTests;
 /// Full and failing disks of a primary and of the last master. <see cref="DiskTests"/> covers the secondary. The tests
 /// of Core and Storage cover each failure of a store.
 /// </summary>
-[Trait("Category", "long")]
 public sealed class FailingDiskTests
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task A_primary_whose_disk_is_full_gives_up_its_role_and_never_acknowledges()
     {
         using SmallDisk disk = SmallDisk.Mount("64m");
@@ -25,7 +24,7 @@ public sealed class FailingDiskTests
         await HoldsAsync(cluster[2], acknowledged, cluster);
     }
 
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "nightly")]
     public async Task The_last_master_whose_disk_is_full_refuses_writes_and_serves_reads()
     {
         using SmallDisk disk = SmallDisk.Mount("64m");
@@ -45,7 +44,7 @@ public sealed class FailingDiskTests
         Assert.Equal(404, (await last.Http.ReadStrongAsync("small")).Status);
     }
 
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "long")]
     public async Task A_primary_whose_fsync_fails_gives_up_its_role_never_acknowledges_and_is_back_once_its_disk_is_well()
     {
         Skip.IfNot(SyscallFault.Missing is null, SyscallFault.Missing);

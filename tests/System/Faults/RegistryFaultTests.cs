@@ -1,7 +1,7 @@
 namespace Diststore.SystemTests;
 
 /// <summary>The loss of the node with the registry. <see cref="VoterOutageTests"/> stops the voter.</summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class RegistryFaultTests
 {
     private const int Keys = 50;

@@ -1,7 +1,7 @@
 namespace Diststore.SystemTests;
 
 /// <summary>A master whose engine has lost a log that is not the newest one. Its log still ends where it must.</summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class RemovedLogTests
 {
     private const int Keys = 200;

@@ -1,7 +1,7 @@
 namespace Diststore.SystemTests;
 
 /// <summary>Nodes that return after keys were deleted.</summary>
-[Trait("Category", "long")]
+[Trait("Category", "nightly")]
 public sealed class ReturningNodeTests
 {
     private const int Keys = 30;

@@ -11,7 +11,6 @@ namespace Diststore.SystemTests;
 /// which has the newer writes, starts last. <c>DISTSTORE_ROLLBACK_ROUNDS</c> sets the number of rounds for each size of
 /// the cluster.
 /// </summary>
-[Trait("Category", "long")]
 public sealed class RolledBackStoreTests(ITestOutputHelper output)
 {
     private const int Keys = 40;
@@ -37,10 +36,10 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
         Elected,
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public Task With_three_nodes_a_rolled_back_store_is_refused_or_its_losses_are_reported() => RunRoundsAsync(nodes: 3);
 
-    [Fact]
+    [Fact, Trait("Category", "nightly")]
     public Task With_five_nodes_a_rolled_back_store_is_refused_or_its_losses_are_reported() => RunRoundsAsync(nodes: 5);
 
     private async Task RunRoundsAsync(int nodes)

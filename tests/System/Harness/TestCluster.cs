@@ -10,9 +10,6 @@ internal sealed record ClusterShape
     /// <summary>The number of nodes.</summary>
     public required int Nodes { get; init; }
 
-    /// <summary>The HTTP port of all nodes, or 0 for a free one.</summary>
-    public int HttpPort { get; init; }
-
     /// <summary>
     /// Whether a process without a node is the only voter. Two nodes always have it. By default, the first three nodes are
     /// voters, or the only one.
@@ -77,7 +74,7 @@ internal sealed class TestCluster : IAsyncDisposable
         _voterPort = ports[5];
         string Join(IEnumerable<IPAddress> nodes, int port) => $"Cluster:Join={string.Join(',', nodes.Select(address => $"{address}:{port}"))}";
         _gatewaySettings = [Join(addresses, ports[2]), $"Cluster:Id={Id}"];
-        int http = shape.HttpPort != 0 ? shape.HttpPort : ports[0];
+        int http = ports[0];
         string[] settings =
         [
             voter is null ? Join(addresses.Take(Voters), ports[5]) : $"Cluster:Join={voter.Address}",

@@ -1,0 +1,117 @@
+# shellcheck shell=bash
+# Sourced by run and nightly: installs what the tests need, runs steps with time limits, and reports.
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+export DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1
+results=$(mktemp -d "${TMPDIR:-/tmp}/diststore-ci.XXXXXX")
+small=$results/small
+here=$results/here
+cleanup() {
+  cd /
+  for mounted in "$small" "$here"; do ! mountpoint -q "$mounted" || umount "$mounted"; done
+  rm -rf --one-file-system "$results"
+}
+trap cleanup EXIT
+failures=()
+
+times=()
+
+fail() { failures+=("$1"); echo "FAILED: $1"; }
+
+# Runs a command with a time limit, so that a hang is reported and the other steps still run.
+step() { # MINUTES NAME COMMAND...
+  local minutes=$1 name=$2 code=0 began=$SECONDS
+  shift 2
+  echo
+  echo "== $name (after $SECONDS s)"
+  timeout --kill-after=30s "${minutes}m" "$@" || code=$?
+  times+=("$(printf '%5d s  %s' $((SECONDS - began)) "$name")")
+  case $code in
+    0) ;;
+    124 | 137) fail "$name: ended after $minutes minutes" ;;
+    *) fail "$name" ;;
+  esac
+}
+
+# Runs tests, and keeps their results for the report.
+tests() { # MINUTES NAME ARGUMENT...
+  step "$1" "$2" dotnet test -c Release --no-build --nologo --results-directory "$results/tests" --logger trx "${@:3}"
+}
+
+# Runs the tests of a category, project by project. In a run of the solution, a failed project would keep the next ones from
+# being tested. The time limit is for all projects together.
+category() { # MINUTES CATEGORY
+  local until=$((SECONDS + $1 * 60)) project minutes
+  for project in $(grep -rl --include='*.cs' "Trait(\"Category\", \"$2\")" tests | cut -d/ -f1,2 | sort -u); do
+    minutes=$(((until - SECONDS) / 60))
+    if ((minutes < 1)); then fail "no time left for the $2 tests of $project"; continue; fi
+    tests "$minutes" "$project, $2" "$project" --filter "Category=$2"
+  done
+}
+
+# Installs missing programs. Each pair is program:package.
+install() {
+  local pair missing=()
+  for pair in "$@"; do
+    PATH=$PATH:/usr/sbin:/sbin command -v "${pair%%:*}" >/dev/null || [[ -f ${pair%%:*} ]] || missing+=("${pair##*:}")
+  done
+  if ((${#missing[@]} == 0)); then return; fi
+  echo "installing ${missing[*]}"
+  timeout 1m apt-get update -qq
+  # RUNLEVEL=1 keeps the packages from starting servers. The tests start their own.
+  RUNLEVEL=1 DEBIAN_FRONTEND=noninteractive timeout 5m apt-get install -y -qq --no-install-recommends "${missing[@]}" >"$results/apt.log" 2>&1 ||
+    { tail -20 "$results/apt.log"; exit 1; }
+}
+
+# Builds everything. The tests with real processes then start the published node, which has machine code, as a release does.
+build() {
+  step 8 "build" dotnet build Diststore.Orleans.sln -c Release --nologo -v quiet
+  export DISTSTORE_PROGRAMS=$results/published
+  ((${#failures[@]})) || step 4 "publish" dotnet publish src/Silo -c Release -o "$DISTSTORE_PROGRAMS/src/Silo" --nologo -v quiet -p:RunAnalyzers=false
+  chmod o+x "$results"
+  ((${#failures[@]} == 0)) || report
+}
+
+# Prints the failed tests and their messages again, at the end of a long log.
+failed_tests() {
+  awk '/<UnitTestResult .*outcome="Failed"/ { match($0, /testName="[^"]*"/); print substr($0, RSTART, RLENGTH); lines = 12 }
+       /<Message>/ && lines { message = 1 }
+       message && lines { print "    " substr($0, 1, 300); lines-- }
+       /<\/Message>/ { message = 0; lines = 0 }' "$1"
+}
+
+slowest_tests() {
+  sed -nE 's/.*<UnitTestResult .*testName="(Diststore\.)?([^"]*)".* duration="([0-9]+):([0-9]+):([0-9.]+)".*/\3 \4 \5 \2/p' "$1" |
+    awk '{ seconds = $1 * 3600 + $2 * 60 + $3; $1 = $2 = $3 = ""; printf "%7.1f s %s\n", seconds, substr($0, 3, 150) }' | sort -gr | sed -n 1,40p
+}
+
+# Prints the times and the failures, and ends the script. The last line has the number of tests.
+report() {
+  local all=$results/all.trx passed failed skipped
+  find "$results" -path "$results/tests/*.trx" -exec cat {} + -o -path "$here" -prune >"$all"
+  count() { grep -c "<UnitTestResult .*outcome=\"$1\"" "$all" || true; }
+  passed=$(count Passed) skipped=$(count NotExecuted)
+  failed=$(($(count '[A-Za-z]*') - passed - skipped))
+  printf '\n== the slowest tests\n%s\n\n== the steps, %d s in all\n' "$(slowest_tests "$all")" $SECONDS
+  printf '%s\n' "${times[@]}"
+  if [[ ${CI:-} == true ]] && ((skipped)); then fail "$skipped tests were skipped, and here everything they need is installed"; fi
+  if ((${#failures[@]})); then
+    failed_tests "$all"
+    printf 'failed: %s\n' "${failures[@]}"
+    ((failed)) || failed=${#failures[@]}
+  fi
+  echo "$passed passed, $failed failed$( ((skipped == 0)) || echo ", $skipped skipped")"
+  exit $((failed > 0))
+}
+
+install ip:iproute2 iptables:iptables curl:curl strace:strace tcpdump:tcpdump faketime:faketime chromium:chromium npm:npm
+
+# A small disk for the tests that fill one.
+mkdir "$small"
+if mount -t tmpfs -o size=40m tmpfs "$small" 2>/dev/null; then export DISTSTORE_SMALL_DISK=$small; fi
+
+# Some tests run the built programs as another user, who may not have access to this folder.
+if ! setpriv --reuid=65534 --regid=65534 --clear-groups test -r "$PWD/README.md"; then
+  chmod o+x . "$results"
+  mkdir "$here"
+  if mount --bind . "$here" 2>/dev/null; then cd "$here"; fi
+fi
