@@ -40,6 +40,11 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
             return false;
         }
 
+        if (applied == LogPosition.Zero)
+        {
+            return true;
+        }
+
         // A log that has the end of this one has all of it.
         bool? hasEnd = _unconfirmed.Count > 0 && _unconfirmed[^1].Last > applied ? await HasAsync(view, _unconfirmed[^1].Last) : false;
         bool? hasApplied = hasEnd == false ? await HasAsync(view, applied) : hasEnd;
@@ -68,7 +73,7 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
     // A damaged store is deleted some time later, unless it has lost writes. Returns false if the primary cannot tell yet.
     private async Task<bool> CheckDamagedAsync(MasterView view, IKeptStores kept)
     {
-        foreach (KeptStore damaged in kept.All.Where(static store => store.HasDamagedData).ToArray())
+        foreach (KeptStore damaged in kept.All.Where(static store => store.HasDamagedData && store.Applied != LogPosition.Zero).ToArray())
         {
             switch (await HasAsync(view, damaged.Applied))
             {
@@ -87,11 +92,6 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
     // Returns whether the primary's log has a position; null if it cannot tell now.
     private async Task<bool?> HasAsync(MasterView view, LogPosition position)
     {
-        if (position == LogPosition.Zero)
-        {
-            return true;
-        }
-
         var request = new LogRequest(view, position);
         LogReply? reply = await context.CallAsync(view.Primary.Name, p => p.FindInLogAsync(request), context.Settings.ReplyTimeout);
         if (reply?.View is { } newer)

@@ -82,9 +82,10 @@ internal sealed partial class ChildProcess : IDisposable
             start.Environment.Remove(inherited);
         }
 
-        // Ten nodes share a small machine: use less memory and no instrumented code.
+        // Several nodes share a small machine, and end soon: use less memory, and compile only very hot methods again.
         start.Environment["DOTNET_gcServer"] = "0";
         start.Environment["DOTNET_TieredPGO"] = "0";
+        start.Environment["DOTNET_TC_CallCountThreshold"] = "2000"; // hexadecimal
         start.Environment["DOTNET_NOLOGO"] = "1";
         Process process = Process.Start(start) ?? throw new InvalidOperationException($"{name} did not start");
         return new ChildProcess(process, log);
