@@ -46,8 +46,8 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
         }
 
         // A log that has the end of this one has all of it.
-        bool? hasEnd = _unconfirmed.Count > 0 && _unconfirmed[^1].Last > applied ? await HasAsync(view, _unconfirmed[^1].Last) : false;
-        bool? hasApplied = hasEnd == false ? await HasAsync(view, applied) : hasEnd;
+        bool? hasEnd = _unconfirmed.Count > 0 && _unconfirmed[^1].Last > applied ? Has(view, await AskAsync(view, _unconfirmed[^1].Last)) : false;
+        bool? hasApplied = hasEnd == false ? Has(view, await AskAsync(view, applied)) : hasEnd;
         if (hasApplied == false)
         {
             context.Log.WritesLost(applied, view.Primary.Name);
@@ -75,7 +75,7 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
     {
         foreach (KeptStore damaged in kept.All.Where(static store => store.HasDamagedData && store.Applied != LogPosition.Zero).ToArray())
         {
-            switch (await HasAsync(view, damaged.Applied))
+            switch (Has(view, await AskAsync(view, damaged.Applied)))
             {
                 case null:
                     return false;
@@ -89,11 +89,12 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
         return true;
     }
 
-    // Returns whether the primary's log has a position; null if it cannot tell now.
-    private async Task<bool?> HasAsync(MasterView view, LogPosition position)
+    private Task<LogReply?> AskAsync(MasterView view, LogPosition position) =>
+        context.CallAsync(view.Primary.Name, peer => peer.FindInLogAsync(new LogRequest(view, position)), context.Settings.ReplyTimeout);
+
+    // Returns whether the primary's log has the position; null if it cannot tell now. Adopts a newer view of the reply.
+    private bool? Has(MasterView view, LogReply? reply)
     {
-        var request = new LogRequest(view, position);
-        LogReply? reply = await context.CallAsync(view.Primary.Name, p => p.FindInLogAsync(request), context.Settings.ReplyTimeout);
         if (reply?.View is { } newer)
         {
             views.Adopt(newer);
