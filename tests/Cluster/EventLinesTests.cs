@@ -43,7 +43,7 @@ public sealed class EventLinesTests : IDisposable
         node.DroppingWrites(new LogPosition(4, 2), new LogPosition(4, 3), "b");
         AssertLast(
             "lost-writes", "a drops writes from 4-2 to 4-3, which may have been acknowledged",
-            "the primary b does not have them; this is normal after a power loss, and a loss if its disk was restored");
+            "the primary b lacks some or all; this is normal after a power loss, and a loss if its disk was restored");
         node.Repairing("2026", "a, b");
         AssertLast("disk", "a repairs its data with what the other nodes have", "no whole master is left");
         node.Repaired("2026");

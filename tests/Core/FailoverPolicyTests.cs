@@ -80,6 +80,8 @@ public sealed class FailoverPolicyTests
         ["the owner of a reservation is back, but not eligible"] = new(
             Keeping, [[Ping(A), Small(Anew(B)), Ping(C)]], "6 a, learner c: a second master is needed"),
         ["both are back, and one is no longer eligible"] = new(Pair, [[Small(Anew(A)), Ping(Anew(B))]], "1013 b: the masters restarted"),
+        ["both are back, and the one that is no longer eligible has the longer log"] = new(
+            Pair, [[Back(A, 5, 8), Back(B, 5, 9) with { IsEligible = false }]], "1013 b, learner a: the masters restarted"),
         ["the only master is back, and no longer eligible"] = new(Single, [[Small(Anew(A)), Ping(C)]], "1013 a, learner c: the masters restarted"),
         ["stores in memory are gone, and no node is eligible"] = new(InMemory(Pair), [[Small(C)]], null, Members: ["c"]),
         ["a learner is lost"] = new(

@@ -207,7 +207,7 @@ internal sealed partial class CallRunner : IDisposable
     private static DiststoreException CreateException(Call call, Failure failure, bool mayBeApplied, int attempts, Uri address)
     {
         string count = attempts == 1 ? "1 attempt" : $"{attempts} attempts";
-        string message = $"The operation '{call.Operation}' failed after {count}, the last at {address}: {failure.Text}";
+        string message = $"The operation '{call.Operation}' failed after {count}, at {address}: {failure.Text}";
         DiststoreException exception = failure.Kind switch
         {
             // The primary evaluated the write, so no earlier attempt was applied.

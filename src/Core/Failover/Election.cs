@@ -36,9 +36,13 @@ internal static class Election
             ClusterIdentity: cluster);
     }
 
-    /// <summary>Returns the member of the in-sync set with the longest log.</summary>
+    /// <summary>Returns the member of the in-sync set with the longest log, even if it is no longer eligible: it may have the only copy of a write.</summary>
     public static PingReply LongestLog(IEnumerable<PingReply> members) =>
-        members.OrderByDescending(static node => node.Last).ThenBy(static node => node.Id.Name, StringComparer.Ordinal).First();
+        members
+            .OrderByDescending(static node => node.Last)
+            .ThenByDescending(static node => node.IsEligible)
+            .ThenBy(static node => node.Id.Name, StringComparer.Ordinal)
+            .First();
 
     /// <summary>Returns the node with the most keys, if there is any.</summary>
     public static MasterId? PickLearner(IEnumerable<PingReply> nodes) =>

@@ -156,9 +156,7 @@ internal static class FailoverPolicy
         PingReply[] whole = [.. inSync.Where(reply => !detector.IsOlder(reply, view))];
         if (whole.Length > 0)
         {
-            // A master that is no longer eligible stays one if no other has the data.
-            PingReply chosen = Election.LongestLog(whole.Where(static reply => reply.IsEligible).DefaultIfEmpty(whole[0]));
-            return new FailoverDecision(new ViewChange(NextView(view, chosen.Id, detector), reason), detector);
+            return new FailoverDecision(new ViewChange(NextView(view, Election.LongestLog(whole).Id, detector), reason), detector);
         }
 
         PingReply longest = Election.LongestLog(inSync);

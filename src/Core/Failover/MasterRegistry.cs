@@ -303,7 +303,7 @@ public sealed partial class MasterRegistry : IRegistry
         }
         else
         {
-            _log.NotElected(replies.Values.Count(static reply => reply.HasReplicatedData) > 1
+            _log.NotElected(replies.Values.Count(static reply => reply.HasReplicatedData && reply.Id.Durable) > 1
                 ? "more than one store holds replicated entries; an operator has to force an election"
                 : "the node with the data, or every node, has Masters:Eligible=false");
         }

@@ -83,7 +83,7 @@ internal static partial class NodeLog
     public static partial void WritesLost(this ILogger log, LogPosition applied, string primary);
 
     [LoggerMessage(26, LogLevel.Warning,
-        "This node drops writes from {First} to {Last}, which {Primary} does not have. They were acknowledged only if a disk has gone back")]
+        "This node drops writes from {First} to {Last}, because {Primary} lacks some or all. Those were acknowledged only if a disk has gone back")]
     public static partial void DroppingWrites(this ILogger log, LogPosition first, LogPosition last, string primary);
 
     [LoggerMessage(30, LogLevel.Warning, "No whole master is left: repairing the store that is kept in {Folder}, with what {Nodes} have")]

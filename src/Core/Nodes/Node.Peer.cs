@@ -229,7 +229,7 @@ public sealed partial class Node
         string[] warnings = [.. _context.Settings.Warnings(), .. kept.Select(static store => store.Warning), .. _partition.Scrubber.Warnings];
         if (!_context.Settings.IsEligible && _partition.Role != NodeRole.Copies)
         {
-            warnings = [.. warnings, $"this node is a master despite Masters:Eligible=false, because it had the only copy of the data; "
+            warnings = [.. warnings, $"this node is a master despite Masters:Eligible=false, because it had the newest data; "
                 + $"run 'diststore step-down {Name}' until it has no role"];
         }
 

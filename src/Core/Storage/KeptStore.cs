@@ -54,7 +54,7 @@ public sealed record KeptStore(
         Reason != KeptReason.Damaged ? "; the runbook 'Acknowledged writes were lost' brings them back"
         : Repair is { IsComplete: false } ? Repair.Warning
         : History == Guid.Empty ? "; check the disk; nothing shows whose data it is, so delete the folder yourself once two masters are in sync"
-        : "; check the disk; delete the folder once two masters are in sync, or leave that to the node, which waits for the next daily scrub";
+        : "; check the disk; unless an election was forced, delete the folder once two masters are in sync, or the node does so after a daily scrub";
 
     /// <summary>Describes a store that is about to be kept.</summary>
     public static KeptStore Of(KeptReason reason, string text, DateTimeOffset at, Guid storeId, StoreState state)

@@ -97,7 +97,7 @@ internal static class EventLines
             $"the primary {line["Primary"]} does not have the log through {line["Applied"]}"),
         26 => new(
             "lost-writes", EventLevel.Warning, $"{line.Recorder} drops writes from {line["First"]} to {line["Last"]}, which may have been acknowledged",
-            $"the primary {line["Primary"]} does not have them; this is normal after a power loss, and a loss if its disk was restored"),
+            $"the primary {line["Primary"]} lacks some or all; this is normal after a power loss, and a loss if its disk was restored"),
         30 => new(Disk, EventLevel.Warning, $"{line.Recorder} repairs its data with what the other nodes have", "no whole master is left"),
         31 => new(Disk, EventLevel.Good, $"{line.Recorder} has repaired its data", "nothing is missing"),
         32 => new(Disk, EventLevel.Bad, $"{line.Recorder} has repaired a part of its data", $"it lacks {line["Lost"]}"),

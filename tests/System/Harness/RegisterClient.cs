@@ -16,13 +16,9 @@ internal sealed class RegisterClient(int number, UpNodes nodes)
     private int _lastAcknowledged;
     private int? _lastRead;
     private int _acknowledged;
-    private int _unknown;
 
     /// <summary>The number of acknowledged writes.</summary>
     public int Acknowledged => Volatile.Read(ref _acknowledged);
-
-    /// <summary>The number of writes that were refused or have an unknown outcome.</summary>
-    public int NotAcknowledged => Volatile.Read(ref _unknown);
 
     /// <summary>Writes and reads until cancelled.</summary>
     public async Task RunAsync(CancellationToken stop)
@@ -64,10 +60,6 @@ internal sealed class RegisterClient(int number, UpNodes nodes)
             _lastAcknowledged = value;
             _lastRead = null;
             Interlocked.Increment(ref _acknowledged);
-        }
-        else
-        {
-            Interlocked.Increment(ref _unknown);
         }
     }
 

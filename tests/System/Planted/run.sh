@@ -8,6 +8,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(cd "$here/../../.." && pwd)
 copy=$(mktemp -d "${TMPDIR:-/tmp}/diststore-faults.XXXXXX")
 trap 'rm -rf "$copy"' EXIT
+chmod o+x "$copy" # some tests run the node as another user
 names=("$@")
 if ((${#names[@]} == 0)); then mapfile -t names < <(basename -s .patch "$here"/*.patch); fi
 
@@ -15,11 +16,19 @@ tar -C "$root" --exclude=bin --exclude=obj --exclude=data -cf - src global.json 
 (cd "$copy" && git apply "$here"/*.patch)
 dotnet publish "$copy/src/Silo" -c Release -o "$copy/published/src/Silo" --nologo -v quiet -p:RunAnalyzers=false -p:TreatWarningsAsErrors=false -p:WarningLevel=0
 
+# run_test FAULT TEST
+run_test() {
+  DISTSTORE_FAULT=$1 DISTSTORE_PROGRAMS=$copy/published dotnet test "$root/tests/System" -c Release --no-build --nologo \
+    --filter "FullyQualifiedName~$2" >"$copy/test.log" 2>&1
+}
+
+# A node that does not work at all would fail every test.
+run_test none Keys_and_errors_are_the_same || { tail -n 30 "$copy/test.log"; exit 1; }
+
 missed=0
 for name in "${names[@]}"; do
   test=$(sed -n 's/^Found by: //p' "$here/$name.patch")
-  DISTSTORE_FAULT=$name DISTSTORE_PROGRAMS=$copy/published dotnet test "$root/tests/System" -c Release --no-build --nologo \
-    --filter "FullyQualifiedName~$test" >"$copy/test.log" 2>&1 || true
+  run_test "$name" "$test" || true
   # The exit code alone would also count a test run that did not start.
   if message=$(grep -m1 -A2 "^ *Failed .*$test" "$copy/test.log"); then
     echo "found $name: $(tail -n 1 <<<"$message" | cut -c1-140)"
