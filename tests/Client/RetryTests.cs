@@ -22,8 +22,8 @@ public sealed partial class RetryTests
     [Fact]
     public async Task The_reason_of_a_server_is_reported_although_later_addresses_refuse_the_connection()
     {
-        Script script = Enumerable.Range(0, 1000).Aggregate(new Script().Refuses(503, "nothing-done"), static (next, _) => next.NoConnection());
-        using DiststoreClient client = script.Client();
+        Script script = Enumerable.Range(0, 5000).Aggregate(new Script().Refuses(503, "nothing-done"), static (next, _) => next.NoConnection());
+        using DiststoreClient client = script.Client(static options => options.Timeout = TimeSpan.FromSeconds(2));
 
         DiststoreUnavailableException failure = await Assert.ThrowsAsync<DiststoreUnavailableException>(() => client.GetAsync("k"));
 
