@@ -125,6 +125,7 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
         {
             await _savedKeys.WriteAsync(_cluster[1].Http, KnownKeys.Numbered("small", 0, Small), "first ", _cluster.Tails, length: 200);
             await _savedKeys.WriteAsync(_cluster[1].Http, KnownKeys.Numbered("long", 0, Long), "first ", _cluster.Tails, length: 5000);
+            await _savedKeys.WriteAsync(_cluster[1].Http, KnownKeys.Numbered("small", Small - 5, 5), null, _cluster.Tails);
             await HttpApi.UntilKnownAsync(() => _cluster[1].Http.SendAsync(HttpMethod.Put, "/v1/kv/expires?ttl=86400", new StringContent("1")));
             await _cluster.WaitForTwoMastersAsync(_cluster[1], Deadline);
             Parallel.ForEach(_cluster.Nodes, static node => node.Kill());
