@@ -121,7 +121,7 @@ public sealed partial class ConnectionGuard
         }
 
         // The TLS middleware returns without an exception if its handshake fails.
-        return opening.IsOpen ? null : opening.Problem ?? "did not complete the TLS handshake: it is stopping, or has no cluster key";
+        return opening.IsOpen ? null : opening.Problem ?? "did not complete the TLS handshake: it did not wait, or has no cluster key";
     }
 
     private void Complete(OpeningConnection opening)

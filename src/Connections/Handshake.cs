@@ -49,7 +49,7 @@ internal static class Handshake
     public static async Task ConnectAsync(
         IDuplexPipe transport, ClusterPort port, PeerIdentity identity, ReadOnlyMemory<byte> context, CancellationToken cancellation)
     {
-        const string NoReply = "closed the connection: it has another cluster key. See its log";
+        const string NoReply = "closed the connection: it has another cluster key, or did not wait. See its log";
         byte[] hello = WriteHello(port, identity);
         await WriteAsync(transport.Output, hello, cancellation);
         byte[] reply = await ReadAsync(transport.Input, NonceBytes + HashBytes, NoReply, cancellation);
@@ -80,7 +80,7 @@ internal static class Handshake
         byte[] nonce = RandomNumberGenerator.GetBytes(NonceBytes);
         byte[] transcript = [.. hello, .. nonce, .. context.Span];
         await WriteAsync(transport.Output, [.. nonce, .. Mac(key, "server"u8, transcript)], cancellation);
-        const string NoProof = "broke off the handshake: its cluster has another name, or another process answers for it";
+        const string NoProof = "broke off the handshake: it did not wait, its cluster has another name, or another process answers for it";
         byte[] proof = await ReadAsync(transport.Input, HashBytes, NoProof, cancellation);
         return IsMac(key, "client"u8, transcript, proof) ? name : throw new HandshakeException(NoProof);
     }
