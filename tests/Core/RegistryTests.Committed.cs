@@ -59,6 +59,15 @@ public sealed partial class RegistryTests
     }
 
     [Fact]
+    public async Task An_older_store_stays_the_reason_although_its_node_misses_a_ping()
+    {
+        FakeNode older = await ReturnOlderAsync();
+        older.Misses = 1;
+        await RoundAsync();
+        Assert.Equal("b", (await _registry.CheckStorageAsync()).Older?.Name);
+    }
+
+    [Fact]
     public async Task An_older_store_is_not_forced_while_the_other_master_answers()
     {
         await ReturnOlderAsync();

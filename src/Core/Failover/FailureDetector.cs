@@ -114,6 +114,9 @@ internal sealed record FailureDetector
     public bool IsAlive(MasterId master) =>
         Heartbeats.TryGetValue(master.Name, out Heartbeat? heartbeat) ? heartbeat.Reply.Id == master : IsUndecided(master.Name);
 
+    /// <summary>Returns whether a node of that name replies. It may have missed a ping or two.</summary>
+    public bool IsResponsive(string name) => Heartbeats.ContainsKey(name);
+
     /// <summary>Returns whether acknowledged writes are missing in the store of a node that has replied.</summary>
     public bool IsOlder(PingReply store, MasterView view) => Floor?.IsMissingIn(store, view) == true;
 

@@ -242,7 +242,9 @@ public sealed partial class MasterRegistry : IRegistry
                 decision = FailoverPolicy.Decide(view, await PingWritableAsync(replies.Keys), _settings, NewId());
             }
 
-            (_detector, _older) = (decision.Detector, decision.Older);
+            // One lost ping of the refused node must not hide the reason.
+            bool isStillRefused = _older is { Name: var refused } && !replies.ContainsKey(refused) && decision.Detector.IsResponsive(refused);
+            (_detector, _older) = (decision.Detector, decision.Older ?? (isStillRefused ? _older : null));
             if (decision.Older is { } older)
             {
                 _log.NotElected(older.ToString());
