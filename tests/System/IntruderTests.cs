@@ -72,23 +72,37 @@ public sealed class IntruderTests
         await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 1 });
         using var listener = new TcpListener(IPAddress.Loopback, 0);
         listener.Start();
-        PeerIdentity gateway = ClusterKey.IdentityOf(TestCluster.Key, PeerRole.Gateway, "web");
-        Task<IHost> connecting = ConnectAsync(cluster, gateway, (IPEndPoint)listener.LocalEndpoint);
+        using var stop = new CancellationTokenSource();
+        Task passing = PassOnAsync(listener, IPEndPoint.Parse(cluster.VoterOf(cluster[1])), stop.Token);
+        SiloProcess joining = cluster.Another("joining", "127.1.2.9", settings: $"Cluster:Join={listener.LocalEndpoint}");
+        joining.Start();
 
+        // It has the key, and gets the server's proof. That is for another certificate.
+        await joining.WaitForLogAsync("it does not have the cluster key, belongs to a cluster of another name, or another process answers for it");
+        Assert.Equal([cluster[1].Name], (await cluster[1].Http.ClusterAsync()).Nodes.Keys);
+        await stop.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => passing);
+    }
+
+    // Serves one connection after the other, until cancelled.
+    private static async Task PassOnAsync(TcpListener listener, IPEndPoint server, CancellationToken stop)
+    {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         using X509Certificate2 forged = new CertificateRequest("CN=diststore", key, HashAlgorithmName.SHA256)
             .CreateSelfSigned(DateTimeOffset.UnixEpoch, DateTimeOffset.MaxValue);
-        using TcpClient accepted = await listener.AcceptTcpClientAsync().WaitAsync(Silence), connected = new();
-        listener.Stop();
-        await connected.ConnectAsync(cluster[1].Address, cluster.SiloGatewayPort);
-        await using SslStream toClient = new(accepted.GetStream()), toServer = new(connected.GetStream(), false, static (_, shown, _, _) => shown is not null);
-        await Task.WhenAll(toClient.AuthenticateAsServerAsync(forged), toServer.AuthenticateAsClientAsync(""));
-        Task passing = Task.WhenAny(toClient.CopyToAsync(toServer), toServer.CopyToAsync(toClient));
+        while (true)
+        {
+            using TcpClient accepted = await listener.AcceptTcpClientAsync(stop), connected = new();
+            await connected.ConnectAsync(server, stop);
+            await using SslStream toClient = new(accepted.GetStream());
+            await using SslStream toServer = new(connected.GetStream(), leaveInnerStreamOpen: false, static (_, shown, _, _) => shown is not null);
 
-        await Assert.ThrowsAnyAsync<Exception>(() => connecting);
-        await passing.WaitAsync(Silence);
-        connected.Close();
-        await cluster[1].WaitForLogAsync("another process answers for it");
+            // On a busy machine either end may give up. The node then connects again.
+            if (await Record.ExceptionAsync(() => Task.WhenAll(toClient.AuthenticateAsServerAsync(forged), toServer.AuthenticateAsClientAsync(""))) is null)
+            {
+                await Task.WhenAny(toClient.CopyToAsync(toServer, stop), toServer.CopyToAsync(toClient, stop));
+            }
+        }
     }
 
     private static async Task AttackAsync(IClusterClient client, TestCluster cluster)
@@ -118,12 +132,12 @@ public sealed class IntruderTests
         Assert.Equal(view.Epoch, Assert.Single((await node.GetStatusAsync()).Partitions).View.Epoch);
     }
 
-    private static async Task<IHost> ConnectAsync(TestCluster cluster, PeerIdentity? identity, IPEndPoint? through = null)
+    private static async Task<IHost> ConnectAsync(TestCluster cluster, PeerIdentity? identity)
     {
         var guard = new ConnectionGuard(cluster.Id, TimeProvider.System, NullLogger<ConnectionGuard>.Instance);
         IHost host = Host.CreateDefaultBuilder().UseOrleansClient(client =>
         {
-            client.UseStaticClustering(through ?? new IPEndPoint(cluster[1].Address, cluster.SiloGatewayPort));
+            client.UseStaticClustering(new IPEndPoint(cluster[1].Address, cluster.SiloGatewayPort));
             client.Configure<ClusterOptions>(options => options.ClusterId = options.ServiceId = cluster.Id);
             client.UseConnectionRetryFilter(static (_, _) => Task.FromResult(false));
             if (identity is not null)

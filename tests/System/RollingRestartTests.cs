@@ -42,6 +42,9 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
         await stop.CancelAsync();
         await clients;
         Assert.True(load.Failed == 0, $"{load.Failed} of {load.Answered} requests failed\n{load}\n{gateway.Process.Tail()}\n{cluster.Tails()}");
+
+        // The gateway would also hide a failover.
+        Assert.Contains(cluster.Nodes, static node => node.Process.Output.Contains("Received the primary role from", StringComparison.Ordinal));
     }
 
     [SkippableFact, Trait("Category", "nightly")]
