@@ -73,7 +73,7 @@ internal static class ClusterTls
         reader.AdvanceTo(read.Buffer.Start);
         if (!isTls)
         {
-            throw new HandshakeException("sent no handshake: it did not wait, or has no cluster key");
+            throw new HandshakeException(Handshake.NoHello);
         }
     }
 

@@ -37,6 +37,9 @@ public sealed class HandshakeException(string message, Exception? inner = null) 
 /// </summary>
 internal static class Handshake
 {
+    /// <summary>The reason for a client whose first bytes are missing or foreign.</summary>
+    public const string NoHello = "sent no handshake: it did not wait, or has no cluster key";
+
     private const int HashBytes = SHA256.HashSizeInBytes;
     private const int NonceBytes = 32;
     private const int HeaderBytes = 6; // magic and length
@@ -67,7 +70,6 @@ internal static class Handshake
     public static async Task<string> AcceptAsync(
         IDuplexPipe transport, ClusterPort port, IReadOnlyList<string> clusterKeys, ReadOnlyMemory<byte> context, CancellationToken cancellation)
     {
-        const string NoHello = "sent no handshake: it did not wait, or has no cluster key";
         byte[] header = await ReadAsync(transport.Input, HeaderBytes, NoHello, cancellation);
         int length = BinaryPrimitives.ReadUInt16BigEndian(header.AsSpan(Magic.Length));
         if (!header.AsSpan().StartsWith(Magic) || length is < FixedBytes or > FixedBytes + ClusterKey.MaxNameBytes)
