@@ -62,9 +62,9 @@ install() {
     { tail -20 "$results/apt.log"; exit 1; }
 }
 
-# Builds everything. The tests with real processes then start the published node, which has machine code, as a release does.
+# Builds everything, with all analyzers. The tests with real processes then start the published node, which has machine code, as a release does.
 build() {
-  step 8 "build" dotnet build Diststore.Orleans.sln -c Release --nologo -v quiet
+  step 8 "build" dotnet build Diststore.Orleans.sln -c Release --nologo -v quiet -p:CheckAll=true
   export DISTSTORE_PROGRAMS=$results/published
   ((${#failures[@]})) || step 4 "publish" dotnet publish src/Silo -c Release -o "$DISTSTORE_PROGRAMS/src/Silo" --nologo -v quiet -p:RunAnalyzers=false
   chmod o+x "$results"

@@ -42,20 +42,13 @@ public sealed class ClusterTests
     public async Task Data_with_a_path_is_still_there_at_the_next_start()
     {
         using var timeout = new CancellationTokenSource(2 * s_timeout);
-        DirectoryInfo data = Directory.CreateTempSubdirectory("diststore-aspire-");
-        try
+        using var data = new Diststore.Tests.TempDirectory();
+        for (int run = 1; run <= 2; run++)
         {
-            for (int run = 1; run <= 2; run++)
-            {
-                await using DistributedApplication sample = await StartAsync(store => store.WithDataPath(data.FullName), timeout.Token);
-                using HttpClient visits = sample.CreateHttpClient("visits");
+            await using DistributedApplication sample = await StartAsync(store => store.WithDataPath(data.Path), timeout.Token);
+            using HttpClient visits = sample.CreateHttpClient("visits");
 
-                Assert.Equal($"visit {run}", await visits.GetStringAsync("/", timeout.Token));
-            }
-        }
-        finally
-        {
-            data.Delete(recursive: true);
+            Assert.Equal($"visit {run}", await visits.GetStringAsync("/", timeout.Token));
         }
     }
 

@@ -54,18 +54,12 @@ public sealed class ModelTests
     [Fact]
     public void A_damaged_file_of_a_port_is_named()
     {
-        string file = Path.GetTempFileName();
-        try
-        {
-            var error = Assert.Throws<InvalidDataException>(() => DiststoreBuilderExtensions.ReadPort(file));
-            Assert.Contains(file, error.Message, StringComparison.Ordinal);
-            File.WriteAllText(file, "50123");
-            Assert.Equal(50123, DiststoreBuilderExtensions.ReadPort(file));
-        }
-        finally
-        {
-            File.Delete(file);
-        }
+        using var folder = new Diststore.Tests.TempDirectory();
+        string file = folder["file"];
+        var error = Assert.Throws<InvalidDataException>(() => DiststoreBuilderExtensions.ReadPort(file));
+        Assert.Contains(file, error.Message, StringComparison.Ordinal);
+        File.WriteAllText(file, "50123");
+        Assert.Equal(50123, DiststoreBuilderExtensions.ReadPort(file));
     }
 
     private static IDistributedApplicationBuilder Builder(params string[] arguments) => DistributedApplication.CreateBuilder(

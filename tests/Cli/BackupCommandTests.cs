@@ -6,7 +6,7 @@ namespace Diststore.Cli.Tests;
 
 public sealed class BackupCommandTests : IAsyncLifetime
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("cliops-").FullName;
+    private readonly TempDirectory _folder = new();
 
     private TestServer _server = null!;
 
@@ -15,7 +15,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
     public async Task DisposeAsync()
     {
         await _server.DisposeAsync();
-        Directory.Delete(_folder, recursive: true);
+        _folder.Dispose();
     }
 
     [Fact]
@@ -23,16 +23,16 @@ public sealed class BackupCommandTests : IAsyncLifetime
     {
         byte[] backup = Serve(300_000);
         CliRun run = await BackUpAsync("a.backup");
-        Assert.Equal((0, $"{_folder}/a.backup\n", ""), (run.Code, run.Output, run.Error));
-        Assert.Equal(backup, await File.ReadAllBytesAsync(Path.Combine(_folder, "a.backup")));
-        Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(Path.Combine(_folder, "a.backup")));
+        Assert.Equal((0, $"{_folder.Path}/a.backup\n", ""), (run.Code, run.Output, run.Error));
+        Assert.Equal(backup, await File.ReadAllBytesAsync(_folder["a.backup"]));
+        Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(_folder["a.backup"]));
 
         Serve(10);
         CliRun refused = await BackUpAsync("a.backup");
-        Assert.Equal((2, $"diststore: {_folder}/a.backup exists; use --overwrite to replace it\n"), (refused.Code, refused.Error));
-        Assert.Equal(backup.Length, new FileInfo(Path.Combine(_folder, "a.backup")).Length);
+        Assert.Equal((2, $"diststore: {_folder.Path}/a.backup exists; use --overwrite to replace it\n"), (refused.Code, refused.Error));
+        Assert.Equal(backup.Length, new FileInfo(_folder["a.backup"]).Length);
         Assert.Equal(
-            $$"""{"file":"{{_folder}}/a.backup","bytes":42,"deleted":[]}""" + "\n", (await BackUpAsync("a.backup", "--overwrite", "-o", "json")).Output);
+            $$"""{"file":"{{_folder.Path}}/a.backup","bytes":42,"deleted":[]}""" + "\n", (await BackUpAsync("a.backup", "--overwrite", "-o", "json")).Output);
         Assert.Equal(["a.backup"], Files());
     }
 
@@ -48,13 +48,13 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.Equal((3, ""), (run.Code, run.Output));
         Assert.StartsWith("diststore: the backup is incomplete: ", run.Error, StringComparison.Ordinal);
         Assert.Equal(["a.backup"], Files());
-        Assert.Equal(42, new FileInfo(Path.Combine(_folder, "a.backup")).Length);
+        Assert.Equal(42, new FileInfo(_folder["a.backup"]).Length);
     }
 
     [Fact]
     public async Task Pipes_are_written_to_and_links_are_followed()
     {
-        string pipe = Path.Combine(_folder, "pipe");
+        string pipe = _folder["pipe"];
         Assert.Equal(0, (await Shell.RunAsync("mkfifo", [pipe], null)).Code);
         Serve(10);
         Task<byte[]> read = Task.Run(() => File.ReadAllBytes(pipe)); // blocks until the other end is open
@@ -62,8 +62,8 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.Equal(42, (await read).Length);
         Assert.False(FileStatus.Of(pipe).IsRegular);
 
-        string disk = Directory.CreateDirectory(Path.Combine(_folder, "disk")).FullName;
-        File.CreateSymbolicLink(Path.Combine(_folder, "last"), Path.Combine(disk, "a.backup"));
+        string disk = Directory.CreateDirectory(_folder["disk"]).FullName;
+        File.CreateSymbolicLink(_folder["last"], Path.Combine(disk, "a.backup"));
         Serve(10);
         Assert.Equal(0, (await BackUpAsync("last")).Code);
         Assert.Equal(42, new FileInfo(Path.Combine(disk, "a.backup")).Length);
@@ -74,10 +74,10 @@ public sealed class BackupCommandTests : IAsyncLifetime
     public async Task Partial_files_of_killed_backups_are_deleted_after_a_day()
     {
         string[] remains = ["diststore-20240101T000000Z.backup.x.partial", "diststore-20250101T000000Z.backup.y.partial", "main.backup.z.partial"];
-        Array.ForEach(remains, name => File.WriteAllText(Path.Combine(_folder, name), ""));
+        Array.ForEach(remains, name => File.WriteAllText(_folder[name], ""));
         foreach (int old in (int[])[0, 2])
         {
-            File.SetLastWriteTimeUtc(Path.Combine(_folder, remains[old]), DateTime.UtcNow.AddDays(-2));
+            File.SetLastWriteTimeUtc(Path.Combine(_folder.Path, remains[old]), DateTime.UtcNow.AddDays(-2));
         }
 
         Serve(10);
@@ -92,7 +92,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
         string[] series = ["diststore-20240101T000000Z.backup", "diststore-20250101T000000Z.backup", "diststore-20250101T000001Z.backup"];
         foreach (string file in (string[])[.. others, .. series])
         {
-            await File.WriteAllTextAsync(Path.Combine(_folder, file), "");
+            await File.WriteAllTextAsync(_folder[file], "");
         }
 
         Serve(10);
@@ -111,7 +111,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
         string[] earlier = ["diststore-20240101T000000Z.backup", "diststore-20250101T000000Z.backup"];
         foreach (string file in (string[])[.. later, .. earlier])
         {
-            await File.WriteAllTextAsync(Path.Combine(_folder, file), "");
+            await File.WriteAllTextAsync(_folder[file], "");
         }
 
         Serve(10);
@@ -142,17 +142,17 @@ public sealed class BackupCommandTests : IAsyncLifetime
     public async Task A_file_is_read_by_the_daemon_which_says_what_is_in_it()
     {
         using var daemon = new FakeDaemon();
-        string whole = Path.Combine(_folder, "whole");
+        string whole = _folder["whole"];
         await File.WriteAllTextAsync(whole, FakeDaemon.Whole);
         CliRun run = await daemon.Around().RunAsync("backup", "--verify", whole);
         Assert.Equal((0, $"{whole} is a backup of the cluster main: 1,234 entries up to 3-51, 5.60 MB.\n", ""), (run.Code, run.Output, run.Error));
         Assert.Equal($"{FakeDaemon.Content}\n", (await daemon.Around().RunAsync("backup", whole, "--verify", "-o", "json")).Output);
 
-        string damaged = Path.Combine(_folder, "damaged");
+        string damaged = _folder["damaged"];
         await File.WriteAllTextAsync(damaged, "?");
         run = await daemon.Around().RunAsync("backup", "--verify", damaged);
         Assert.Equal((1, "", $"diststore: {damaged} is damaged: it ends too early.\n"), (run.Code, run.Output, run.Error));
-        Assert.Equal(6, (await daemon.Around().RunAsync("backup", "--verify", Path.Combine(_folder, "none"))).Code);
+        Assert.Equal(6, (await daemon.Around().RunAsync("backup", "--verify", _folder["none"])).Code);
         run = await new Surroundings().RunAsync("backup", "--verify", whole);
         Assert.Equal((6, "diststore: diststored is neither next to this program nor on the PATH; set DISTSTORED to its path\n"), (run.Code, run.Error));
         Assert.Equal(0, (await new Surroundings { Environment = { ["PATH"] = $"/none:{daemon.Folder}" } }.RunAsync("backup", "--verify", whole)).Code);
@@ -170,9 +170,9 @@ public sealed class BackupCommandTests : IAsyncLifetime
     [InlineData(long.MaxValue, "9223372 TB")]
     public void Amounts_have_three_digits(long bytes, string text) => Assert.Equal(text, Bytes.Text(bytes));
 
-    private Task<CliRun> BackUpAsync(string file, params string[] options) => CliRun.OfAsync(_server, ["backup", Path.Combine(_folder, file), .. options]);
+    private Task<CliRun> BackUpAsync(string file, params string[] options) => CliRun.OfAsync(_server, ["backup", _folder[file], .. options]);
 
-    private string[] Files() => [.. Directory.EnumerateFileSystemEntries(_folder).Select(static file => Path.GetFileName(file)).Order(StringComparer.Ordinal)];
+    private string[] Files() => [.. Directory.EnumerateFileSystemEntries(_folder.Path).Select(static file => Path.GetFileName(file)).Order(StringComparer.Ordinal)];
 
     // In parts, with the checksum in the last one, like a master.
     private byte[] Serve(int bytes)

@@ -6,14 +6,16 @@ namespace Diststore.Cli.Tests;
 /// <summary>Certificates for trials, and commands over TLS.</summary>
 public sealed class CertificatesCommandTests : IDisposable
 {
-    private readonly string _folder = Path.Combine(Directory.CreateTempSubdirectory("diststore-certificates-").FullName, "trial");
+    private readonly TempDirectory _temporary = new();
 
-    public void Dispose() => Directory.Delete(Path.GetDirectoryName(_folder)!, recursive: true);
+    private string Folder => _temporary["trial"];
 
-    [Fact]
+    public void Dispose() => _temporary.Dispose();
+
+    [Fact, Trait("Category", "long")]
     public async Task Servers_accept_the_certificates_and_commands_reach_them()
     {
-        CliRun made = await RunAsync("certificates", _folder, "--https", "a=127.0.0.1", "--https", "ann");
+        CliRun made = await RunAsync("certificates", Folder, "--https", "a=127.0.0.1", "--https", "ann");
         Assert.Equal((0, ""), (made.Code, made.Error));
         Assert.Equal([PathOf("a"), PathOf("ann"), PathOf("ca")], made.Output.Split('\n', StringSplitOptions.RemoveEmptyEntries));
         CertificateFiles files = CertificateFiles.Open(
@@ -40,7 +42,7 @@ public sealed class CertificatesCommandTests : IDisposable
     [Fact]
     public async Task Keys_are_private_and_no_file_is_replaced()
     {
-        Assert.Equal(0, (await RunAsync("certificates", _folder, "--https", "web", "--days", "7")).Code);
+        Assert.Equal(0, (await RunAsync("certificates", Folder, "--https", "web", "--days", "7")).Code);
         foreach (string key in (string[])["ca-key", "web-key"])
         {
             Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(PathOf(key)));
@@ -48,14 +50,14 @@ public sealed class CertificatesCommandTests : IDisposable
 
         using X509Certificate2 first = X509CertificateLoader.LoadCertificateFromFile(PathOf("web"));
         Assert.InRange(first.NotAfter, DateTime.Now.AddDays(6), DateTime.Now.AddDays(8));
-        string[] before = [.. Directory.GetFiles(_folder).Order().Select(File.ReadAllText)];
-        CliRun again = await RunAsync("certificates", _folder, "--https", "b", "--https", "web");
+        string[] before = [.. Directory.GetFiles(Folder).Order().Select(File.ReadAllText)];
+        CliRun again = await RunAsync("certificates", Folder, "--https", "b", "--https", "web");
         Assert.Equal(ExitCode.Usage, again.Code);
         Assert.Contains($"{PathOf("web")} exists; nothing was created", again.Error, StringComparison.Ordinal);
-        Assert.Equal(before, Directory.GetFiles(_folder).Order().Select(File.ReadAllText));
+        Assert.Equal(before, Directory.GetFiles(Folder).Order().Select(File.ReadAllText));
 
         // Another certificate comes from the same CA.
-        Assert.Equal(0, (await RunAsync("certificates", _folder, "--https", "b")).Code);
+        Assert.Equal(0, (await RunAsync("certificates", Folder, "--https", "b")).Code);
         using X509Certificate2 second = X509CertificateLoader.LoadCertificateFromFile(PathOf("b"));
         CertificateFiles files = CertificateFiles.Open(new("", PathOf("web")), new("", PathOf("web-key")), new("", PathOf("ca")));
         Assert.Null(files.FindPeerProblem(second, null));
@@ -69,8 +71,8 @@ public sealed class CertificatesCommandTests : IDisposable
     [InlineData("--https", "a", "--days", "0")]
     public async Task Invalid_requests_create_nothing(params string[] options)
     {
-        Assert.Equal(ExitCode.Usage, (await RunAsync(["certificates", _folder, .. options])).Code);
-        Assert.False(Directory.Exists(_folder));
+        Assert.Equal(ExitCode.Usage, (await RunAsync(["certificates", Folder, .. options])).Code);
+        Assert.False(Directory.Exists(Folder));
     }
 
     [Fact]
@@ -85,5 +87,5 @@ public sealed class CertificatesCommandTests : IDisposable
 
     private static Task<CliRun> RunAsync(params string[] arguments) => CliRun.OfAsync([], canAsk: false, arguments);
 
-    private string PathOf(string name) => Path.Combine(_folder, $"{name}.pem");
+    private string PathOf(string name) => Path.Combine(Folder, $"{name}.pem");
 }

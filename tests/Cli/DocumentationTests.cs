@@ -40,39 +40,33 @@ public sealed partial class DocumentationTests
     [Fact, Trait("Category", "long")]
     public async Task Every_example_works()
     {
-        string folder = Directory.CreateTempSubdirectory("clidocs-").FullName;
+        using var temporary = new TempDirectory();
+        string folder = temporary.Path;
         using var daemon = new FakeDaemon();
         using Terminal terminal = Nowhere();
         var wrong = new List<string>();
-        try
+        foreach (string inside in (string[])["backups", ".config/fish/completions"])
         {
-            foreach (string inside in (string[])["backups", ".config/fish/completions"])
-            {
-                Directory.CreateDirectory(Path.Combine(folder, inside));
-            }
-
-            await File.WriteAllTextAsync(Path.Combine(folder, "logo.png"), "png");
-            await File.WriteAllTextAsync(Path.Combine(folder, "booking.txt"), "incr free -1");
-            DocumentedLine[] lines = [.. DocumentedLine.OfFiles(), .. DocumentedLine.OfHelp(terminal)];
-            foreach (DocumentedLine line in lines.DistinctBy(static line => (line.Text, line.Shown)))
-            {
-                // They never end, and have their own tests.
-                if (Has(line.Text, "cluster --watch") || Has(line.Text, "--follow"))
-                {
-                    continue;
-                }
-
-                CliRun run = await RunAsync(line, folder, daemon);
-                int expected = Has(line.Text, "--nodes 5") ? 1 : 0; // there are three nodes
-                if (run.Code != expected || (Has(line.Text, "diststore get") && !Has(run.Output, line.Shown)))
-                {
-                    wrong.Add($"{line}: {run.Code}\n{run.Output}{run.Error}");
-                }
-            }
+            Directory.CreateDirectory(Path.Combine(folder, inside));
         }
-        finally
+
+        await File.WriteAllTextAsync(Path.Combine(folder, "logo.png"), "png");
+        await File.WriteAllTextAsync(Path.Combine(folder, "booking.txt"), "incr free -1");
+        DocumentedLine[] lines = [.. DocumentedLine.OfFiles(), .. DocumentedLine.OfHelp(terminal)];
+        foreach (DocumentedLine line in lines.DistinctBy(static line => (line.Text, line.Shown)))
         {
-            Directory.Delete(folder, recursive: true);
+            // They never end, and have their own tests.
+            if (Has(line.Text, "cluster --watch") || Has(line.Text, "--follow"))
+            {
+                continue;
+            }
+
+            CliRun run = await RunAsync(line, folder, daemon);
+            int expected = Has(line.Text, "--nodes 5") ? 1 : 0; // there are three nodes
+            if (run.Code != expected || (Has(line.Text, "diststore get") && !Has(run.Output, line.Shown)))
+            {
+                wrong.Add($"{line}: {run.Code}\n{run.Output}{run.Error}");
+            }
         }
 
         Assert.True(wrong.Count == 0, string.Join('\n', wrong));

@@ -67,29 +67,23 @@ internal static class ShellWords
     public static async Task<IReadOnlyList<(int Line, string[] Arguments)>> OfAsync(IEnumerable<string> lines)
     {
         // For redirected output.
-        string folder = Directory.CreateTempSubdirectory("clidocs-").FullName;
+        using var temporary = new TempDirectory();
+        string folder = temporary.Path;
         Directory.CreateDirectory(Path.Combine(folder, ".config/fish/completions"));
-        try
+        var start = new ProcessStartInfo("bash", ["--norc", "-c", Recorder, "bash", .. lines]) { RedirectStandardOutput = true, WorkingDirectory = folder };
+        start.Environment["number"] = "0";
+        start.Environment["HOME"] = folder;
+        using Process bash = Process.Start(start)!;
+        string[] words = (await bash.StandardOutput.ReadToEndAsync()).Split('\0');
+        await bash.WaitForExitAsync();
+        var found = new List<(int, string[])>();
+        for (int i = 0; i + 1 < words.Length;)
         {
-            var start = new ProcessStartInfo("bash", ["--norc", "-c", Recorder, "bash", .. lines]) { RedirectStandardOutput = true, WorkingDirectory = folder };
-            start.Environment["number"] = "0";
-            start.Environment["HOME"] = folder;
-            using Process bash = Process.Start(start)!;
-            string[] words = (await bash.StandardOutput.ReadToEndAsync()).Split('\0');
-            await bash.WaitForExitAsync();
-            var found = new List<(int, string[])>();
-            for (int i = 0; i + 1 < words.Length;)
-            {
-                int count = int.Parse(words[i + 1], provider: null);
-                found.Add((int.Parse(words[i], provider: null), words[(i + 2)..(i + 2 + count)]));
-                i += 2 + count;
-            }
+            int count = int.Parse(words[i + 1], provider: null);
+            found.Add((int.Parse(words[i], provider: null), words[(i + 2)..(i + 2 + count)]));
+            i += 2 + count;
+        }
 
-            return found;
-        }
-        finally
-        {
-            Directory.Delete(folder, recursive: true);
-        }
+        return found;
     }
 }

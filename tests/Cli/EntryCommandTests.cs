@@ -93,11 +93,11 @@ public sealed class EntryCommandTests : IAsyncLifetime
     public async Task A_wrong_token_is_5_a_missing_file_6_and_no_node_3()
     {
         await using TestServer guarded = await TestServer.StartAsync(static options => options.Tokens = ["secret"]);
-        string file = Path.GetTempFileName();
+        using var folder = new TempDirectory();
+        string file = folder["file"];
         await File.WriteAllTextAsync(file, "secret\n");
         Assert.Equal(5, (await CliRun.OfAsync(guarded, "put", "k", "v")).Code);
         Assert.Equal(0, (await CliRun.OfAsync(guarded, "put", "k", "v", "--token-file", file)).Code);
-        File.Delete(file);
         Assert.Equal(6, (await CliRun.OfAsync(guarded, "put", "k", "v", "--token-file", file)).Code);
         Assert.Equal(6, (await CliRun.OfAsync(guarded, "put", "k", "--file", file)).Code);
 
@@ -108,7 +108,8 @@ public sealed class EntryCommandTests : IAsyncLifetime
     [Fact]
     public async Task An_at_sign_has_no_special_meaning()
     {
-        string file = Path.GetTempFileName();
+        using var folder = new TempDirectory();
+        string file = folder["file"];
         await File.WriteAllTextAsync(file, "other");
         foreach (string word in (string[])["@ann", $"@{file}"])
         {
@@ -116,7 +117,6 @@ public sealed class EntryCommandTests : IAsyncLifetime
             Assert.Equal((0, word), Said(await CliRun.OfAsync(_server, "get", word)));
         }
 
-        File.Delete(file);
     }
 
     [Fact]

@@ -8,14 +8,14 @@ public sealed class ExitCodeTests : IAsyncLifetime
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(30);
 
-    private readonly string _folder = Directory.CreateTempSubdirectory("clicodes-").FullName;
+    private readonly TempDirectory _folder = new();
     private TestServer _server = null!;
 
     public async Task InitializeAsync()
     {
         _server = await TestServer.StartAsync(static options => options.Tokens = ["secret"]);
-        await File.WriteAllTextAsync(Path.Combine(_folder, "token"), "secret\n");
-        await File.WriteAllTextAsync(Path.Combine(_folder, "wrong"), "other\n");
+        await File.WriteAllTextAsync(_folder["token"], "secret\n");
+        await File.WriteAllTextAsync(_folder["wrong"], "other\n");
 
         // More than fits into a pipe and all buffers.
         for (int i = 0; i < 1_000; i++)
@@ -27,10 +27,10 @@ public sealed class ExitCodeTests : IAsyncLifetime
     public async Task DisposeAsync()
     {
         await _server.DisposeAsync();
-        Directory.Delete(_folder, recursive: true);
+        _folder.Dispose();
     }
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [InlineData("diststore put k v", 0, "")]
     [InlineData("diststore get nothing", 1, "the key nothing does not exist")]
     [InlineData("diststore get", 2, "Required argument missing")]
@@ -55,7 +55,7 @@ public sealed class ExitCodeTests : IAsyncLifetime
     [InlineData("diststore watch --since 0 | head -n 1 >first; exit ${PIPESTATUS[0]}", 141, null)]
     public async Task Every_outcome_has_an_exit_code_and_one_sentence(string line, int code, string? says)
     {
-        CliRun run = await Shell.RunAsync(_server, $"export DISTSTORE_TOKEN_FILE=token\n{line}", _folder);
+        CliRun run = await Shell.RunAsync(_server, $"export DISTSTORE_TOKEN_FILE=token\n{line}", _folder.Path);
         Assert.True(run.Code == code, $"{run.Code}: {run.Error}");
         if (says is null || code == 0)
         {
@@ -84,7 +84,7 @@ public sealed class ExitCodeTests : IAsyncLifetime
             diststore backup a.backup; echo $?
             ls
             diststore export all.jsonl; echo $?
-            """, _folder);
+            """, _folder.Path);
         Assert.Equal("6\nrest\n6\n", run.Output);
         Assert.All(run.Error.TrimEnd('\n').Split('\n'), static line => Assert.Matches("^diststore: .*No space left on device", line));
     }
@@ -102,7 +102,7 @@ public sealed class ExitCodeTests : IAsyncLifetime
             wait $bench
             echo $?
             diststore keys diststore-bench/ --count
-            """, _folder);
+            """, _folder.Path);
         Assert.Equal("130\n0\n", run.Output);
         Assert.Contains("diststore: interrupted\n", run.Error, StringComparison.Ordinal);
     }
@@ -113,10 +113,10 @@ public sealed class ExitCodeTests : IAsyncLifetime
     public async Task An_interrupt_ends_the_wait_for_a_pipes_other_end(params string[] line)
     {
         ArgumentNullException.ThrowIfNull(line);
-        string pipe = Path.Combine(_folder, "pipe");
+        string pipe = _folder["pipe"];
         Assert.Equal(0, (await Shell.RunAsync("mkfifo", [pipe], null)).Code);
         using var interrupt = new CancellationTokenSource(TimeSpan.FromSeconds(1));
-        Task<CliRun> run = new Surroundings { Interrupt = interrupt.Token }.RunAsync(_server, [.. line, pipe, "--token-file", Path.Combine(_folder, "token")]);
+        Task<CliRun> run = new Surroundings { Interrupt = interrupt.Token }.RunAsync(_server, [.. line, pipe, "--token-file", _folder["token"]]);
         Assert.Equal(130, (await run.WaitAsync(Deadline)).Code);
     }
 
@@ -132,7 +132,7 @@ public sealed class ExitCodeTests : IAsyncLifetime
         using var interrupt = new CancellationTokenSource();
         using var error = new StringWriter();
         using var terminal = new Terminal(new StandardInput(input), Stream.Null, TextWriter.Null, error) { CanPrompt = true };
-        string[] options = ["--url", $"http://127.0.0.1:{_server.Port}", "--token-file", Path.Combine(_folder, "token")];
+        string[] options = ["--url", $"http://127.0.0.1:{_server.Port}", "--token-file", _folder["token"]];
         Task<int> run = CommandLine.RunAsync([.. line, .. options], terminal, interrupt.Token);
         await Task.WhenAny(run, input.IsRead).WaitAsync(Deadline);
         await interrupt.CancelAsync();

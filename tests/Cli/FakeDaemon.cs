@@ -45,7 +45,9 @@ internal sealed class FakeDaemon : IDisposable
         File.SetUnixFileMode(Program, UnixFileMode.UserRead | UnixFileMode.UserExecute);
     }
 
-    public string Folder { get; } = Directory.CreateTempSubdirectory("cliops-").FullName;
+    private TempDirectory Temporary { get; } = new();
+
+    public string Folder => Temporary.Path;
 
     /// <summary>The command lines so far.</summary>
     public string[] Asked => File.Exists(Path.Combine(Folder, "asked")) ? File.ReadAllLines(Path.Combine(Folder, "asked")) : [];
@@ -58,5 +60,5 @@ internal sealed class FakeDaemon : IDisposable
     public Surroundings Around(string? typed = null) =>
         new() { Typed = typed, Environment = { ["DISTSTORED"] = Program } };
 
-    public void Dispose() => Directory.Delete(Folder, recursive: true);
+    public void Dispose() => Temporary.Dispose();
 }

@@ -9,7 +9,7 @@ public sealed class FileNameTests : IAsyncLifetime
 {
     private const string Line = """{"key":"k","contentType":"text/plain","text":"v"}""" + "\n";
 
-    private readonly string _folder = Directory.CreateTempSubdirectory("clifiles-").FullName;
+    private readonly TempDirectory _folder = new();
     private TestServer _server = null!;
 
     public async Task InitializeAsync()
@@ -22,7 +22,7 @@ public sealed class FileNameTests : IAsyncLifetime
     public async Task DisposeAsync()
     {
         await _server.DisposeAsync();
-        Directory.Delete(_folder, recursive: true);
+        _folder.Dispose();
     }
 
     [Theory]
@@ -57,9 +57,9 @@ public sealed class FileNameTests : IAsyncLifetime
             { echo one; diststore export /dev/stdout; diststore backup - | wc -c; diststore export /dev/fd/3 3>>out >/dev/null; } >out || exit
             diststore export >(cat >piped) >/dev/null; diststore export /dev/null -o plain | cut -f 1
             ls
-            """, _folder);
+            """, _folder.Path);
         Assert.Equal((0, "1\nout\npiped\n", ""), Ended(run));
-        string[] lines = await File.ReadAllLinesAsync(Path.Combine(_folder, "out"));
+        string[] lines = await File.ReadAllLinesAsync(_folder["out"]);
         Assert.Equal(["one", Line.TrimEnd(), "42", Line.TrimEnd()], lines[..4]);
     }
 

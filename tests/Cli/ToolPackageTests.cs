@@ -6,22 +6,22 @@ namespace Diststore.Cli.Tests;
 /// <summary>The package for <c>dotnet tool install</c>.</summary>
 public sealed class ToolPackageTests : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("clitool-").FullName;
+    private readonly TempDirectory _folder = new();
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Fact, Trait("Category", "nightly")]
     public async Task A_tool_is_packed_installed_and_runs()
     {
         string project = Path.Combine(Repository.Root, "src/Cli");
-        await RunAsync("dotnet", "pack", project, "-c", Repository.Configuration, "--no-build", "-nodeReuse:false", "-o", _folder);
+        await RunAsync("dotnet", "pack", project, "-c", Repository.Configuration, "--no-build", "-nodeReuse:false", "-o", _folder.Path);
 
         // Uses only this folder as a package source.
-        string sources = Path.Combine(_folder, "nuget.config");
+        string sources = _folder["nuget.config"];
         await File.WriteAllTextAsync(sources, $"""
-            <configuration><packageSources><clear /><add key="here" value="{_folder}" /></packageSources></configuration>
+            <configuration><packageSources><clear /><add key="here" value="{_folder.Path}" /></packageSources></configuration>
             """);
-        string tools = Path.Combine(_folder, "tools");
+        string tools = _folder["tools"];
         await RunAsync("dotnet", "tool", "install", "Diststore.Cli", "--tool-path", tools, "--configfile", sources);
 
         string diststore = Path.Combine(tools, "diststore");
@@ -35,7 +35,7 @@ public sealed class ToolPackageTests : IDisposable
 
     private async Task<string> RunAsync(string program, params string[] arguments)
     {
-        CliRun run = await Shell.RunAsync(program, arguments, _folder, ("DOTNET_NOLOGO", "1"), ("DOTNET_CLI_TELEMETRY_OPTOUT", "1"));
+        CliRun run = await Shell.RunAsync(program, arguments, _folder.Path, ("DOTNET_NOLOGO", "1"), ("DOTNET_CLI_TELEMETRY_OPTOUT", "1"));
         Assert.True(run.Code == 0, $"{program} {string.Join(' ', arguments)} ended with {run.Code}:\n{run.Output}\n{run.Error}");
         return run.Output;
     }

@@ -19,11 +19,13 @@ public sealed class TransferTests : IAsyncLifetime
         Gen.Int[0, 3].Select(static years => years == 0 ? (DateTimeOffset?)null : new DateTimeOffset(2300 + years, 2, 3, 4, 5, 6, 789, TimeSpan.Zero)),
         static (key, value, type, end) => new Entry(key, value, type, default, end));
 
-    private readonly string _file = Path.GetTempFileName();
+    private readonly TempDirectory _folder = new();
 
     private TestServer _from = null!;
     private TestServer _to = null!;
     private DiststoreHttpOptions _limits = null!;
+
+    private string Export => _folder["export"];
 
     public async Task InitializeAsync()
     {
@@ -35,7 +37,7 @@ public sealed class TransferTests : IAsyncLifetime
     {
         await _from.DisposeAsync();
         await _to.DisposeAsync();
-        File.Delete(_file);
+        _folder.Dispose();
     }
 
     [Fact]
@@ -61,12 +63,12 @@ public sealed class TransferTests : IAsyncLifetime
     public async Task An_interrupted_export_keeps_the_old_file()
     {
         Fill(_from, 20_000);
-        await File.WriteAllTextAsync(_file, "the one before");
+        await File.WriteAllTextAsync(Export, "the one before");
         using var interrupt = new CancellationTokenSource();
         _from.Store.Listing = query => (query.After?.StartsWith("key15", StringComparison.Ordinal) == true ? interrupt : null)?.Cancel();
-        CliRun run = await new Surroundings { Interrupt = interrupt.Token }.RunAsync(_from, "export", _file);
+        CliRun run = await new Surroundings { Interrupt = interrupt.Token }.RunAsync(_from, "export", Export);
         Assert.Equal((130, "", "diststore: interrupted\n"), (run.Code, run.Output, run.Error));
-        Assert.Equal("the one before", await File.ReadAllTextAsync(_file));
+        Assert.Equal("the one before", await File.ReadAllTextAsync(Export));
         Assert.Empty(Partials());
     }
 
@@ -74,9 +76,9 @@ public sealed class TransferTests : IAsyncLifetime
     public async Task Concurrent_exports_to_a_file_leave_a_whole_one()
     {
         Fill(_from, 5_000);
-        CliRun[] runs = await Task.WhenAll(Enumerable.Range(0, 3).Select(_ => Task.Run(() => CliRun.OfAsync(_from, "export", _file))));
+        CliRun[] runs = await Task.WhenAll(Enumerable.Range(0, 3).Select(_ => Task.Run(() => CliRun.OfAsync(_from, "export", Export))));
         Assert.All(runs, static run => Assert.Equal((0, ""), (run.Code, run.Error)));
-        Assert.Equal(5_000, File.ReadLines(_file).Count());
+        Assert.Equal(5_000, File.ReadLines(Export).Count());
         Assert.Empty(Partials());
     }
 
@@ -84,7 +86,7 @@ public sealed class TransferTests : IAsyncLifetime
     public async Task An_export_streams_to_a_pipe()
     {
         Fill(_from, 10);
-        string pipe = _file + ".pipe";
+        string pipe = Export + ".pipe";
         Assert.Equal(0, (await Shell.RunAsync("mkfifo", [pipe], null)).Code);
         try
         {
@@ -101,18 +103,17 @@ public sealed class TransferTests : IAsyncLifetime
     [Fact]
     public async Task Only_the_owner_can_read_an_export()
     {
-        File.Delete(_file);
-        Assert.Equal(0, (await CliRun.OfAsync(_from, "export", _file)).Code);
-        Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(_file));
+        Assert.Equal(0, (await CliRun.OfAsync(_from, "export", Export)).Code);
+        Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(Export));
     }
 
     [Fact]
     public async Task An_export_without_a_cluster_keeps_the_old_file()
     {
-        await File.WriteAllTextAsync(_file, "the last one");
+        await File.WriteAllTextAsync(Export, "the last one");
         await _from.StopAsync();
-        Assert.Equal(3, (await CliRun.OfAsync(_from, "export", _file, "--timeout", "0.3")).Code);
-        Assert.Equal("the last one", await File.ReadAllTextAsync(_file));
+        Assert.Equal(3, (await CliRun.OfAsync(_from, "export", Export, "--timeout", "0.3")).Code);
+        Assert.Equal("the last one", await File.ReadAllTextAsync(Export));
     }
 
     [Fact]
@@ -120,14 +121,14 @@ public sealed class TransferTests : IAsyncLifetime
     {
         Fill(_from, 5_000);
         _from.Store.Change(new Entry("key04000", new byte[100_000], null, new LogPosition(1, 5_001)));
-        await CliRun.OfAsync(_from, "export", _file);
+        await CliRun.OfAsync(_from, "export", Export);
         _limits.MaxValueBytes = 90_000;
-        CliRun first = await CliRun.OfAsync(_to, "import", _file);
+        CliRun first = await CliRun.OfAsync(_to, "import", Export);
         Assert.Equal(5, first.Code);
         Assert.Matches(@"rejected line 4001: .*; at least \d+ keys were imported\. To import all, repeat the command\n", first.Error);
 
         _limits.MaxValueBytes = 200_000;
-        CliRun second = await CliRun.OfAsync(_to, "import", _file);
+        CliRun second = await CliRun.OfAsync(_to, "import", Export);
         Assert.Equal((0, "5000\t0\n", ""), (second.Code, second.Output, second.Error));
         Assert.Equal(Content(_from), Content(_to));
     }
@@ -196,7 +197,7 @@ public sealed class TransferTests : IAsyncLifetime
     public async Task A_number_of_connections_out_of_range_is_rejected() =>
         Assert.Equal(2, (await CliRun.OfAsync(_to, "import", "--connections", "0")).Code);
 
-    private string[] Partials() => Directory.GetFiles(Path.GetDirectoryName(_file)!, $"{Path.GetFileName(_file)}*.partial");
+    private string[] Partials() => Directory.GetFiles(_folder.Path, "*.partial");
 
     private static void Fill(TestServer server, int keys)
     {

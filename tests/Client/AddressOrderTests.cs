@@ -3,7 +3,7 @@ namespace Diststore.Client.Tests;
 /// <summary>The address that a call tries first.</summary>
 public sealed class AddressOrderTests
 {
-    private readonly ShiftedTime _time = new();
+    private readonly TestTime _time = new() { Runs = true };
 
     [Fact]
     public async Task The_first_address_is_used_again_once_it_responds()
@@ -70,14 +70,4 @@ public sealed class AddressOrderTests
         options.TimeProvider = _time;
         options.RandomSource = static () => 0.9;
     });
-
-    /// <summary>The system's clock and timers, but moments can be skipped.</summary>
-    private sealed class ShiftedTime : TimeProvider
-    {
-        private long _skipped;
-
-        public override long GetTimestamp() => base.GetTimestamp() + Volatile.Read(ref _skipped);
-
-        public void Advance(TimeSpan time) => Interlocked.Add(ref _skipped, (long)(time.TotalSeconds * TimestampFrequency));
-    }
 }

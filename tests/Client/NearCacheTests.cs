@@ -44,9 +44,9 @@ public sealed class NearCacheTests : IAsyncLifetime
 
         await other.PutAsync("key", "new");
 
-        await WaitAsync(async () => (await _near.GetAsync("key"))!.GetText() == "new");
+        await Eventually.TrueAsync(async () => (await _near.GetAsync("key"))!.GetText() == "new");
         await other.DeleteAsync("key");
-        await WaitAsync(async () => await _near.GetAsync("key") is null);
+        await Eventually.TrueAsync(async () => await _near.GetAsync("key") is null);
     }
 
     [Fact]
@@ -75,7 +75,7 @@ public sealed class NearCacheTests : IAsyncLifetime
     public async Task A_copy_expires_with_its_entry()
     {
         await _client.PutAsync("key", "value", new PutOptions { Expiry = Expiry.After(TimeSpan.FromSeconds(1)) });
-        await WaitAsync(async () => await _near.GetAsync("key") is null);
+        await Eventually.TrueAsync(async () => await _near.GetAsync("key") is null);
     }
 
     [Fact]
@@ -98,7 +98,7 @@ public sealed class NearCacheTests : IAsyncLifetime
         await using NearCache near = client.CreateNearCache(new NearCacheOptions { MaxStaleness = TimeSpan.FromMilliseconds(50) });
         Task<DiststoreEntry?> first = near.GetAsync("key").AsTask();
 
-        await WaitAsync(async () =>
+        await Eventually.TrueAsync(async () =>
         {
             Task<DiststoreEntry?> later = near.GetAsync("key").AsTask();
             return await Task.WhenAny(later, Task.Delay(TimeSpan.FromMilliseconds(200))) == later; // polls: until a read does not wait for the first one
@@ -121,7 +121,7 @@ public sealed class NearCacheTests : IAsyncLifetime
         using var client = new DiststoreClient(options.AddAddresses(_node.Address.ToString()));
         await using NearCache near = client.CreateNearCache();
 
-        await WaitAsync(async () => near.TryGet("key", out _) || (asked > 1 && await near.GetAsync("key") is null)); // the read keeps a copy
+        await Eventually.TrueAsync(async () => near.TryGet("key", out _) || (asked > 1 && await near.GetAsync("key") is null)); // the read keeps a copy
     }
 
     [Fact]
@@ -152,17 +152,8 @@ public sealed class NearCacheTests : IAsyncLifetime
     private async Task<DiststoreEntry> KeepAsync(string key)
     {
         DiststoreEntry? kept = null;
-        await WaitAsync(async () => await _near.GetAsync(key) is not null && _near.TryGet(key, out kept));
+        await Eventually.TrueAsync(async () => await _near.GetAsync(key) is not null && _near.TryGet(key, out kept));
         return kept!;
-    }
-
-    private static async Task WaitAsync(Func<Task<bool>> condition)
-    {
-        using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(60));
-        while (!await condition())
-        {
-            await Task.Delay(1, deadline.Token); // polls: each round reads from the node
-        }
     }
 
     private sealed class Interceptor(Func<HttpRequestMessage, Task> beforeSending) : DelegatingHandler(new SocketsHttpHandler { UseProxy = false })

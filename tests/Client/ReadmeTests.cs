@@ -189,32 +189,25 @@ public sealed partial class ReadmeTests : IAsyncLifetime
     public async Task Streams()
     {
         DiststoreClient client = _client;
-        string path = Path.GetTempFileName(), copy = Path.GetTempFileName();
-        try
+        using var folder = new TempDirectory();
+        string path = folder["file"], copy = folder["copy"];
+        await File.WriteAllTextAsync(path, "large");
+
+        #region stream
+        await using (FileStream file = File.OpenRead(path))
         {
-            await File.WriteAllTextAsync(path, "large");
-
-            #region stream
-            await using (FileStream file = File.OpenRead(path))
-            {
-                await client.PutAsync("video", file, new PutOptions { ContentType = "video/mp4" });
-            }
-
-            await using OpenedEntry? video = await client.OpenReadAsync("video");
-            if (video is not null)
-            {
-                await using FileStream file = File.Create(copy);
-                await video.Content.CopyToAsync(file);
-            }
-            #endregion
-
-            Assert.Equal("large", await File.ReadAllTextAsync(copy));
+            await client.PutAsync("video", file, new PutOptions { ContentType = "video/mp4" });
         }
-        finally
+
+        await using OpenedEntry? video = await client.OpenReadAsync("video");
+        if (video is not null)
         {
-            File.Delete(path);
-            File.Delete(copy);
+            await using FileStream file = File.Create(copy);
+            await video.Content.CopyToAsync(file);
         }
+        #endregion
+
+        Assert.Equal("large", await File.ReadAllTextAsync(copy));
     }
 
     [Fact]

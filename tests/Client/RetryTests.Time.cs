@@ -3,7 +3,7 @@ namespace Diststore.Client.Tests;
 /// <content>Timeouts of calls.</content>
 public sealed partial class RetryTests
 {
-    private readonly StepTime _time = new();
+    private readonly TestTime _time = new();
 
     [Theory]
     [InlineData(null)]
@@ -49,7 +49,7 @@ public sealed partial class RetryTests
         using DiststoreClient client = script.Client(options => options.TimeProvider = _time);
 
         Task<WriteResult> put = client.PutAsync("k", "v");
-        _time.Slept = TimeSpan.FromMinutes(1);
+        _time.JumpWall(TimeSpan.FromMinutes(1));
         await _time.FireAsync(TimeSpan.FromSeconds(10));
         Assert.Equal(1, (await Assert.ThrowsAsync<DiststoreOutcomeUnknownException>(() => put.WaitAsync(TimeSpan.FromSeconds(30)))).Attempts);
         Assert.Single(script.Sent);

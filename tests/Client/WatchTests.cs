@@ -133,7 +133,7 @@ public sealed class WatchTests
     [Fact]
     public async Task A_watch_without_a_response_times_out()
     {
-        var time = new StepTime();
+        var time = new TestTime();
         Script script = new Script().NoConnection().NoConnection().NoConnection();
         using DiststoreClient client = script.Client(options =>
         {
@@ -152,7 +152,7 @@ public sealed class WatchTests
     [Fact]
     public async Task Following_begins_when_the_cluster_responds_even_after_the_timeout_of_a_call()
     {
-        var time = new StepTime();
+        var time = new TestTime();
         Script script = new Script().NoConnection().NoConnection().NoConnection().Answers(200, Page(next: null, id: "1-7", ("a", "1")));
         using DiststoreClient client = script.Client(options => FailAfter(TimeSpan.FromSeconds(5.5), time, options));
 
@@ -168,7 +168,7 @@ public sealed class WatchTests
     [Fact]
     public async Task Following_without_a_response_times_out_like_a_watch()
     {
-        var time = new StepTime();
+        var time = new TestTime();
         Script script = new Script().NoConnection().NoConnection().NoConnection().NoConnection().NoConnection().NoConnection();
         using DiststoreClient client = script.Client(options => FailAfter(TimeSpan.FromSeconds(5.5), time, options));
 
@@ -229,7 +229,7 @@ public sealed class WatchTests
     }
 
     // An attempt each second, and two for each call.
-    private static void FailAfter(TimeSpan timeout, StepTime time, DiststoreClientOptions options)
+    private static void FailAfter(TimeSpan timeout, TestTime time, DiststoreClientOptions options)
     {
         options.TimeProvider = time;
         options.WatchTimeout = timeout;

@@ -30,7 +30,7 @@ public sealed class ActivityTests
         }
 
         HotKeys? hot = null;
-        await Eventually.IsTrueAsync("hot keys are on all nodes", async () =>
+        await Eventually.TrueAsync("hot keys are on all nodes", async () =>
         {
             foreach (Node node in nodes.Nodes)
             {
@@ -55,7 +55,7 @@ public sealed class ActivityTests
         ClusterActivity[] results = await Task.WhenAll(Enumerable.Range(0, 1000).Select(_ => monitor.GetActivityAsync(ActivityDetail.None)));
         int rounds = 1 + (int)clock.Elapsed.TotalSeconds;
         FakeRequests other = nodes.Requests[nodes.Nodes[1].Name];
-        await Eventually.IsTrueAsync("the other node was asked", () => Task.FromResult(other.Reads > 0)); // the callers wait only a second for it
+        await Eventually.TrueAsync("the other node was asked", () => Task.FromResult(other.Reads > 0)); // the callers wait only a second for it
         Assert.InRange(other.Reads, 1, rounds);
         Assert.All(results, static result => Assert.Equal(2, result.Members.Length));
     }
@@ -79,7 +79,7 @@ public sealed class ActivityTests
         foreach (Node node in nodes.Nodes)
         {
             // On a busy machine a node can answer too late, and a report can be forgotten before it is read.
-            await Eventually.IsTrueAsync($"{node.Name} shows the last report", async () =>
+            await Eventually.TrueAsync($"{node.Name} shows the last report", async () =>
             {
                 await ReportAsync(nodes.Nodes[0], reads: 5);
                 await ReportAsync(nodes.Nodes[1], reads: 7);

@@ -27,7 +27,7 @@ public sealed class ClusterEventsTests
         {
             // The new node asks for the events by itself.
             EventLog log = (await nodes.AddAsync()).SiloHost.Services.GetRequiredService<EventLog>();
-            await Eventually.IsTrueAsync("the new node has the event", () => Task.FromResult(log.Latest(int.MaxValue).Contains(change)));
+            await Eventually.TrueAsync("the new node has the event", () => Task.FromResult(log.Latest(int.MaxValue).Contains(change)));
             await nodes.TwoMastersAsync();
             await nodes.StopAsync(name);
         }
@@ -56,7 +56,7 @@ public sealed class ClusterEventsTests
     private static async Task<ClusterEvent> EventAsync(InProcessSiloHandle silo, string kind, string? node = null)
     {
         ClusterEvent? found = null;
-        await Eventually.IsTrueAsync($"{silo.Name} shows the event {kind}", async () =>
+        await Eventually.TrueAsync($"{silo.Name} shows the event {kind}", async () =>
         {
             EventList list = await silo.SiloHost.Services.GetRequiredService<IClusterEvents>().GetEventsAsync(IClusterEvents.MaxEvents);
             found = list.Events.SingleOrDefault(one => one.Kind == kind && (node is null || one.Node == node));

@@ -118,7 +118,7 @@ public sealed class ClusterTests
     }
 
     // On a busy machine, the registry can answer too late for a write.
-    private static Task PutAsync(Node node, string key, string value) => Eventually.IsTrueAsync(
+    private static Task PutAsync(Node node, string key, string value) => Eventually.TrueAsync(
         $"{key} is written",
         async () =>
         {
@@ -137,7 +137,7 @@ public sealed class ClusterTests
 
     // The secondary applies a write shortly after the primary has acknowledged it.
     private static Task HoldsAsync(Node node, string key, string value, LogPosition? version = null) =>
-        Eventually.IsTrueAsync($"{node.Name} holds {key} = {value}", async () =>
+        Eventually.TrueAsync($"{node.Name} holds {key} = {value}", async () =>
             await node.GetLocalAsync(null, key) is { Entry: { } entry }
             && Encoding.UTF8.GetString(entry.Value!) == value && (version is null || entry.Version == version));
 }

@@ -36,15 +36,15 @@ public sealed class EmbeddedHttpTests
         // While the node is down, the application answers for it.
         EmbeddedNode node = app.Services.GetRequiredService<EmbeddedNode>();
         node.Run!.OnFailed(new InvalidOperationException("a test"));
-        await Eventually.IsTrueAsync("requests get the reason", async () =>
+        await Eventually.TrueAsync("requests get the reason", async () =>
             await client.GetAsync(new Uri(host, "/store/v1/kv/a%2Fb")) is { StatusCode: HttpStatusCode.ServiceUnavailable } response
             && (await response.Content.ReadAsStringAsync()).Contains("a test", StringComparison.Ordinal));
         Assert.Equal("the application", await client.GetStringAsync(host));
-        await Eventually.IsTrueAsync("the next incarnation answers", async () =>
+        await Eventually.TrueAsync("the next incarnation answers", async () =>
             (await client.PutAsync(new Uri(host, "/store/v1/kv/later"), value)).IsSuccessStatusCode);
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task Open_watches_do_not_delay_the_end_of_the_application()
     {
         await using WebApplication app = await StartAsync();
@@ -93,7 +93,7 @@ public sealed class EmbeddedHttpTests
         app.MapGet("/", static () => "the application");
         await app.StartAsync();
         ILocalDiststore store = app.Services.GetRequiredService<ILocalDiststore>();
-        await Eventually.IsTrueAsync("writes are accepted", async () => (await store.WriteAsync(new Write("first", [1]))).IsAcknowledged);
+        await Eventually.TrueAsync("writes are accepted", async () => (await store.WriteAsync(new Write("first", [1]))).IsAcknowledged);
         return app;
     }
 

@@ -40,7 +40,7 @@ public sealed class EmbeddedNodeTests
         {
             ReadResult read = await AppSilos.StoreOf(silo).GetAsync("key");
             Assert.Equal("value", Encoding.UTF8.GetString(read.Entry!.Value!));
-            await Eventually.IsTrueAsync("each node knows the nodes", async () =>
+            await Eventually.TrueAsync("each node knows the nodes", async () =>
                 names.SequenceEqual((await AppSilos.NodeOf(silo).Ready!.GetStatusAsync()).Nodes.Select(static node => node.Name)));
         }
 
@@ -48,7 +48,7 @@ public sealed class EmbeddedNodeTests
         SiloAddress registry = silos.ActivationOf(GrainViewStorage.RegistryGrainId)!.Address.SiloAddress!;
         Assert.Contains(registry, silos.Nodes.Select(static silo => silo.SiloAddress));
         var used = new HashSet<string>();
-        await Eventually.IsTrueAsync("grains run in all silos", async () =>
+        await Eventually.TrueAsync("grains run in all silos", async () =>
         {
             IBasketGrain basket = silos.Client.GetGrain<IBasketGrain>(Guid.NewGuid().ToString());
             Assert.Equal(1, await basket.AddAsync("apple"));
@@ -68,18 +68,18 @@ public sealed class EmbeddedNodeTests
         {
             ILocalDiststore store = AppSilos.StoreOf(silo);
             Assert.False(store.TryGet("nope", out _, out _));
-            await Eventually.IsTrueAsync("a read keeps a copy here", async () =>
+            await Eventually.TrueAsync("a read keeps a copy here", async () =>
                 (await store.GetAsync("key")).Outcome == ReadOutcome.Found && store.TryGet("key", out _, out _));
 
             // Within its first reads the runtime may still compile.
-            await Eventually.IsTrueAsync("hits allocate nothing", () => Task.FromResult(AllocatedBy(store) == 0));
+            await Eventually.TrueAsync("hits allocate nothing", () => Task.FromResult(AllocatedBy(store) == 0));
         }
 
         Assert.True((await writer.WriteAsync(new Write("key", [2]))).IsAcknowledged);
         foreach (InProcessSiloHandle silo in silos.Silos)
         {
             ILocalDiststore store = AppSilos.StoreOf(silo);
-            await Eventually.IsTrueAsync("the former value is gone", async () =>
+            await Eventually.TrueAsync("the former value is gone", async () =>
             {
                 await store.GetAsync("key");
                 return store.TryGet("key", out ReadOnlyMemory<byte> value, out TimeSpan age) && value.Span[0] == 2 && age <= TimeSpan.FromSeconds(1);
@@ -182,24 +182,24 @@ public sealed class EmbeddedNodeTests
         EmbeddedNode host = AppSilos.NodeOf(failing);
         Node former = host.Ready!;
         host.Run!.OnFailed(new StoreFailedException("the disk is gone"));
-        await Eventually.IsTrueAsync("the next incarnation has joined", () => Task.FromResult(host.Ready is { } node && node != former));
+        await Eventually.TrueAsync("the next incarnation has joined", () => Task.FromResult(host.Ready is { } node && node != former));
 
         Assert.Equal(former.Id.StoreId, host.Ready!.Id.StoreId);
         Assert.NotEqual(former.Id.IncarnationId, host.Ready.Id.IncarnationId);
-        await Eventually.IsTrueAsync("the value is there", async () => (await store.GetAsync("key")).Entry?.Value is [1]);
-        await Eventually.IsTrueAsync("writes are accepted", async () => (await store.WriteAsync(new Write("key", [2]))).IsAcknowledged);
+        await Eventually.TrueAsync("the value is there", async () => (await store.GetAsync("key")).Entry?.Value is [1]);
+        await Eventually.TrueAsync("writes are accepted", async () => (await store.WriteAsync(new Write("key", [2]))).IsAcknowledged);
         Assert.Equal(2, await basket.AddAsync("pear"));
         Assert.Null(store.NotReadyBecause);
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_second_node_of_a_name_waits_without_ending_its_silo()
     {
         await using AppSilos silos = await AppSilos.StartAsync(2, static (_, silo) => silo
             .AddDiststore(static options => options.NodeName = "same")
             .AddMemoryGrainStorage("store"));
         InProcessSiloHandle running = null!, waiting = null!;
-        await Eventually.IsTrueAsync("one of them is refused", () =>
+        await Eventually.TrueAsync("one of them is refused", () =>
         {
             running = silos.Silos.FirstOrDefault(static silo => AppSilos.StoreOf(silo).NotReadyBecause is null)!;
             waiting = silos.Silos.FirstOrDefault(static silo =>
@@ -208,7 +208,7 @@ public sealed class EmbeddedNodeTests
         });
         Assert.Equal(1, await waiting.SiloHost.Services.GetRequiredService<IGrainFactory>().GetGrain<IBasketGrain>("one").AddAsync("apple"));
         await silos.StopAsync(running);
-        await Eventually.IsTrueAsync("the other one starts by itself", () => Task.FromResult(AppSilos.StoreOf(waiting).NotReadyBecause is null));
+        await Eventually.TrueAsync("the other one starts by itself", () => Task.FromResult(AppSilos.StoreOf(waiting).NotReadyBecause is null));
     }
 
     [Fact]
@@ -221,12 +221,12 @@ public sealed class EmbeddedNodeTests
         }
 
         MasterView? view = null;
-        await Eventually.IsTrueAsync("there are two masters", () =>
+        await Eventually.TrueAsync("there are two masters", () =>
             Task.FromResult((view = AppSilos.NodeOf(silos.Silos[0]).Ready!.KnownView) is { OtherInSync: true }));
         await silos.KillAsync(silos.Silos.Single(silo => AppSilos.NodeOf(silo).Name == view!.Primary.Name));
         foreach (InProcessSiloHandle silo in silos.Silos)
         {
-            await Eventually.IsTrueAsync("reads and writes work", async () =>
+            await Eventually.TrueAsync("reads and writes work", async () =>
                 (await AppSilos.StoreOf(silo).WriteAsync(new Write("later", [1]))).IsAcknowledged
                 && (await AppSilos.StoreOf(silo).GetAsync("key-7", new ReadOptions(IsStrong: true))).Entry?.Value is [7]);
         }
@@ -248,7 +248,7 @@ public sealed class EmbeddedNodeTests
         string key = $"grains/store/kept/{grain.GetGrainId()}";
         Assert.Equal(WriteOutcome.Replaced, (await store.WriteAsync(new Write(key, """{"Articles":["plum"]}"""u8.ToArray()))).Outcome);
         await Assert.ThrowsAsync<InconsistentStateException>(() => grain.KeepAsync(new Basket(["lost"])));
-        await Eventually.IsTrueAsync("the next activation reads what is stored", async () => (await grain.GetKeptAsync())?.Articles is ["plum"]);
+        await Eventually.TrueAsync("the next activation reads what is stored", async () => (await grain.GetKeptAsync())?.Articles is ["plum"]);
 
         await WrittenAsync(grain.ForgetAsync);
         Assert.Null(await grain.GetKeptAsync());
@@ -290,7 +290,7 @@ public sealed class EmbeddedNodeTests
     }
 
     // On a busy machine, the outcome of a write can be unknown.
-    private static Task WrittenAsync(Func<Task> write) => Eventually.IsTrueAsync("the state is written", async () =>
+    private static Task WrittenAsync(Func<Task> write) => Eventually.TrueAsync("the state is written", async () =>
     {
         await write();
         return true;

@@ -23,7 +23,7 @@ public sealed class MasterTransportTests
     private readonly ConcurrentStack<ConnectionContext> _accepted = new(); // newest first
     private int _batchesInGrainCalls;
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task Writes_take_the_connection_and_the_secondary_stays_in_sync_when_it_breaks()
     {
         await using TestNodes nodes = await TestNodes.StartAsync(2, new NodeSettings { Name = "", ReplyTimeout = s_replyTimeout }, Configure);
@@ -31,8 +31,7 @@ public sealed class MasterTransportTests
         MasterView view = await nodes.TwoMastersAsync();
         for (int round = 0; round < 3; round++)
         {
-            // polls: the connection opens in the background
-            await Eventually.IsTrueAsync("a write takes the connection", async () => await GrainCallsOfWriteAsync(nodes) == 0);
+            await Eventually.TrueAsync("a write takes the connection", async () => await GrainCallsOfWriteAsync(nodes) == 0);
             Assert.Equal(round + 1, _accepted.Count);
             Assert.True(_accepted.TryPeek(out ConnectionContext? connection));
             Task writing = Task.WhenAll(Enumerable.Range(0, 20).Select(_ => WriteAsync(nodes)));

@@ -15,7 +15,7 @@ namespace Diststore.Cluster.Tests;
 [Collection("environment")] // which all of the process share
 public sealed partial class MetricsTests : IDisposable
 {
-    private readonly DirectoryInfo _data = Directory.CreateTempSubdirectory("diststore-");
+    private readonly TempDirectory _data = new();
 
     private static readonly Uri Base = new($"http://127.8.{Random.Shared.Next(1, 255)}.{Random.Shared.Next(1, 255)}:8181");
 
@@ -25,7 +25,7 @@ public sealed partial class MetricsTests : IDisposable
         StartupOptions options = SettingsReader.Read(
         [
             "--nodes", "2", "--Diststore:Multicast:Enabled=false",
-            $"--Diststore:Node:Address={Base.Host}", $"--Diststore:Data:Path={_data.FullName}",
+            $"--Diststore:Node:Address={Base.Host}", $"--Diststore:Data:Path={_data.Path}",
         ]);
         await using Clustering clustering = await Clustering.OpenAsync(options.Nodes[0], NullLoggerFactory.Instance);
         using var output = LineOutput.ToStandardOutput();
@@ -40,7 +40,7 @@ public sealed partial class MetricsTests : IDisposable
         Assert.False(missing.IsSuccessStatusCode);
 
         string shown = "";
-        await Eventually.IsTrueAsync("the other node has synced, and says so", async () =>
+        await Eventually.TrueAsync("the other node has synced, and says so", async () =>
         {
             shown = await http.GetStringAsync(new Uri("/metrics", UriKind.Relative));
             return new[] { "node=\"node-1\"", "node=\"node-2\"" }.All(node =>
@@ -92,7 +92,7 @@ public sealed partial class MetricsTests : IDisposable
         Assert.Empty(found);
     }
 
-    public void Dispose() => _data.Delete(recursive: true);
+    public void Dispose() => _data.Dispose();
 
     private static HashSet<string> NamesIn(string text) => [.. Name().Matches(text).Select(static name => name.Value)];
 

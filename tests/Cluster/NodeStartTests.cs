@@ -9,7 +9,7 @@ namespace Diststore.Cluster.Tests;
 /// <summary>A node that starts while voters come and go, as on a slow machine.</summary>
 public sealed class NodeStartTests
 {
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_node_waits_if_the_voters_do_not_answer_while_its_silo_starts()
     {
         using var data = new TempDirectory();
@@ -31,7 +31,7 @@ public sealed class NodeStartTests
         using var stop = new CancellationTokenSource();
         Task running = nodes.RunAsync(stop.Token);
         await Task.WhenAll(voters.StartAsync(1), voters.StartAsync(2));
-        await Eventually.IsTrueAsync("the node is ready", () => Task.FromResult(nodes.State.IsReady));
+        await Eventually.TrueAsync("the node is ready", () => Task.FromResult(nodes.State.IsReady));
         await stop.CancelAsync();
         await running;
     }

@@ -8,22 +8,22 @@ namespace Diststore.Cluster.Tests;
 
 public sealed class NodeStoreTests : IDisposable
 {
-    private readonly string _path = Directory.CreateTempSubdirectory("diststore-node-store-").FullName;
+    private readonly TempDirectory _folder = new();
 
-    public void Dispose() => Directory.Delete(_path, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Fact]
     public async Task After_an_error_while_it_takes_over_local_only_entries_the_next_attempt_opens_the_store()
     {
-        HostedNodeSettings settings = new SiloSettings { NodeName = "a", DataPath = _path }.ToHostedSettings();
+        HostedNodeSettings settings = new SiloSettings { NodeName = "a", DataPath = _folder.Path }.ToHostedSettings();
         await using (NodeStore first = NodeStore.Open(settings, TimeProvider.System, NullLoggerFactory.Instance))
         {
             await first.Current!.PutLocalOnlyAsync(new Entry("here", [1], null, LogPosition.Zero));
             ((IKeptStores)first.Current).Keep(KeptReason.Damaged, "a reason");
         }
 
-        DataDirectory.Acquire(_path).Dispose(); // moves the store
-        string kept = Directory.GetDirectories(Path.Combine(_path, KeptFolders.FolderName)).Single();
+        DataDirectory.Acquire(_folder.Path).Dispose(); // moves the store
+        string kept = Directory.GetDirectories(Path.Combine(_folder.Path, KeptFolders.FolderName)).Single();
         string obstacle = Directory.CreateDirectory(Path.Combine(kept, "diststore.keep.dbtmp")).FullName;
         Assert.Throws<StoreOpenException>(() => NodeStore.Open(settings, TimeProvider.System, NullLoggerFactory.Instance));
 

@@ -66,6 +66,15 @@ public sealed class OfflineOperationsTests : IDisposable
         Assert.True(File.Exists(FirstView)); // the voter's folder stays
     }
 
+    [Fact]
+    public async Task A_cluster_does_not_begin_at_a_node_that_is_not_eligible()
+    {
+        _settings.IsEligible = false;
+        Assert.Contains("has Masters:Eligible=false", await RefuseAsync(OfflineAction.Source, "a"), StringComparison.Ordinal);
+        Assert.Contains("has Masters:Eligible=false", await RefuseAsync(OfflineAction.Restore, _folder["backup"]), StringComparison.Ordinal);
+        Assert.False(File.Exists(FirstView));
+    }
+
     private Task<string> RunAsync(OfflineAction action, string argument, bool isDryRun = false) =>
         OfflineOperations.RunAsync(new OfflineRequest(action, argument, isDryRun), _settings);
 

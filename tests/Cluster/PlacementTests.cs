@@ -26,7 +26,7 @@ public sealed class PlacementTests
 
         IGrainContext kept = Activation(nodes, names[0]);
         await nodes.KillAsync(names[2]);
-        await Eventually.IsTrueAsync("the dead node is no member", async () =>
+        await Eventually.TrueAsync("the dead node is no member", async () =>
             !(await nodes.Client.GetGrain<INodeGrain>(names[0]).WaitForMembersAsync(0, TimeSpan.Zero)).Members.Any(member => member.Name == names[2]));
         Assert.Same(kept, Activation(nodes, names[0]));
         Assert.False(kept.Deactivated.IsCompleted);
@@ -39,7 +39,7 @@ public sealed class PlacementTests
         IGrainFactory silo = nodes.Silos[0].SiloHost.Services.GetRequiredService<IGrainFactory>();
         foreach (IGrainFactory caller in new[] { silo, nodes.Client })
         {
-            await Eventually.IsTrueAsync("a call fails at once", async () => // unless the machine is busy
+            await Eventually.TrueAsync("a call fails at once", async () => // unless the machine is busy
             {
                 long start = Stopwatch.GetTimestamp();
                 NodeNotFoundException exception = await Assert.ThrowsAsync<NodeNotFoundException>(
@@ -87,7 +87,7 @@ public sealed class PlacementTests
             }
 
             INodeGrain grain = nodes.Client.GetGrain<INodeGrain>(node.Name);
-            await Eventually.IsTrueAsync("the rest is read", async () => // a busy machine can need longer than the snapshot is kept
+            await Eventually.TrueAsync("the rest is read", async () => // a busy machine can need longer than the snapshot is kept
             {
                 SnapshotReply first = await grain.BeginSnapshotAsync(new MultiGetRequest(keys));
                 Assert.Equal((SnapshotStatus.Read, 6, 1), (first.Status, first.Count, first.Entries.Length));

@@ -12,9 +12,9 @@ public sealed class SettingsFileTests : IDisposable
 {
     private const string Key = "0123456789abcdef";
 
-    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("diststore-");
+    private readonly TempDirectory _folder = new();
 
-    public void Dispose() => _folder.Delete(recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Fact]
     public void The_environment_and_the_command_line_override_the_settings_file()
@@ -130,7 +130,7 @@ public sealed class SettingsFileTests : IDisposable
     [InlineData(null, "nowhere, which does not exist")]
     public void An_invalid_settings_file_is_refused_with_one_line(string? content, string words)
     {
-        string config = content is null ? Path.Combine(_folder.FullName, "nowhere") : Write(".settings", content);
+        string config = content is null ? Path.Combine(_folder.Path, "nowhere") : Write(".settings", content);
         string message = Refusal("--config", config);
         Assert.Contains(words, message, StringComparison.Ordinal);
         Assert.DoesNotContain('\n', message);
@@ -177,7 +177,7 @@ public sealed class SettingsFileTests : IDisposable
     {
         foreach ((string path, string words) in new[]
         {
-            (_folder.FullName, "is a folder."), ($"{_folder.FullName}/no", "does not exist."), (Write("none", ""), "is empty."),
+            (_folder.Path, "is a folder."), ($"{_folder.Path}/no", "does not exist."), (Write("none", ""), "is empty."),
             ("/dev/zero", "is longer than "),
         })
         {
@@ -236,7 +236,7 @@ public sealed class SettingsFileTests : IDisposable
 
     private string Write(string name, string content)
     {
-        string path = Path.Combine(_folder.FullName, name);
+        string path = Path.Combine(_folder.Path, name);
         File.WriteAllText(path, content);
         File.SetUnixFileMode(path, UnixFileMode.UserRead | UnixFileMode.UserWrite);
         return path;

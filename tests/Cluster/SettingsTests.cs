@@ -136,6 +136,7 @@ public sealed class SettingsTests
     [InlineData("Multicast:Group", "10.1.1.1", "multicast address")]
     [InlineData("Multicast:Enabled", "yes", "true or false")]
     [InlineData("Masters:MinInSync", "3", "1 or 2")]
+    [InlineData("Masters:Eligible", "false", "needs Cluster:Join")]
     [InlineData("Masters:ReplyTimeout", "5", "hh:mm:ss")]
     [InlineData("Masters:ReplyTimeout", "00:00:10", "to 00:00:04")]
     [InlineData("Copies:MaxBytes", "1", "from 1 MiB")]
@@ -170,21 +171,15 @@ public sealed class SettingsTests
     [Fact]
     public void The_file_of_tokens_is_read_at_the_start()
     {
-        string file = Path.GetTempFileName();
-        try
-        {
-            string message = Assert.Throws<ConfigurationException>(() => Read(("Security:TokensFile", file))).Message;
-            Assert.Equal($"Diststore:Security:TokensFile names {file}, which is empty.", message);
-            File.WriteAllText(file, $"ann read {new string('a', 64)}");
-            IReadOnlyList<SiloSettings> nodes = SettingsReader.Read(Configuration(("Security:TokensFile", file)), "2");
-            var http = new DiststoreHttpOptions();
-            nodes[1].ApplyTo(http);
-            Assert.Equal(file, http.TokensFile?.Path);
-        }
-        finally
-        {
-            File.Delete(file);
-        }
+        using var folder = new TempDirectory();
+        string file = folder["file"];
+        string message = Assert.Throws<ConfigurationException>(() => Read(("Security:TokensFile", file))).Message;
+        Assert.Equal($"Diststore:Security:TokensFile names {file}, which is empty.", message);
+        File.WriteAllText(file, $"ann read {new string('a', 64)}");
+        IReadOnlyList<SiloSettings> nodes = SettingsReader.Read(Configuration(("Security:TokensFile", file)), "2");
+        var http = new DiststoreHttpOptions();
+        nodes[1].ApplyTo(http);
+        Assert.Equal(file, http.TokensFile?.Path);
 
         string gone = Assert.Throws<ConfigurationException>(() => Read(("Security:TokensFile", file))).Message;
         Assert.Contains("which does not exist", gone, StringComparison.Ordinal);

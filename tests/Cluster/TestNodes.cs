@@ -79,7 +79,7 @@ internal sealed class TestNodes : IAsyncDisposable
     public async Task<MasterView> TwoMastersAsync()
     {
         MasterView? view = null;
-        await Eventually.IsTrueAsync("there are two in-sync masters, both alive", async () =>
+        await Eventually.TrueAsync("there are two in-sync masters, both alive", async () =>
         {
             view = (await Nodes[0].GetStatusAsync()).Partitions.SingleOrDefault()?.View;
             return view is { OtherInSync: true } && Nodes.Count(node => node.Name == view.Primary.Name || node.Name == view.Other!.Name) == 2;
@@ -124,40 +124,5 @@ internal sealed class FakeRequests(string name) : IRequestActivity
         return Failure is null
             ? ProcessActivity.None(name) with { Keys = Keys, KeyReads = Keys.Sum(static key => key.Reads) }
             : throw Failure;
-    }
-}
-
-internal static class Eventually
-{
-    private static readonly TimeSpan s_deadline = TimeSpan.FromSeconds(60);
-    private static readonly TimeSpan s_period = TimeSpan.FromMilliseconds(20);
-
-    public static async Task IsTrueAsync(string what, Func<Task<bool>> condition, TimeSpan? within = null)
-    {
-        using var deadline = new CancellationTokenSource(within ?? s_deadline);
-        using var period = new PeriodicTimer(s_period);
-        Exception? last = null;
-        try
-        {
-            do
-            {
-                try
-                {
-                    if (await condition().WaitAsync(deadline.Token))
-                    {
-                        return;
-                    }
-                }
-                catch (Exception exception) when (exception is not OperationCanceledException)
-                {
-                    last = exception;
-                }
-            }
-            while (await period.WaitForNextTickAsync(deadline.Token));
-        }
-        catch (OperationCanceledException)
-        {
-            Assert.Fail($"Within {within ?? s_deadline} it did not come true that {what}. {last}");
-        }
     }
 }

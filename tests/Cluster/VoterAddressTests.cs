@@ -8,7 +8,7 @@ namespace Diststore.Cluster.Tests;
 /// <summary>A voter is who it is, at whatever address and under whatever name.</summary>
 public sealed class VoterAddressTests
 {
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task Voters_keep_their_places_when_their_addresses_become_names_and_other_addresses(bool atOnce)

@@ -19,10 +19,10 @@ public sealed class VoterProcessTests
         await voters.StopAsync(0);
         await PutAsync(voters.Register(2), "two");
         Assert.Equal("two", await ReadAsync(voters.Register(1)));
-        await Eventually.IsTrueAsync("the silent voter is known", () => Task.FromResult(Answers(2).SequenceEqual([false, true, true])));
+        await Eventually.TrueAsync("the silent voter is known", () => Task.FromResult(Answers(2).SequenceEqual([false, true, true])));
 
         await voters.StartAsync(0);
-        await Eventually.IsTrueAsync( // without another call from there, which would come after 30 s
+        await Eventually.TrueAsync( // without another call from there, which would come after 30 s
             "the voter is back", () => Task.FromResult(Answers(2).SequenceEqual([true, true, true])), TimeSpan.FromSeconds(15));
         Assert.Equal("two", await ReadAsync(voters.Register(0)));
 
@@ -35,7 +35,7 @@ public sealed class VoterProcessTests
     {
         await using VoterGroup voters = await VoterGroup.StartAsync();
         await PutAsync(voters.Register(), "one");
-        await Eventually.IsTrueAsync("the files stay as they are", async () =>
+        await Eventually.TrueAsync("the files stay as they are", async () =>
         {
             DateTime[] before = WriteTimes();
             for (int read = 0; read < 30; read++)
@@ -98,7 +98,7 @@ public sealed class VoterProcessTests
     }
 
     /// <summary>It has forgotten what it promised, and what it accepted. The others know that from their disks.</summary>
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_restored_voter_waits_for_the_others_and_learns_from_them()
     {
         await using VoterGroup voters = await VoterGroup.StartAsync();
@@ -121,7 +121,7 @@ public sealed class VoterProcessTests
         Assert.Equal("new", await ReadAsync(voters.Register(1)));
 
         // With a majority restored, only an operator can go on.
-        await Eventually.IsTrueAsync("it has its place", async () => (await voters.Register(0).GetAsync()).Voters is { Leaving: [], Number: > 1 });
+        await Eventually.TrueAsync("it has its place", async () => (await voters.Register(0).GetAsync()).Voters is { Leaving: [], Number: > 1 });
         await StopAllAsync();
         Restore(0);
         Directory.Delete(voters.SettingsOf(1).VoterPath!, recursive: true);
@@ -139,7 +139,7 @@ public sealed class VoterProcessTests
         }
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task Without_a_majority_nothing_is_read_or_changed()
     {
         await using VoterGroup voters = await VoterGroup.StartAsync();
@@ -180,7 +180,7 @@ public sealed class VoterProcessTests
         Assert.Contains("\"answers\":true", shown, StringComparison.Ordinal);
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_restored_store_replaces_the_view_at_the_next_start_unless_it_was_emptied()
     {
         await using VoterGroup voters = await VoterGroup.StartAsync();
@@ -352,7 +352,7 @@ public sealed class VoterProcessTests
     }
 
     // On a busy machine, a voter can answer too late for the message.
-    private static Task FailsAsync(Func<Task> call, params string[] reasons) => Eventually.IsTrueAsync("it names the reason", async () =>
+    private static Task FailsAsync(Func<Task> call, params string[] reasons) => Eventually.TrueAsync("it names the reason", async () =>
     {
         var failure = await Assert.ThrowsAsync<RegisterUnavailableException>(call);
         Assert.All(reasons, reason => Assert.Contains(reason, failure.Message, StringComparison.Ordinal));

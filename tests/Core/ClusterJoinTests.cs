@@ -27,7 +27,7 @@ public sealed class ClusterJoinTests
             Assert.Equal(StoreState.Empty, store.State);
             Assert.Empty((await store.ScanAsync(new KeyScan("", null, 10, 1000, Tombstones: true))).Entries);
             node.Start();
-            await FakePair.WaitAsync(() => store.State.ClusterIdentity == Joined);
+            await Eventually.TrueAsync(() => store.State.ClusterIdentity == Joined);
         }
         else
         {
@@ -73,7 +73,7 @@ public sealed class ClusterJoinTests
         var ended = new TaskCompletionSource<Exception>(TaskCreationOptions.RunContinuationsAsynchronously);
         node.Failed += ended.SetResult;
         node.Start();
-        await FakePair.WaitAsync(() => store.State.ClusterIdentity == Joined);
+        await Eventually.TrueAsync(() => store.State.ClusterIdentity == Joined);
 
         MasterView other = pair.View with { Epoch = 9, ClusterIdentity = Former };
         await node.AnnounceAsync(other);

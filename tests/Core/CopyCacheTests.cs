@@ -6,7 +6,7 @@ public sealed class CopyCacheTests
     private static readonly Guid History = Guid.NewGuid();
     private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
 
-    private readonly ManualTime _time = new();
+    private readonly TestTime _time = new();
     private readonly CopyCache _copies;
 
     public CopyCacheTests()

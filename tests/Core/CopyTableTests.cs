@@ -9,7 +9,7 @@ public sealed class CopyTableTests
     private static readonly TimeSpan TimeToLive = TimeSpan.FromMinutes(5);
     private static readonly int Size = Copy("k0", 1).SizeBytes;
 
-    private readonly ManualTime _time = new();
+    private readonly TestTime _time = new();
 
     [Fact]
     public void An_added_entry_is_found()
@@ -236,7 +236,7 @@ public sealed class CopyTableTests
         Gen.Select(Gen.Int[0, 9], Gen.Int[0, 19], Gen.Int[0, 600], Gen.Int[0, 30]).Array[1, 200].Sample(
             steps =>
             {
-                var time = new ManualTime();
+                var time = new TestTime();
                 const long MaxBytes = 1500;
                 var table = new CopyTable(MaxBytes, TimeSpan.FromSeconds(100), time);
                 var kept = new Dictionary<string, (Entry Entry, DateTimeOffset Until)>();

@@ -11,7 +11,7 @@ public sealed class CrowdTests : IAsyncLifetime
     private readonly NodeScheduler _scheduler = new();
     private readonly OneNode _transport = new();
     private readonly FailingStore _store = new();
-    private readonly MovedClock _time = new();
+    private readonly TestTime _time = new() { Runs = true };
     private Node _node = null!;
 
     public async Task InitializeAsync()
@@ -115,15 +115,5 @@ public sealed class CrowdTests : IAsyncLifetime
         {
             await Task.Factory.StartNew(static () => { }, CancellationToken.None, TaskCreationOptions.None, _scheduler);
         }
-    }
-
-    /// <summary>The system's clock plus an offset.</summary>
-    private sealed class MovedClock : TimeProvider
-    {
-        private long _ticks;
-
-        public void Advance(TimeSpan by) => Interlocked.Add(ref _ticks, by.Ticks);
-
-        public override DateTimeOffset GetUtcNow() => base.GetUtcNow().AddTicks(Volatile.Read(ref _ticks));
     }
 }

@@ -66,16 +66,6 @@ internal sealed class FakePair : ITransport
     {
     }
 
-    public static async Task WaitAsync(Func<bool> condition)
-    {
-        using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(20));
-        while (!condition())
-        {
-            deadline.Token.ThrowIfCancellationRequested();
-            await Task.Yield();
-        }
-    }
-
     private static Task<T> Answer<TRequest, T>(object?[]? args, Func<TRequest, T>? answer, List<TRequest>? asked = null)
     {
         asked?.Add((TRequest)args![0]!);

@@ -3,7 +3,7 @@ namespace Diststore.Core.Tests;
 /// <summary>The arithmetic of timestamps and ages.</summary>
 public sealed class FreshnessTimestampTests
 {
-    private readonly ManualTime _time = new();
+    private readonly TestTime _time = new();
 
     [Theory]
     [InlineData(0, 0, 0)]

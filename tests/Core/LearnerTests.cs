@@ -10,7 +10,7 @@ public sealed class LearnerTests
     [Fact]
     public async Task A_restarted_sync_continues_after_the_last_page()
     {
-        var time = new ManualTime();
+        var time = new TestTime();
         var store = new MemoryStore(Guid.NewGuid(), time, isDurable: true);
         await store.StartSyncAsync(1, SyncKind.Full, History);
         await store.WritePageAsync(1, null, new KeyPage([At("a", 1)], HasMore: false, new LogPosition(1, 1), 0));
@@ -27,7 +27,7 @@ public sealed class LearnerTests
             : new SyncChangesReply(null, false, transport.View = transport.View with { Epoch = 3 });
         node.Start();
 
-        await FakePair.WaitAsync(() => transport.Starts.Count >= 2);
+        await Eventually.TrueAsync(() => transport.Starts.Count >= 2);
         transport.View = transport.View with { Epoch = 4, Other = null }; // it is let go: its stop waits for that
         await node.StopAsync();
 
@@ -55,7 +55,7 @@ public sealed class LearnerTests
         node.Start();
 
         // It has 1 change, and the primary has 4 more at most.
-        await FakePair.WaitAsync(() => node.Sync is { Done: > 0 });
+        await Eventually.TrueAsync(() => node.Sync is { Done: > 0 });
         Assert.Equal(0.2, node.Sync!.Done);
         Assert.NotNull(node.Sync.SecondsLeft);
         transport.View = transport.View with { Epoch = 3, Other = null };

@@ -9,7 +9,7 @@ public sealed class LocalEntriesDirectoryTests
     private static readonly Guid Second = new(2, 0, 0, new byte[8]);
     private static readonly string[] Members = ["a", "b", "self"];
 
-    private readonly ManualTime _time = new();
+    private readonly TestTime _time = new();
     private readonly LocalEntriesDirectory _directory;
 
     public LocalEntriesDirectoryTests() => _directory = new LocalEntriesDirectory(DirectoryId, _time, Bound);

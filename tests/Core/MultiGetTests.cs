@@ -185,7 +185,7 @@ public sealed class MultiGetTests : IAsyncLifetime
         _store.Given = [];
         await GatherAsync();
         Assert.Equal(2, _store.Given.Count);
-        await UntilAsync(() =>
+        await Eventually.TrueAsync(() =>
         {
             GC.Collect();
             return Task.FromResult(!_store.Given.Any(static given => given.IsAlive));
@@ -207,14 +207,14 @@ public sealed class MultiGetTests : IAsyncLifetime
         await PutAsync("a", MiB);
         await PutAsync("b", MiB);
         var query = new MultiGetRequest(["a", "b"]);
-        await UntilAsync(async () => (await _node.ReadSnapshotAsync(query)).Status == SnapshotStatus.Busy);
+        await Eventually.TrueAsync(async () => (await _node.ReadSnapshotAsync(query)).Status == SnapshotStatus.Busy);
 
         // Complete answers, and reads on this node, need no held parts.
         Assert.Equal(SnapshotStatus.Read, (await _node.ReadSnapshotAsync(new MultiGetRequest(["a"]))).Status);
         Assert.Equal(ReadOutcome.Found, (await _node.ReadManyAsync(query with { Options = Strong })).Read.Outcome);
 
         // No caller fetches the parts.
-        await UntilAsync(async () => (await _node.ReadSnapshotAsync(query)).Status == SnapshotStatus.Read);
+        await Eventually.TrueAsync(async () => (await _node.ReadSnapshotAsync(query)).Status == SnapshotStatus.Read);
     }
 
     [Fact]
@@ -258,16 +258,6 @@ public sealed class MultiGetTests : IAsyncLifetime
         {
             MultiGetResult result = await _node.ReadManyAsync(new MultiGetRequest(["a"], options)).AsTask().WaitAsync(Deadline);
             Assert.Equal(ReadOutcome.Unavailable, result.Read.Outcome);
-        }
-    }
-
-    private static async Task UntilAsync(Func<Task<bool>> condition)
-    {
-        using var deadline = new CancellationTokenSource(Deadline);
-        while (!await condition())
-        {
-            deadline.Token.ThrowIfCancellationRequested();
-            await Task.Yield();
         }
     }
 

@@ -35,7 +35,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         };
         _pair.OnFetch = Fetched;
         _node.Start();
-        await FakePair.WaitAsync(() => Volatile.Read(ref _isTold));
+        await Eventually.TrueAsync(() => Volatile.Read(ref _isTold));
 
         // The node keeps copies as soon as it has applied the first response.
         Put("first", 1);

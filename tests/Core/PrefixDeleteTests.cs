@@ -76,7 +76,7 @@ public sealed class PrefixDeleteTests : IAsyncLifetime
         var gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         (_store.Gate, int before) = (gate, _store.AtGate);
         Task<PrefixDeleteResult>[] waiting = [.. Enumerable.Range(0, PrimaryDeletes.MaxPages).Select(_ => DeleteAsync("p/", 10))];
-        await FakePair.WaitAsync(() => Volatile.Read(ref _store.AtGate) == before + PrimaryDeletes.MaxPages);
+        await Eventually.TrueAsync(() => Volatile.Read(ref _store.AtGate) == before + PrimaryDeletes.MaxPages);
         PrefixDeleteResult beyond = await DeleteAsync("p/", 10);
         Assert.Equal((WriteOutcome.Busy, 0L), (beyond.Outcome, beyond.Deleted));
         _store.Gate = null;

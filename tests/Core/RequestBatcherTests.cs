@@ -2,7 +2,7 @@ namespace Diststore.Core.Tests;
 
 public sealed class RequestBatcherTests
 {
-    private readonly ManualTime _time = new();
+    private readonly TestTime _time = new();
     private readonly TimeSpan _timeout = TimeSpan.FromSeconds(1);
     private readonly List<(string[] Keys, TaskCompletionSource<ReadResult?[]> Answer)> _calls = [];
 

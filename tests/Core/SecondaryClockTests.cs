@@ -8,7 +8,7 @@ public sealed class SecondaryClockTests : IAsyncLifetime
     private const int Seconds = 60;
     private static readonly TimeSpan Ahead = TimeSpan.FromHours(1); // of the primary's clock
 
-    private readonly ManualTime _time = new();
+    private readonly TestTime _time = new();
     private readonly FakePair _pair = new();
     private readonly NodeSettings _settings = new() { Name = OneNode.Name, MaxStaleness = TimeSpan.FromHours(1) };
     private Node _node = null!;
@@ -71,7 +71,7 @@ public sealed class SecondaryClockTests : IAsyncLifetime
             return new InvalidationReply(_pair.View, page, PrimaryClock: clock);
         };
         _node.Start();
-        await FakePair.WaitAsync(() => hasPolled);
+        await Eventually.TrueAsync(() => hasPolled);
 
         // The node answers this read after its first poll.
         await _node.GetLocalAsync("key");

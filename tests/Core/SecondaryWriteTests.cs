@@ -29,7 +29,7 @@ public sealed class SecondaryWriteTests : IAsyncLifetime
             return new InvalidationReply(view, new InvalidationPage(history, [], start, IsComplete: true, RequiresReset: false, TimeSpan.Zero));
         };
         _node.Start();
-        await FakePair.WaitAsync(() => hasPolled);
+        await Eventually.TrueAsync(() => hasPolled);
 
         string[] keys = ["first", "second", "third"];
         _batch = new Batch(start, [.. keys.Select((key, i) => new Entry(key, [1], null, new LogPosition(2, 2 + i)))], DateTimeOffset.UnixEpoch);

@@ -5,7 +5,7 @@ public sealed class SharedResultTests
     [Fact]
     public async Task All_callers_of_a_period_share_one_run_also_if_it_takes_longer()
     {
-        var time = new ManualTime();
+        var time = new TestTime();
         var runs = new List<TaskCompletionSource<int>>();
         var shared = new SharedResult<int>(
             () =>

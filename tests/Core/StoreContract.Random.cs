@@ -39,7 +39,7 @@ public abstract partial class StoreContract
         await Steps.SampleAsync(
             async steps =>
             {
-                var time = new ManualTime();
+                var time = new TestTime();
                 var model = new Model();
                 IStore store = await CreateAsync(time);
                 try
@@ -66,7 +66,7 @@ public abstract partial class StoreContract
         await Gen.Select(Steps, Steps, Gen.Int[1, 4], Gen.Int[1, 2000]).SampleAsync(
             async (old, steps, maxKeys, maxBytes) =>
             {
-                var time = new ManualTime();
+                var time = new TestTime();
                 await using IStore from = await CreateAsync(time);
                 IStore to = await CreateAsync(time);
                 var (fromModel, toModel) = (new Model(), new Model());
@@ -152,7 +152,7 @@ public abstract partial class StoreContract
         await to.CollectTombstonesAsync(DateTimeOffset.MaxValue, long.MaxValue);
     }
 
-    private static async Task StepAsync(IStore store, Model model, ManualTime time, Do what, int number, (int Key, int Value)[] writes)
+    private static async Task StepAsync(IStore store, Model model, TestTime time, Do what, int number, (int Key, int Value)[] writes)
     {
         Batch batch = model.Next(store.State.HighestEpoch, writes, time.GetUtcNow());
         switch (what)

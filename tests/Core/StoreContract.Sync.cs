@@ -24,24 +24,12 @@ public abstract partial class StoreContract
     }
 
     [Fact]
-    public async Task Starting_to_pull_changes_drops_the_pending_batches_only()
-    {
-        await Store.AdoptAsync(View(1), asPrimary: true);
-        Batch batch = await WriteAsync(Store, 1, Put("a", "1"));
-        StoreState before = Store.State;
-        await AppendAsync(Store, 1, Put("a", "2"));
-
-        Assert.True(await Store.StartSyncAsync(1, SyncKind.Changes, History));
-
-        Assert.Equal(before with { Pending = Store.State.Pending }, Store.State);
-        Assert.Equal(batch.Last, Store.State.Last);
-    }
-
-    [Fact]
-    public async Task Every_step_of_a_sync_is_refused_in_a_lower_epoch()
+    public async Task Appends_alignments_and_syncs_are_refused_in_a_lower_epoch()
     {
         await Store.AdoptAsync(View(5), asPrimary: false);
         StoreState before = Store.State;
+        Assert.Equal(new AppendResult(AppendStatus.StaleEpoch, LogPosition.Zero), await Store.AppendAsync(4, Next(Store, 4, Put("a", "1"))));
+        Assert.False(await Store.AlignAsync(4, EpochHistory.Empty, LogPosition.Zero));
         Assert.False(await Store.StartSyncAsync(4, SyncKind.Full, History));
         Assert.False(await Store.StartSyncAsync(4, SyncKind.Changes, History));
         Assert.False(await Store.WriteChangesAsync(4, Changes(5, true, 5, Applied("a", 5))));
@@ -105,20 +93,6 @@ public abstract partial class StoreContract
     }
 
     [Fact]
-    public async Task A_page_is_refused_if_it_does_not_continue_at_the_cursor()
-    {
-        Assert.Equal(PageOutcome.Refused, await Store.WritePageAsync(1, null, Page(9, more: true, Applied("a", 1))));
-        await Store.StartSyncAsync(1, SyncKind.Full, History);
-        Assert.Equal(PageOutcome.Refused, await Store.WritePageAsync(1, "a", Page(9, more: true, Applied("b", 1))));
-        await Store.WritePageAsync(1, null, Page(9, more: true, Applied("a", 1)));
-        Assert.Equal(PageOutcome.Refused, await Store.WritePageAsync(1, "b", Page(9, more: true, Applied("c", 2))));
-
-        // A sync can always start again, with another first sequence.
-        Assert.Equal(PageOutcome.Written, await Store.WritePageAsync(1, null, Page(10, more: true, Applied("a", 1))));
-        Assert.Equal(new SyncCursor("a", 10), Store.State.Cursor);
-    }
-
-    [Fact]
     public async Task A_full_sync_starts_over_after_the_primary_compacted_its_changes()
     {
         await Store.StartSyncAsync(1, SyncKind.Full, History);
@@ -148,31 +122,6 @@ public abstract partial class StoreContract
         await Store.StartSyncAsync(1, SyncKind.Full, OtherHistory);
         Assert.Null(Store.State.Cursor);
         Assert.Equal(OtherHistory, Store.State.History);
-    }
-
-    [Fact]
-    public async Task A_full_sync_that_ended_leaves_no_cursor_behind()
-    {
-        await Store.StartSyncAsync(1, SyncKind.Full, History);
-        await Store.WritePageAsync(1, null, Page(9, more: false, Applied("a", 1)));
-        await Store.WriteChangesAsync(1, Changes(9, true, 9));
-        Assert.Null(Store.State.Cursor);
-
-        await Store.StartSyncAsync(1, SyncKind.Full, History);
-
-        Assert.Null(Store.State.Cursor);
-    }
-
-    [Fact]
-    public async Task A_partly_synced_store_refuses_batches_and_a_sync_of_changes()
-    {
-        await Store.StartSyncAsync(1, SyncKind.Full, History);
-
-        AppendResult result = await Store.AppendAsync(1, Next(Store, 1, Put("a", "1")));
-
-        Assert.Equal(new AppendResult(AppendStatus.Gap, LogPosition.Zero), result);
-        Assert.False(await Store.StartSyncAsync(1, SyncKind.Changes, History));
-        Assert.False(Store.State.IsFullySynced);
     }
 
     [Fact]
@@ -273,18 +222,6 @@ public abstract partial class StoreContract
         await Store.WriteChangesAsync(2, Changes(9, true, 9, Applied("a", 9)));
         Assert.Empty(Store.State.Pending);
         Assert.Equal(new LogPosition(2, 9), Store.State.Last);
-    }
-
-    [Fact]
-    public async Task A_page_of_changes_never_lowers_the_compacted_sequence()
-    {
-        await WriteAsync(Store, 2, Delete("a"), Delete("b"));
-        await Store.CollectTombstonesAsync(DateTimeOffset.MaxValue, long.MaxValue);
-        Assert.Equal(2, Store.State.CompactedThrough);
-
-        await Store.WriteChangesAsync(2, Changes(9, true, 9, Applied("a", 9)) with { CompactedThrough = 1 });
-
-        Assert.Equal(2, Store.State.CompactedThrough);
     }
 
     [Fact]

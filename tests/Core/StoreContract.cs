@@ -5,6 +5,7 @@ namespace Diststore.Core.Tests;
 
 /// <summary>
 /// The tests that every <see cref="IStore"/> must pass. Derive one class for each store. This file tests the log.
+/// <c>StoreStateTests</c> has the rules that need no rows.
 /// </summary>
 public abstract partial class StoreContract : IAsyncLifetime
 {
@@ -15,7 +16,7 @@ public abstract partial class StoreContract : IAsyncLifetime
 
     private readonly List<IStore> _opened = [];
 
-    private protected ManualTime Time { get; } = new();
+    private protected TestTime Time { get; } = new();
 
     private protected IStore Store { get; private set; } = null!;
 
@@ -72,171 +73,6 @@ public abstract partial class StoreContract : IAsyncLifetime
         Assert.Equal(batch.Entries[0], await Store.ReadAsync("a"));
         Assert.Equal(batch.Entries.AsEnumerable(), (await Store.ScanAsync(All)).Entries);
         Assert.Equal(batch.Entries.AsEnumerable(), (await Store.ReadChangesAsync(0, 1000)).Entries);
-    }
-
-    [Fact]
-    public async Task Apply_takes_all_batches_up_to_the_commit_and_no_more()
-    {
-        Batch first = await AppendAsync(Store, 1, Put("a", "1"));
-        Batch second = await AppendAsync(Store, 1, Put("b", "1"));
-        Batch third = await AppendAsync(Store, 2, Put("a", "2"));
-
-        await Store.ApplyAsync(second.Last);
-
-        Assert.Equal(second.Last, Store.State.Applied);
-        Assert.Equal([third], Store.State.Pending);
-        Assert.Equal(first.Entries[0], await Store.ReadAsync("a"));
-        Assert.Equal([new EpochStart(1, 1)], Store.State.Epochs.Starts.AsEnumerable());
-        Assert.Equal([new EpochStart(1, 1), new EpochStart(2, 3)], Store.State.EpochsWithPending.Starts.AsEnumerable());
-    }
-
-    [Theory]
-    [InlineData(1, 1)] // inside a batch
-    [InlineData(1, 4)] // beyond the log
-    [InlineData(2, 2)] // of another epoch
-    [InlineData(0, 0)]
-    public async Task Apply_does_nothing_for_a_position_that_ends_no_pending_batch(long epoch, long sequence)
-    {
-        await AppendAsync(Store, 1, Put("a", "1"), Put("b", "1"));
-        StoreState before = Store.State;
-
-        Assert.Equal(before, await Store.ApplyAsync(new LogPosition(epoch, sequence)));
-        Assert.Equal(before, Store.State);
-    }
-
-    [Fact]
-    public async Task Apply_again_does_nothing()
-    {
-        Batch batch = await WriteAsync(Store, 1, Put("a", "1"));
-        await WriteAsync(Store, 1, Put("a", "2"));
-        StoreState before = Store.State;
-
-        Assert.Equal(before, await Store.ApplyAsync(batch.Last));
-    }
-
-    [Fact]
-    public async Task Append_refuses_a_message_of_a_lower_epoch_than_was_seen()
-    {
-        await Store.AdoptAsync(View(5), asPrimary: false);
-
-        AppendResult result = await Store.AppendAsync(4, Next(Store, 4, Put("a", "1")));
-
-        Assert.Equal(new AppendResult(AppendStatus.StaleEpoch, LogPosition.Zero), result);
-        Assert.Empty(Store.State.Pending);
-    }
-
-    [Fact]
-    public async Task Append_takes_a_batch_of_an_older_epoch_in_a_message_of_the_current_one()
-    {
-        await Store.AdoptAsync(View(5), asPrimary: false);
-
-        AppendResult result = await Store.AppendAsync(5, Next(Store, 3, Put("a", "1")));
-
-        Assert.Equal(new AppendResult(AppendStatus.Persisted, new LogPosition(3, 1)), result);
-    }
-
-    [Fact]
-    public async Task Append_answers_a_gap_with_the_end_of_the_log()
-    {
-        Batch first = await AppendAsync(Store, 1, Put("a", "1"));
-        Batch second = Next(Store, 1, Put("a", "2"));
-        Batch third = Follow(second, 1, Put("a", "3"));
-        var fork = new Batch(new LogPosition(2, 1), Versioned(2, 1, Put("a", "x")), Time.GetUtcNow());
-
-        Assert.Equal(new AppendResult(AppendStatus.Gap, first.Last), await Store.AppendAsync(1, third));
-        Assert.Equal(new AppendResult(AppendStatus.Gap, first.Last), await Store.AppendAsync(1, fork));
-        Assert.Equal([first], Store.State.Pending);
-        Assert.Equal(AppendStatus.Persisted, (await Store.AppendAsync(1, second)).Status);
-        Assert.Equal(AppendStatus.Persisted, (await Store.AppendAsync(1, third)).Status);
-    }
-
-    [Fact]
-    public async Task Append_answers_a_batch_already_held_as_persisted()
-    {
-        Batch first = await WriteAsync(Store, 1, Put("a", "1"));
-        Batch second = await WriteAsync(Store, 2, Put("a", "2"));
-        Batch third = await AppendAsync(Store, 2, Put("a", "3"));
-        Batch last = await AppendAsync(Store, 2, Put("a", "4"));
-        StoreState before = Store.State;
-
-        foreach (Batch held in new[] { first, second, third, last })
-        {
-            Assert.Equal(new AppendResult(AppendStatus.Persisted, last.Last), await Store.AppendAsync(2, held));
-        }
-
-        Assert.Equal(before, Store.State);
-    }
-
-    [Fact]
-    public async Task Append_distinguishes_another_log_with_the_same_sequences()
-    {
-        await WriteAsync(Store, 1, Put("a", "1"));
-        await WriteAsync(Store, 3, Put("a", "2"));
-        await AppendAsync(Store, 3, Put("a", "3"));
-
-        // Here sequences 2 and 3 belong to epoch 3, not to epoch 2.
-        var fork = new Batch(new LogPosition(1, 1), Versioned(2, 1, Put("a", "x")), Time.GetUtcNow());
-        Batch forkOn = Follow(fork, 2, Put("a", "y"));
-
-        Assert.Equal(AppendStatus.Gap, (await Store.AppendAsync(3, fork)).Status);
-        Assert.Equal(AppendStatus.Gap, (await Store.AppendAsync(3, forkOn)).Status);
-    }
-
-    [Fact]
-    public async Task Align_drops_from_the_first_batch_that_is_not_in_the_given_history()
-    {
-        Batch first = await WriteAsync(Store, 1, Put("a", "1"));
-        Batch second = await AppendAsync(Store, 1, Put("a", "2"));
-        await AppendAsync(Store, 1, Put("a", "3"));
-        await AppendAsync(Store, 1, Put("a", "4"));
-        var history = new EpochHistory([new EpochStart(1, 1), new EpochStart(2, 3)]);
-
-        Assert.True(await Store.AlignAsync(2, history, new LogPosition(2, 9)));
-
-        Assert.Equal([second], Store.State.Pending);
-        Assert.Equal(first.Last, Store.State.Applied);
-        Assert.True(await Store.AlignAsync(2, history, new LogPosition(1, 1)));
-        Assert.Empty(Store.State.Pending);
-    }
-
-    [Fact]
-    public async Task Align_keeps_what_lies_in_the_history_and_refuses_a_lower_epoch()
-    {
-        Batch batch = await AppendAsync(Store, 1, Put("a", "1"));
-        await Store.AdoptAsync(View(3), asPrimary: false);
-
-        Assert.False(await Store.AlignAsync(2, EpochHistory.Empty, LogPosition.Zero));
-        Assert.Equal([batch], Store.State.Pending);
-        Assert.True(await Store.AlignAsync(3, new EpochHistory([new EpochStart(1, 1)]), batch.Last));
-        Assert.Equal([batch], Store.State.Pending);
-    }
-
-    [Fact]
-    public async Task Adopt_remembers_the_newest_view_only()
-    {
-        await Store.AdoptAsync(View(3), asPrimary: false);
-        Assert.Equal(3, Store.State.HighestEpoch);
-
-        StoreState state = await Store.AdoptAsync(View(2), asPrimary: true);
-
-        Assert.Equal(View(3), state.View);
-        Assert.Equal(3, state.HighestEpoch);
-        Assert.Equal(Guid.Empty, state.History);
-        Assert.Equal(View(4), (await Store.AdoptAsync(View(4), asPrimary: false)).View);
-    }
-
-    [Fact]
-    public async Task Adopt_as_the_primary_starts_the_views_history_with_the_data()
-    {
-        await WriteAsync(Store, 1, Put("a", "1"));
-        await AppendAsync(Store, 1, Put("a", "2"));
-        StoreState before = Store.State;
-
-        await Store.AdoptAsync(View(3), asPrimary: false);
-        Assert.Equal(Guid.Empty, Store.State.History);
-        StoreState state = await Store.AdoptAsync(View(4), asPrimary: true);
-
-        Assert.Equal(before with { HighestEpoch = 4, View = View(4), History = History }, state);
     }
 
     [Fact]

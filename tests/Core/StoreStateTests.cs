@@ -38,6 +38,16 @@ public sealed class StoreStateTests
     }
 
     [Fact]
+    public void A_batch_belongs_to_the_log_by_its_epoch_and_not_by_that_of_its_message()
+    {
+        Assert.Equal(AppendStatus.Persisted, (Some with { HighestEpoch = 7 }).EvaluateAppend(7, new Batch(Third.Last, [Entry(5, 6)], default)));
+
+        // Other logs have the same sequences in other epochs.
+        Assert.Equal(AppendStatus.Gap, Some.EvaluateAppend(4, new Batch(new LogPosition(2, 1), [Entry(2, 2)], default)));
+        Assert.Equal(AppendStatus.Gap, Some.EvaluateAppend(4, new Batch(Second.Last, [Entry(3, 4), Entry(3, 5)], default)));
+    }
+
+    [Fact]
     public void Align_drops_batches_that_the_primary_lacks_unless_the_epoch_is_lower()
     {
         EpochHistory without = EpochHistory.Empty.With(3, 1).With(5, 4); // its epoch 5 began where epoch 4 did here
@@ -58,6 +68,8 @@ public sealed class StoreStateTests
         Assert.Equal([Second], Some.ApplyThrough(Second.Last).Applied);
         Assert.Same(Some, Some.ApplyThrough(new LogPosition(5, 3)).Next);
         Assert.Same(Some, Some.ApplyThrough(First.Last).Next);
+        Assert.Same(Some, Some.ApplyThrough(new LogPosition(4, 4)).Next); // inside a batch
+        Assert.Same(Some, Some.ApplyThrough(new LogPosition(4, 6)).Next); // beyond the log
     }
 
     [Fact]
@@ -83,6 +95,14 @@ public sealed class StoreStateTests
         // After an unfinished sync the store holds entries beyond its applied position.
         begun = Partly.WithView(view, asPrimary: true, static () => new LogPosition(4, 77));
         Assert.Equal((true, new LogPosition(6, 78), 78, null), (begun.IsFullySynced, begun.Applied, begun.CompactedThrough, begun.Cursor));
+    }
+
+    [Fact]
+    public void A_sync_of_changes_drops_only_the_pending_batches_and_needs_a_whole_store()
+    {
+        StoreState started = Some.StartSync(4, SyncKind.Changes, History)!;
+        Assert.Equal((Some.Applied, true, 0), (started.Applied, started.IsFullySynced, started.Pending.Count));
+        Assert.Null(Partly.StartSync(4, SyncKind.Changes, History));
     }
 
     [Theory]
@@ -121,6 +141,8 @@ public sealed class StoreStateTests
 
         StoreState whole = (Partly with { Pending = [Of(4, 6, 6)] }).AfterChanges(4, page with { Through = 5, IsComplete = true })!;
         Assert.Equal((true, null, Third.Last, 2, 1), (whole.IsFullySynced, whole.SyncedThrough, whole.Applied, whole.CompactedThrough, whole.Pending.Count));
+        Assert.Null(whole.Cursor);
+        Assert.Equal(3, (Partly with { CompactedThrough = 3 }).AfterChanges(4, page with { Through = 5, IsComplete = true })!.CompactedThrough);
         Assert.Null(Partly.AfterChanges(3, page));
     }
 

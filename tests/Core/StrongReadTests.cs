@@ -114,7 +114,7 @@ public sealed class StrongReadTests : IAsyncLifetime
     {
         _pair.View = new MasterView(2, _history, _node.Id, withSecondary ? _pair.Primary : null, OtherInSync: withSecondary);
         _node.Start();
-        await FakePair.WaitAsync(() => _node.Role == NodeRole.Primary);
+        await Eventually.TrueAsync(() => _node.Role == NodeRole.Primary);
 
         // From now on the primary's data is fresh enough for an hour, so only strong reads need a verification.
         Assert.Equal(ReadOutcome.Found, (await _node.GetAsync("key", Strong).AsTask().WaitAsync(Deadline)).Outcome);
@@ -124,7 +124,7 @@ public sealed class StrongReadTests : IAsyncLifetime
     private async Task<TaskCompletionSource<MasterReply>> AskedAsync()
     {
         TaskCompletionSource<MasterReply>? asked = null;
-        await FakePair.WaitAsync(() => _asked.TryDequeue(out asked));
+        await Eventually.TrueAsync(() => _asked.TryDequeue(out asked));
         return asked!;
     }
 }

@@ -92,12 +92,12 @@ public sealed class ViewChangeTests : IAsyncLifetime
         int reads = _store.Reads.Heads;
         Task<WriteReply> WriteAsync(Write write) => _node.WriteOnPrimaryAsync(new WriteRequest(view.Epoch, new Transaction([write], [])));
         Task<WriteReply> earlier = WriteAsync(new Write("first", [2]));
-        await FakePair.WaitAsync(() => _store.Reads.Heads == reads + 1);
+        await Eventually.TrueAsync(() => _store.Reads.Heads == reads + 1);
         Task<WriteReply>[] touches = [.. keys.Select(key => WriteAsync(new Write(key, null, TimeToLive: TimeSpan.FromHours(1), Kind: WriteKind.Touch)))];
         TaskCompletionSource second = _store.HeadGate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         first.SetResult();
         await earlier;
-        await FakePair.WaitAsync(() => _store.Reads.Heads == reads + 2);
+        await Eventually.TrueAsync(() => _store.Reads.Heads == reads + 2);
 
         var successor = new MasterId("b", Guid.NewGuid(), Guid.NewGuid(), Durable: true);
         await _node.AnnounceAsync(view with { Epoch = view.Epoch + 1, Primary = successor });

@@ -12,9 +12,9 @@ public sealed class ConfigurationTests : IDisposable
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromMinutes(1);
 
-    private readonly string _folder = Directory.CreateTempSubdirectory("diststore-configuration.").FullName;
+    private readonly TempDirectory _folder = new();
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     [Fact]
     public async Task Options_follow_the_keys_with_the_prefix()
@@ -115,7 +115,7 @@ public sealed class ConfigurationTests : IDisposable
     [InlineData("""{"a":"1","A":"2"}""")]
     public void A_damaged_file_does_not_stop_an_optional_start(string content)
     {
-        string file = Path.Combine(_folder, "last.json");
+        string file = _folder["last.json"];
         File.WriteAllText(file, content);
         var network = new Network { IsDown = true };
         var errors = new ConcurrentQueue<Exception>();
@@ -158,13 +158,13 @@ public sealed class ConfigurationTests : IDisposable
     [Fact]
     public async Task Without_the_cluster_the_application_starts_with_the_last_known_values_if_it_may()
     {
-        string file = Path.Combine(_folder, "last.json");
+        string file = _folder["last.json"];
         await using DiststoreTestNode node = await DiststoreTestNode.StartAsync();
         using DiststoreClient client = node.CreateClient();
         await client.PutAsync("c/a/b", "1");
         using (Build(new Network(), TimeSpan.FromMinutes(1), optional: false))
         {
-            await WaitForAsync(() => File.Exists(file));
+            await Eventually.TrueAsync(() => File.Exists(file));
         }
 
         if (!OperatingSystem.IsWindows())
@@ -180,7 +180,7 @@ public sealed class ConfigurationTests : IDisposable
         using ConfigurationRoot configuration = Build(network, TimeSpan.FromMilliseconds(200), optional: true);
         Assert.Equal("1", configuration["a:b"]);
         network.IsDown = false;
-        await WaitForAsync(() => configuration["a:b"] == "2");
+        await Eventually.TrueAsync(() => configuration["a:b"] == "2");
 
         ConfigurationRoot Build(Network network, TimeSpan timeout, bool optional) => (ConfigurationRoot)new ConfigurationBuilder().AddDiststore("c/", options =>
         {
@@ -194,15 +194,6 @@ public sealed class ConfigurationTests : IDisposable
 
     [Fact]
     public void A_prefix_must_end_with_a_slash() => Assert.Throws<ArgumentException>(() => new ConfigurationBuilder().AddDiststore("config/app"));
-
-    private static async Task WaitForAsync(Func<bool> condition)
-    {
-        using var deadline = new CancellationTokenSource(Deadline);
-        while (!condition())
-        {
-            await Task.Delay(20, deadline.Token); // polls: the file and the values have no event for this
-        }
-    }
 
     private sealed class MailOptions
     {

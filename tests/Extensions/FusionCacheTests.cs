@@ -1,5 +1,4 @@
 using Diststore.Client;
-using Diststore.Client.Tests;
 using Diststore.FusionCache;
 using Diststore.Testing;
 using Microsoft.Extensions.DependencyInjection;
@@ -37,9 +36,9 @@ public sealed class FusionCacheTests : IAsyncLifetime
         Assert.Equal("old", await GetAsync(other, "k", "old"));
 
         await a.SetAsync("k", "new");
-        await WaitForAsync(async () => await GetAsync(b, "k", "new") == "new");
+        await Eventually.TrueAsync(async () => await GetAsync(b, "k", "new") == "new");
         await b.RemoveAsync("k");
-        await WaitForAsync(async () => await GetAsync(a, "k", "newer") == "newer");
+        await Eventually.TrueAsync(async () => await GetAsync(a, "k", "newer") == "newer");
 
         Assert.Equal("old", await GetAsync(other, "k", "new"));
     }
@@ -52,11 +51,11 @@ public sealed class FusionCacheTests : IAsyncLifetime
         Assert.Equal("old", await GetAsync(b, "l", "old"));
 
         await a.RemoveByTagAsync("tag");
-        await WaitForAsync(async () => await GetAsync(b, "k", "new", "tag") == "new");
+        await Eventually.TrueAsync(async () => await GetAsync(b, "k", "new", "tag") == "new");
         Assert.Equal("old", await GetAsync(b, "l", "new"));
 
         await a.ClearAsync();
-        await WaitForAsync(async () => await GetAsync(b, "l", "new") == "new");
+        await Eventually.TrueAsync(async () => await GetAsync(b, "l", "new") == "new");
     }
 
     [Fact]
@@ -71,7 +70,7 @@ public sealed class FusionCacheTests : IAsyncLifetime
         Assert.Equal("old", await GetAsync(b, "k", "new"));
         _network.IsDown = false;
 
-        await WaitForAsync(async () => await GetAsync(b, "k", "new") == "new");
+        await Eventually.TrueAsync(async () => await GetAsync(b, "k", "new") == "new");
         Assert.Equal("old", await GetAsync(b, "l", "new"));
     }
 
@@ -93,7 +92,7 @@ public sealed class FusionCacheTests : IAsyncLifetime
         await client.PutAsync(writer + "2", new MessageBatch(2, []).ToBytes());
         await client.PutAsync(writer + "4", new MessageBatch(4, []).ToBytes());
 
-        await WaitForAsync(async () => await GetAsync(a, "k", "new") == "new");
+        await Eventually.TrueAsync(async () => await GetAsync(a, "k", "new") == "new");
     }
 
     [Fact]
@@ -146,7 +145,7 @@ public sealed class FusionCacheTests : IAsyncLifetime
     [Fact]
     public async Task After_a_failure_factories_do_not_wait_for_locks_for_a_while()
     {
-        var clock = new TestClock(standsStill: true);
+        var clock = new TestTime { HasSystemTimers = true };
         using var client = new DiststoreClient(new DiststoreClientOptions { CreateHandler = _network.Connect }.AddAddresses(_node.Address.ToString()));
         var locker = new DiststoreLocker(client, "locks/", clock);
         async Task<object?> LockAsync() => await locker.AcquireLockAsync("cache", "1", "1", "k", "k", TimeSpan.FromSeconds(1), null, default);
@@ -163,7 +162,7 @@ public sealed class FusionCacheTests : IAsyncLifetime
     [Fact]
     public async Task A_caller_does_not_wait_long_for_the_release_of_a_lock()
     {
-        var time = new StepTime();
+        var time = new TestTime();
         using var client = new DiststoreClient(new DiststoreClientOptions { CreateHandler = _network.Connect }.AddAddresses(_node.Address.ToString()));
         var locker = new DiststoreLocker(client, "locks/", time);
         object? held = await LockAsync();
@@ -211,7 +210,7 @@ public sealed class FusionCacheTests : IAsyncLifetime
     [Fact]
     public async Task Waiting_for_a_lock_ends_if_the_cluster_goes_away()
     {
-        var time = new StepTime();
+        var time = new TestTime();
         var options = new DiststoreClientOptions { CreateHandler = _network.Connect };
         options.Addresses.Add(_node.Address);
         using DiststoreClient client = new(options), other = _node.CreateClient();
@@ -219,7 +218,7 @@ public sealed class FusionCacheTests : IAsyncLifetime
         Assert.NotNull(held);
 
         Task<object?> waiting = LockAsync(new DiststoreLocker(client, "locks/", time));
-        await WaitForAsync(() => Task.FromResult(_network.Requests.Contains("GET /v1/changes")));
+        await Eventually.TrueAsync(() => Task.FromResult(_network.Requests.Contains("GET /v1/changes")));
         _network.IsDown = true;
         await time.FireAsync(TimeSpan.FromSeconds(30));
         await time.FireAsync(TimeSpan.FromSeconds(1));
@@ -233,15 +232,6 @@ public sealed class FusionCacheTests : IAsyncLifetime
 
     private static async Task<string> GetAsync(IFusionCache cache, string key, string current, params string[] tags) =>
         await cache.GetOrSetAsync<string>(key, (_, _) => Task.FromResult(current), tags: tags);
-
-    private static async Task WaitForAsync(Func<Task<bool>> condition)
-    {
-        using var deadline = new CancellationTokenSource(Deadline);
-        while (!await condition())
-        {
-            await Task.Delay(10, deadline.Token); // polls: a cache has no event for the end of an entry
-        }
-    }
 
     private IFusionCache Create(string name = "cache", Network? network = null)
     {

@@ -16,7 +16,7 @@ public sealed class RateLimitTests
     // Longer than any pause of a busy machine.
     private static readonly TimeSpan Patient = TimeSpan.FromMinutes(1);
 
-    private readonly Clock _clock = new();
+    private readonly TestTime _clock = new() { Start = DateTimeOffset.UnixEpoch.AddYears(60), HasSystemTimers = true };
     private readonly Network _network = new();
 
     [Theory]
@@ -131,7 +131,7 @@ public sealed class RateLimitTests
         }))];
         Assert.Equal(3, (await Task.WhenAll(instances.Select(TakeAllAsync))).Sum());
 
-        _clock.SetBack(TimeSpan.FromHours(1));
+        _clock.JumpWall(-TimeSpan.FromHours(1));
         Assert.Equal(0, (await Task.WhenAll(instances.Select(TakeAllAsync))).Sum());
         _clock.Advance(TimeSpan.FromMinutes(1));
         Assert.Equal(3, (await Task.WhenAll(instances.Select(TakeAllAsync))).Sum());
@@ -165,11 +165,7 @@ public sealed class RateLimitTests
     {
         await using DiststoreTestNode node = await DiststoreTestNode.StartAsync();
         RateLimiter limiter = Create(node, new DiststoreFixedWindowOptions { PermitLimit = 3, Window = TimeSpan.FromMinutes(1), Timeout = Patient });
-        using var deadline = new CancellationTokenSource(Patient);
-        while (!limiter.AttemptAcquire().IsAcquired)
-        {
-            await Task.Delay(10, deadline.Token); // polls: the limiter takes permits in the background
-        }
+        await Eventually.TrueAsync(() => limiter.AttemptAcquire().IsAcquired);
     }
 
     [Fact]
@@ -319,22 +315,5 @@ public sealed class RateLimitTests
 
             return base.SendAsync(request, cancellationToken);
         }
-    }
-
-    private sealed class Clock : TimeProvider
-    {
-        private long _ticks;
-        private long _setBack;
-
-        public override long TimestampFrequency => TimeSpan.TicksPerSecond;
-
-        public override long GetTimestamp() => Volatile.Read(ref _ticks);
-
-        public override DateTimeOffset GetUtcNow() => DateTimeOffset.UnixEpoch.AddYears(60).AddTicks(GetTimestamp() - Volatile.Read(ref _setBack));
-
-        public void Advance(TimeSpan by) => Interlocked.Add(ref _ticks, by.Ticks);
-
-        /// <summary>Changes the time of day only.</summary>
-        public void SetBack(TimeSpan by) => Interlocked.Add(ref _setBack, by.Ticks);
     }
 }

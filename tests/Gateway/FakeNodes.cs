@@ -19,7 +19,7 @@ internal sealed class FakeNodes
         Store = new ClusterDiststore(Pool, GatewayCopies.None, Time, NullLogger<ClusterDiststore>.Instance);
     }
 
-    public StillTime Time { get; } = new();
+    public TestTime Time { get; } = new();
 
     public NodePool Pool { get; }
 
@@ -74,30 +74,5 @@ internal sealed class FakeNode
             Exception exception => System.Threading.Tasks.Task.FromException<T>(exception),
             _ => System.Threading.Tasks.Task.FromResult((T)answer),
         };
-    }
-}
-
-/// <summary>A clock that only moves when the test advances it. Its timers never fire.</summary>
-internal sealed class StillTime : TimeProvider
-{
-    private long _ticks = TimeSpan.TicksPerHour;
-
-    public override long TimestampFrequency => TimeSpan.TicksPerSecond;
-
-    public override long GetTimestamp() => Volatile.Read(ref _ticks);
-
-    public void Advance(TimeSpan by) => Interlocked.Add(ref _ticks, by.Ticks);
-
-    public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) => new NoTimer();
-
-    private sealed class NoTimer : ITimer
-    {
-        public bool Change(TimeSpan dueTime, TimeSpan period) => true;
-
-        public void Dispose()
-        {
-        }
-
-        public ValueTask DisposeAsync() => ValueTask.CompletedTask;
     }
 }

@@ -83,20 +83,14 @@ public sealed class GatewaySettingsTests
     [Fact]
     public void Settings_are_read_from_a_file()
     {
-        string file = Path.GetTempFileName();
-        try
-        {
-            File.WriteAllText(file, """{ "Diststore": { "Http": { "Port": 81 }, }, }""");
-            Assert.Equal(81, GatewaySettings.Read(["--config", file]).Settings.HttpPort);
-            (GatewaySettings settings, _, string? warning) = GatewaySettings.Read(
-                [$"--config={file}", "--Diststore:Http:Port=82", "--Diststore:Security:Tokens=a"]);
-            Assert.Equal(82, settings.HttpPort);
-            Assert.StartsWith("Diststore:Security:Tokens on the command line", warning, StringComparison.Ordinal);
-        }
-        finally
-        {
-            File.Delete(file);
-        }
+        using var folder = new TempDirectory();
+        string file = folder["file"];
+        File.WriteAllText(file, """{ "Diststore": { "Http": { "Port": 81 }, }, }""");
+        Assert.Equal(81, GatewaySettings.Read(["--config", file]).Settings.HttpPort);
+        (GatewaySettings settings, _, string? warning) = GatewaySettings.Read(
+            [$"--config={file}", "--Diststore:Http:Port=82", "--Diststore:Security:Tokens=a"]);
+        Assert.Equal(82, settings.HttpPort);
+        Assert.StartsWith("Diststore:Security:Tokens on the command line", warning, StringComparison.Ordinal);
     }
 
     [Fact]

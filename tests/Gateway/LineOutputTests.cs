@@ -1,6 +1,5 @@
 using System.Text;
 using System.Text.Json;
-using Diststore.Core.Tests;
 using Diststore.Logging;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.Logging;
@@ -57,7 +56,7 @@ public sealed class LineOutputTests
     public async Task A_repeated_message_of_a_library_is_written_once_a_minute()
     {
         var sink = new Sink();
-        var time = new ManualTime();
+        var time = new TestTime();
         using (var output = new LineOutput(sink.Write, time))
         {
             using var loggers = new LoggerFactory([new LineLoggerProvider(output, time)]);
@@ -123,7 +122,7 @@ public sealed class LineOutputTests
         using var output = new LineOutput(sink.Write, TimeProvider.System);
         output.WriteLine("lost one");
         output.WriteLine("lost two");
-        await Until(() => output.Dropped == 2);
+        await Eventually.TrueAsync(() => output.Dropped == 2);
         sink.Failure = null;
         output.WriteLine("written");
         string[] lines = await sink.LinesAsync(3);
@@ -148,15 +147,6 @@ public sealed class LineOutputTests
         await stuck.Blocked.WaitAsync(Deadline);
         await Task.Run(blocked.Dispose).WaitAsync(Deadline);
         stuck.IsBlocked = false;
-    }
-
-    private static async Task Until(Func<bool> condition)
-    {
-        using var late = new CancellationTokenSource(Deadline);
-        while (!condition())
-        {
-            await Task.Delay(5, late.Token); // polls: a thread of its own counts
-        }
     }
 
     private sealed class Sink
@@ -213,7 +203,7 @@ public sealed class LineOutputTests
         public async Task<string[]> LinesAsync(int atLeast)
         {
             string[] lines = [];
-            await Until(() =>
+            await Eventually.TrueAsync(() =>
             {
                 lock (_taken)
                 {

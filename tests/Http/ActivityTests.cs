@@ -8,7 +8,7 @@ namespace Diststore.Http.Tests;
 /// </summary>
 public sealed class ActivityTests : IAsyncLifetime
 {
-    private readonly ManualTime _time = new();
+    private readonly TestTime _time = new();
     private readonly TokenFileFolder _folder = new(TokenFileFolder.Line("shop", "read", "shop"), TokenFileFolder.Line("import", "write", "import"));
     private TestServer _server = null!;
 
@@ -49,7 +49,7 @@ public sealed class ActivityTests : IAsyncLifetime
         Assert.NotEqual(JsonValueKind.Null, process.GetProperty("writeP99Ms").ValueKind);
         Assert.Equal(1, process.GetProperty("connections").GetInt32());
 
-        _time.Advance(60);
+        _time.AdvanceSeconds(60);
         process = await ProcessAsync();
         Assert.Equal([0, 0, 0, 0], Numbers(process, "readsPerSecond", "hitsPerSecond", "writesPerSecond", "errorsPerSecond"));
         Assert.Equal(JsonValueKind.Null, process.GetProperty("readP99Ms").ValueKind);

@@ -13,7 +13,7 @@ public sealed class AuditTests : IDisposable
 
     private const string Json = "Content-Type: application/json\r\n";
 
-    private readonly ManualTime _time = new();
+    private readonly TestTime _time = new();
     private readonly TokenFileFolder _folder = new(
         TokenFileFolder.Line("ann", "admin", "token-one"), TokenFileFolder.Line("bob", "write", "token-two") + " b/");
 
@@ -94,7 +94,7 @@ public sealed class AuditTests : IDisposable
         for (int seconds = 1; !lines.Any(static line => line.StartsWith(Foreign, StringComparison.Ordinal)); seconds++)
         {
             Assert.True(seconds < 100, string.Join('\n', lines));
-            _time.Advance(1);
+            _time.AdvanceSeconds(1);
             await SendAsync(server, "POST", "/v1/read", "token-two", """{"keys":["b/1","a/secret"]}""", Json);
             lines = await LinesAsync(server, Refused, 2);
             Assert.InRange(lines.Length, 2, 1 + seconds);
@@ -115,13 +115,13 @@ public sealed class AuditTests : IDisposable
 
         // A refusal is counted after its response was sent, so one of them can be in a later second.
         int Counted(int eventId) => server.Log.AllOf(eventId).Sum(static line => int.Parse(line.Split("suppressed=")[1], null));
-        for (int tries = 0; server.Log.AllOf(Refused).Length + Counted(Refused) + Counted(Suppressed) < 4; tries++)
-        {
-            Assert.True(tries < 1500, string.Join('\n', server.Log.AllOf(Suppressed)));
-            await Task.Delay(20); // polls: there is no event to wait for
-            _time.Advance(1);
-        }
-
+        await Eventually.TrueAsync(
+            () =>
+            {
+                _time.AdvanceSeconds(1);
+                return server.Log.AllOf(Refused).Length + Counted(Refused) + Counted(Suppressed) >= 4;
+            },
+            () => string.Join('\n', server.Log.AllOf(Suppressed)));
         Assert.All(server.Log.AllOf(Suppressed), static line => Assert.StartsWith("address=127.0.0.1 ", line, StringComparison.Ordinal));
     }
 
@@ -132,7 +132,7 @@ public sealed class AuditTests : IDisposable
         int admitted = Enumerable.Range(0, 3 * RefusalLimit.MaxAddresses).Count(i => limit.TryAdmit(new IPAddress(i + 1), out _));
         Assert.Equal(RefusalLimit.MaxAddresses + 1, admitted);
         Assert.False(limit.TryAdmit(new IPAddress(1), out _));
-        _time.Advance(1);
+        _time.AdvanceSeconds(1);
         Assert.True(limit.TryAdmit(new IPAddress(1), out int suppressed));
         Assert.Equal(1, suppressed);
         Assert.True(limit.TryAdmit(IPAddress.Loopback, out _));
@@ -144,11 +144,7 @@ public sealed class AuditTests : IDisposable
     // A line is written after the response was sent.
     private static async Task<string[]> LinesAsync(TestServer server, int eventId, int count)
     {
-        for (int tries = 0; server.Log.AllOf(eventId).Length < count; tries++)
-        {
-            Assert.True(tries < 1500, string.Join('\n', server.Log.AllOf(eventId)));
-            await Task.Delay(20); // polls: there is no event to wait for
-        }
+        await Eventually.TrueAsync(() => server.Log.AllOf(eventId).Length >= count, () => string.Join('\n', server.Log.AllOf(eventId)));
 
         // The lines of different connections can change places.
         string[] lines = [.. server.Log.AllOf(eventId).Order(StringComparer.Ordinal)];

@@ -7,7 +7,7 @@ public sealed class BudgetedBufferTests : IDisposable
 {
     private const int Max = 8 << 20;
 
-    private readonly MemoryLimiter _memory = new(4 * Max, new ManualTime());
+    private readonly MemoryLimiter _memory = new(4 * Max, new TestTime());
 
     public void Dispose() => _memory.Dispose();
 

@@ -15,7 +15,7 @@ public sealed class CertificateFilesTests : IDisposable
 
     private readonly TrialAuthority _authority = CertificateFolder.NewAuthority();
     private readonly TrialAuthority _stranger = CertificateFolder.NewAuthority();
-    private readonly ManualTime _time = new();
+    private readonly TestTime _time = new();
     private readonly CertificateFolder _server;
     private readonly CertificateFolder _client;
 
@@ -191,7 +191,7 @@ public sealed class CertificateFilesTests : IDisposable
         Check(files);
         Assert.Same(before, files.Current);
         Assert.Contains("which is not valid before", Assert.Single(files.Warnings), StringComparison.Ordinal);
-        _time.Ahead = TimeSpan.FromDays(2);
+        _time.JumpWall(TimeSpan.FromDays(2));
         Check(files);
         Assert.NotSame(before, files.Current);
         Assert.Empty(files.Warnings);
@@ -203,9 +203,9 @@ public sealed class CertificateFilesTests : IDisposable
         _server.Replace(CertificateFolder.Issue(_authority, -10, 20));
         CertificateFiles files = _server.Open(time: _time);
         Assert.Empty(files.Warnings);
-        _time.Ahead = TimeSpan.FromDays(7);
+        _time.JumpWall(TimeSpan.FromDays(7));
         Assert.StartsWith("the certificate of Https:CertificateFile expires on 20", Assert.Single(files.Warnings), StringComparison.Ordinal);
-        _time.Ahead = TimeSpan.FromDays(21);
+        _time.JumpWall(TimeSpan.FromDays(14));
         Assert.StartsWith("the certificate of Https:CertificateFile expired on 20", Assert.Single(files.Warnings), StringComparison.Ordinal);
     }
 
@@ -293,7 +293,7 @@ public sealed class CertificateFilesTests : IDisposable
     // One check of the follower, a second after the last.
     private void Check(CertificateFiles files)
     {
-        _time.Advance(1);
+        _time.AdvanceSeconds(1);
         files.Reload();
     }
 }

@@ -6,7 +6,7 @@ namespace Diststore.Http.Tests;
 /// <summary>A certificate with its key and the CA of its peers, as files in a folder of their own.</summary>
 internal sealed class CertificateFolder : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("diststore-certificates-").FullName;
+    private readonly TempDirectory _folder = new();
 
     /// <summary>Writes a certificate that is valid for a year.</summary>
     public CertificateFolder(TrialAuthority authority)
@@ -15,11 +15,11 @@ internal sealed class CertificateFolder : IDisposable
         ReplaceAuthorities(authority);
     }
 
-    public SettingFile Certificate => new("Https:CertificateFile", Path.Combine(_folder, "certificate"));
+    public SettingFile Certificate => new("Https:CertificateFile", _folder["certificate"]);
 
-    public SettingFile Key => new("Https:KeyFile", Path.Combine(_folder, "key"));
+    public SettingFile Key => new("Https:KeyFile", _folder["key"]);
 
-    public SettingFile Authorities => new("Https:ClientCaFile", Path.Combine(_folder, "ca"));
+    public SettingFile Authorities => new("Https:ClientCaFile", _folder["ca"]);
 
     public static TrialAuthority NewAuthority() =>
         TrialAuthority.Create("a CA for tests", DateTimeOffset.UtcNow.AddYears(-2), DateTimeOffset.UtcNow.AddYears(2));
@@ -47,5 +47,5 @@ internal sealed class CertificateFolder : IDisposable
     public void ReplaceAuthorities(params TrialAuthority[] authorities) =>
         File.WriteAllLines(Authorities.Path, authorities.Select(static authority => authority.Own.Certificate));
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 }

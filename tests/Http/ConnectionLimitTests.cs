@@ -10,7 +10,7 @@ public sealed class ConnectionLimitTests
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
-    private readonly ManualTime _time = new();
+    private readonly TestTime _time = new();
 
     [Fact]
     public async Task A_connection_counts_until_the_last_response_is_read_or_times_out()
@@ -19,9 +19,9 @@ public sealed class ConnectionLimitTests
         await using var connection = new Connection();
         Task served = limit.ServeAsync(connection, static _ => Task.CompletedTask);
         Assert.True(connection.HasCompletedOutput);
-        _time.Advance((int)ClientProgress.ReadTimeout.TotalSeconds - 1);
+        _time.AdvanceSeconds((int)ClientProgress.ReadTimeout.TotalSeconds - 1);
         Assert.Equal((1, false), (limit.Count, connection.ConnectionClosed.IsCancellationRequested));
-        _time.Advance(1);
+        _time.AdvanceSeconds(1);
         await served.WaitAsync(Deadline);
         Assert.Equal(0, limit.Count);
     }
@@ -38,9 +38,9 @@ public sealed class ConnectionLimitTests
             Assert.True(tracked.TryBegin());
             return tracked.Progress.WaitForReaderAsync(new ValueTask<FlushResult>(unread.Flush.Task)).AsTask();
         });
-        _time.Advance((int)ClientProgress.ContendedStallTimeout.TotalSeconds - 1);
+        _time.AdvanceSeconds((int)ClientProgress.ContendedStallTimeout.TotalSeconds - 1);
         Assert.False(await TryEnterAsync(limit));
-        _time.Advance(1);
+        _time.AdvanceSeconds(1);
         Assert.True(await TryEnterAsync(limit));
         Assert.True(unread.ConnectionClosed.WaitHandle.WaitOne(Deadline));
         unread.Flush.SetResult(new FlushResult(isCanceled: false, isCompleted: true));
@@ -62,14 +62,14 @@ public sealed class ConnectionLimitTests
         });
         int timeout = (int)ClientProgress.ContendedStallTimeout.TotalSeconds;
         tracked.Progress.WaitForBody();
-        _time.Advance(timeout - 1);
+        _time.AdvanceSeconds(timeout - 1);
 
         // Early bytes count only up to now.
         tracked.Progress.OnBodyReceived(100 * MemoryLimiter.MinBytesPerSecond);
         for (int second = 0; second < 3 * timeout; second++)
         {
             Assert.False(await TryEnterAsync(limit));
-            _time.Advance(1);
+            _time.AdvanceSeconds(1);
             tracked.Progress.OnBodyReceived(MemoryLimiter.MinBytesPerSecond);
         }
 
@@ -77,11 +77,11 @@ public sealed class ConnectionLimitTests
         for (int second = 0; second < timeout; second++)
         {
             Assert.False(await TryEnterAsync(limit));
-            _time.Advance(1);
+            _time.AdvanceSeconds(1);
             tracked.Progress.OnBodyReceived(100);
         }
 
-        _time.Advance(1);
+        _time.AdvanceSeconds(1);
         Assert.True(await TryEnterAsync(limit));
         Assert.True(slow.ConnectionClosed.WaitHandle.WaitOne(Deadline));
         slow.Flush.SetResult(default);
@@ -98,11 +98,11 @@ public sealed class ConnectionLimitTests
         (tracked.IsKnown, tracked.Http2) = (true, new Http2Requests(new HttpScheduler(), _time));
         ClientProgress[] clients = [await BeginAsync(), await BeginAsync()];
         clients[0].WaitForBody();
-        _time.Advance((int)ClientProgress.ContendedStallTimeout.TotalSeconds);
+        _time.AdvanceSeconds((int)ClientProgress.ContendedStallTimeout.TotalSeconds);
         Assert.False(await TryEnterAsync(limit));
         clients[1].WaitForBody();
         Assert.False(await TryEnterAsync(limit));
-        _time.Advance((int)ClientProgress.ContendedStallTimeout.TotalSeconds);
+        _time.AdvanceSeconds((int)ClientProgress.ContendedStallTimeout.TotalSeconds);
         Assert.True(await TryEnterAsync(limit));
         connection.Flush.SetResult(default);
         await served.WaitAsync(Deadline);
@@ -148,7 +148,7 @@ public sealed class ConnectionLimitTests
         [
             .. new[] { idle, busy, unknown }.Select(one =>
             {
-                _time.Advance(1);
+                _time.AdvanceSeconds(1);
                 return limit.ServeAsync(one, connection =>
                 {
                     TrackedConnection tracked = connection.Features.Get<TrackedConnection>()!;
@@ -177,9 +177,9 @@ public sealed class ConnectionLimitTests
         await using var connection = new Connection();
         Task served = limit.ServeAsync(connection, _ => connection.Flush.Task);
         limit.OnStopping();
-        _time.Advance((int)ConnectionLimit.StopTimeout.TotalSeconds - 1);
+        _time.AdvanceSeconds((int)ConnectionLimit.StopTimeout.TotalSeconds - 1);
         Assert.False(connection.ConnectionClosed.IsCancellationRequested);
-        _time.Advance(1);
+        _time.AdvanceSeconds(1);
         Assert.True(connection.ConnectionClosed.WaitHandle.WaitOne(Deadline));
         connection.Flush.SetResult(default);
         await served.WaitAsync(Deadline);
@@ -206,7 +206,7 @@ public sealed class ConnectionLimitTests
             }
 
             await Task.WhenAll(served[range]).WaitAsync(Deadline);
-            _time.Advance(3600);
+            _time.AdvanceSeconds(3600);
         }
     }
 

@@ -19,7 +19,7 @@ public sealed class Http2Tests : IAsyncLifetime
 
     private const int HeaderRemoved = 41; // an event id of Kestrel
 
-    private readonly ManualTime _time = new();
+    private readonly TestTime _time = new();
     private readonly TrialAuthority _authority = CertificateFolder.NewAuthority();
     private readonly CertificateFolder _folder;
     private TestServer _server = null!;
@@ -147,7 +147,7 @@ public sealed class Http2Tests : IAsyncLifetime
         var end = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         Task<HttpResponseMessage>[] unfinished =
             [.. Enumerable.Range(0, 50).Select(number => _client.PutAsync($"/v1/kv/slow-{number}", new SlowContent(end.Task)))];
-        await TlsClients.UntilAsync(() => Memory.ReservedBytes == 50 * SlowContent.Length, () => $"{Memory.ReservedBytes} bytes are reserved");
+        await Eventually.TrueAsync(() => Memory.ReservedBytes == 50 * SlowContent.Length, () => $"{Memory.ReservedBytes} bytes are reserved");
         await Task.WhenAll(Enumerable.Range(0, 500).Select(async number =>
         {
             byte[] value = new byte[number * 100];
@@ -166,7 +166,7 @@ public sealed class Http2Tests : IAsyncLifetime
             }
         }
 
-        await TlsClients.UntilAsync(() => Connections.BusyCount == 0 && Memory.ReservedBytes == 0, () => $"busy, {Memory.ReservedBytes} bytes are reserved");
+        await Eventually.TrueAsync(() => Connections.BusyCount == 0 && Memory.ReservedBytes == 0, () => $"busy, {Memory.ReservedBytes} bytes are reserved");
     }
 
     [Fact]
@@ -190,7 +190,7 @@ public sealed class Http2Tests : IAsyncLifetime
         Assert.Contains("diststore_", await _client.GetStringAsync("/metrics"), StringComparison.Ordinal);
         Assert.Equal(1, Connections.Count);
         watch.Dispose();
-        await TlsClients.UntilAsync(() => Connections.BusyCount == 0, () => "the watch has not ended");
+        await Eventually.TrueAsync(() => Connections.BusyCount == 0, () => "the watch has not ended");
     }
 
     [Fact]
@@ -199,12 +199,12 @@ public sealed class Http2Tests : IAsyncLifetime
         _server.Store.Change(new Entry("long", new byte[Long], null, new LogPosition(1, 1)));
         _server.Store.Change(new Entry("short", [1], null, new LogPosition(1, 2)));
         using HttpResponseMessage unread = await _client.GetAsync("/v1/kv/long", HttpCompletionOption.ResponseHeadersRead);
-        await TlsClients.UntilAsync(() => Memory.ReservedBytes > 0, () => "nothing waits for the client");
+        await Eventually.TrueAsync(() => Memory.ReservedBytes > 0, () => "nothing waits for the client");
         Assert.Equal([1], await _client.GetByteArrayAsync("/v1/kv/short"));
-        await TlsClients.UntilAsync(
+        await Eventually.TrueAsync(
             () =>
             {
-                _time.Advance(1);
+                _time.AdvanceSeconds(1);
                 return Memory.ReservedBytes == 0;
             },
             () => $"{Memory.ReservedBytes} bytes are still reserved");
@@ -220,10 +220,10 @@ public sealed class Http2Tests : IAsyncLifetime
         await connection.BeginAsync(window: 0);
         await connection.GetAsync("/openapi/v1.json", (":authority", "localhost"));
         Assert.Equal((1, 0), (Connections.BusyCount, Memory.ReservedBytes));
-        await TlsClients.UntilAsync(
+        await Eventually.TrueAsync(
             () =>
             {
-                _time.Advance(1);
+                _time.AdvanceSeconds(1);
                 return Connections.BusyCount == 0;
             },
             () => "the request still runs");
@@ -237,13 +237,13 @@ public sealed class Http2Tests : IAsyncLifetime
         await StartAsync(static options => options.MaxConnections = 1);
         var end = new TaskCompletionSource();
         Task<HttpResponseMessage>[] stalled = [.. Enumerable.Range(0, 3).Select(number => _client.PutAsync($"/v1/kv/{number}", new SlowContent(end.Task)))];
-        await TlsClients.UntilAsync(() => Memory.ReservedBytes == 3 * SlowContent.Length, () => $"{Memory.ReservedBytes} bytes are reserved");
+        await Eventually.TrueAsync(() => Memory.ReservedBytes == 3 * SlowContent.Length, () => $"{Memory.ReservedBytes} bytes are reserved");
         using HttpClient other = _authority.Client(_server, HttpVersion.Version11);
         int refused = 0;
         for (; await TryAskAsync(other) != HttpStatusCode.OK; refused++)
         {
             Assert.True(refused < 100);
-            _time.Advance(1);
+            _time.AdvanceSeconds(1);
         }
 
         Assert.NotEqual(0, refused);
@@ -266,7 +266,7 @@ public sealed class Http2Tests : IAsyncLifetime
             new[] { old, first, second, third }.Select(static stream => stream.NegotiatedApplicationProtocol));
 
         first.Dispose();
-        await TlsClients.UntilAsync(() => Connections.Count == 3, () => $"{Connections.Count} connections are open");
+        await Eventually.TrueAsync(() => Connections.Count == 3, () => $"{Connections.Count} connections are open");
         using SslStream next = await _authority.ConnectAsync(_server, null, both);
         Assert.Equal(SslApplicationProtocol.Http2, next.NegotiatedApplicationProtocol);
     }

@@ -19,7 +19,7 @@ public sealed class HttpsTests : IDisposable
 
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(30);
 
-    private readonly ManualTime _time = new();
+    private readonly TestTime _time = new();
     private readonly TrialAuthority _authority = CertificateFolder.NewAuthority();
     private readonly CertificateFolder _folder;
 
@@ -60,7 +60,7 @@ public sealed class HttpsTests : IDisposable
         Assert.Equal(404, await GetAsync(old));
         IssuedCertificate next = CertificateFolder.Issue(_authority);
         _folder.Replace(next);
-        _time.Advance(2);
+        _time.AdvanceSeconds(2);
         using X509Certificate2 expected = CertificateFolder.WithKey(next);
         using SslStream renewed = await _authority.ConnectAsync(server);
         Assert.Equal(expected.SerialNumber, ((X509Certificate2)renewed.RemoteCertificate!).SerialNumber);
@@ -78,8 +78,8 @@ public sealed class HttpsTests : IDisposable
         Assert.EndsWith(" 0", await MetricAsync("_outdated"), StringComparison.Ordinal);
         Assert.Contains("setting=\"Https:CertificateFile\"", await MetricAsync("_remaining_seconds"), StringComparison.Ordinal);
         File.WriteAllText(_folder.Key.Path, "broken");
-        _time.Advance(2);
-        await EventuallyAsync(async () => (await MetricAsync("_outdated")).EndsWith(" 1", StringComparison.Ordinal)); // responses are cached
+        _time.AdvanceSeconds(2);
+        await Eventually.TrueAsync(async () => (await MetricAsync("_outdated")).EndsWith(" 1", StringComparison.Ordinal)); // responses are cached
         string warning = await server.Log.FirstAsync(Warned).WaitAsync(Deadline);
         Assert.Contains($"Https:KeyFile names {_folder.Key.Path}, which has no key", warning, StringComparison.Ordinal);
         using SslStream stream = await _authority.ConnectAsync(server);
@@ -105,7 +105,7 @@ public sealed class HttpsTests : IDisposable
 
         // Also for a client that resumes its session.
         _folder.ReplaceAuthorities(stranger);
-        _time.Advance(2);
+        _time.AdvanceSeconds(2);
         Assert.Null(await TryAsync(good));
         Assert.Equal(404, await TryAsync(CertificateFolder.Issue(stranger)));
 
@@ -132,7 +132,7 @@ public sealed class HttpsTests : IDisposable
         using TcpClient silent = await TlsClients.OpenAsync(server);
         using TcpClient second = await TlsClients.OpenAsync(server);
         var limit = server.Services.GetRequiredService<ConnectionLimit>();
-        await EventuallyAsync(() => Task.FromResult(limit.Count == 2));
+        await Eventually.TrueAsync(() => Task.FromResult(limit.Count == 2));
         using SslStream stream = await _authority.ConnectAsync(server);
         Assert.Equal(404, await GetAsync(stream));
         Assert.True(await IsClosedAsync(silent));
@@ -147,7 +147,7 @@ public sealed class HttpsTests : IDisposable
         using TcpClient silent = await TlsClients.OpenAsync(server);
         Assert.True(await IsClosedAsync(silent));
         var limit = server.Services.GetRequiredService<ConnectionLimit>();
-        await EventuallyAsync(() => Task.FromResult(limit.Count == 0));
+        await Eventually.TrueAsync(() => Task.FromResult(limit.Count == 0));
     }
 
     private static async Task<int> GetAsync(SslStream stream)
@@ -167,15 +167,6 @@ public sealed class HttpsTests : IDisposable
         catch (IOException)
         {
             return true;
-        }
-    }
-
-    private static async Task EventuallyAsync(Func<Task<bool>> condition)
-    {
-        for (int tries = 0; !await condition(); tries++)
-        {
-            Assert.True(tries < 1500);
-            await Task.Delay(20); // polls: there is no event to wait for
         }
     }
 }

@@ -11,7 +11,7 @@ public sealed class InFlightTests : IAsyncLifetime
     // More than the system's buffers for a client that reads nothing.
     private const int Unit = 4 << 20;
 
-    private readonly ManualTime _time = new();
+    private readonly TestTime _time = new();
     private readonly List<TcpClient> _clients = [];
     private TestServer _server = null!;
     private MemoryLimiter _memory = null!;
@@ -25,13 +25,13 @@ public sealed class InFlightTests : IAsyncLifetime
     public async Task DisposeAsync()
     {
         _clients.ForEach(client => client.Dispose());
-        await UntilAsync(() => _memory.ReservedBytes == 0, () => $"{_memory.ReservedBytes} bytes were not given back");
+        await Eventually.TrueAsync(() => _memory.ReservedBytes == 0, () => $"{_memory.ReservedBytes} bytes were not given back");
         string errors = _server.Log.TakeErrors();
         Assert.True(errors.Length == 0, errors);
         await _server.DisposeAsync();
     }
 
-    [Theory]
+    [Theory, Trait("Category", "long")]
     [InlineData("PUT /v1/kv/k", "application/octet-stream")]
     [InlineData("POST /", "application/x-www-form-urlencoded")]
     [InlineData("POST /", "multipart/form-data; boundary=b")]
@@ -41,11 +41,11 @@ public sealed class InFlightTests : IAsyncLifetime
         string begin = type.StartsWith("mul", StringComparison.Ordinal) ? "--b\r\nContent-Disposition: form-data; name=value\r\n\r\n" : "value=";
         NetworkStream[] slow = await Task.WhenAll(Enumerable.Range(0, 12).Select(async _ => await SendAsync(
             $"{request} HTTP/1.1\r\nHost: x\r\nContent-Type: {type}\r\nContent-Length: {2 * Unit}\r\n\r\n{begin}{new string('v', Unit)}")));
-        await UntilAsync(() => _memory.ReservedBytes > Unit, () => $"{_memory.ReservedBytes} taken");
+        await Eventually.TrueAsync(() => _memory.ReservedBytes > Unit, () => $"{_memory.ReservedBytes} taken");
         Assert.InRange(_memory.ReservedBytes, 0, 4 * Unit);
 
         // Memory suffices for at most four. The others get 503.
-        await UntilAsync(() => slow.Count(static stream => stream.Socket.Available > 0) >= 8, static () => "too few were refused");
+        await Eventually.TrueAsync(() => slow.Count(static stream => stream.Socket.Available > 0) >= 8, static () => "too few were refused");
         Answer[] busy = [.. (await Task.WhenAll(slow.Select(stream => TryReadAsync(stream)))).OfType<Answer>()];
         Assert.InRange(busy.Length, 8, 11);
         Assert.All(busy, answer => Assert.Equal((503, "1"), (answer.Status, answer.Header("Retry-After"))));
@@ -58,7 +58,7 @@ public sealed class InFlightTests : IAsyncLifetime
         Assert.DoesNotContain("k", _server.Store.Replicated.Keys);
 
         await EndSlowAsync();
-        await UntilAsync(() => _memory.ReservedBytes == 0, () => $"{_memory.ReservedBytes} of slow bodies are still held");
+        await Eventually.TrueAsync(() => _memory.ReservedBytes == 0, () => $"{_memory.ReservedBytes} of slow bodies are still held");
         Assert.Equal(201, (await _server.SendAsync("PUT", "/v1/kv/long", body: new string('l', 2 * Unit))).Status);
     }
 
@@ -66,22 +66,22 @@ public sealed class InFlightTests : IAsyncLifetime
     public async Task A_slow_body_returns_408()
     {
         NetworkStream slow = await SendAsync($"PUT /v1/kv/k HTTP/1.1\r\nHost: x\r\nContent-Length: {2 * Unit}\r\n\r\n{new string('v', Unit)}");
-        await UntilAsync(() => _memory.ReservedBytes >= Unit, () => $"{_memory.ReservedBytes} taken");
-        _time.Advance(600);
+        await Eventually.TrueAsync(() => _memory.ReservedBytes >= Unit, () => $"{_memory.ReservedBytes} taken");
+        _time.AdvanceSeconds(600);
         using MemoryLease others = _memory.Open(MemoryUse.Response);
         Assert.True(others.TryAcquire(4 * Unit));
         Task<Answer> ended = Answer.ReadAsync(slow);
-        await UntilAsync(
+        await Eventually.TrueAsync(
             () =>
             {
-                _time.Advance(1); // the period starts when the server begins to wait for more of the body
+                _time.AdvanceSeconds(1); // the period starts when the server begins to wait for more of the body
                 return ended.IsCompleted;
             },
             () => "the slow body is still waited for");
         Answer answer = await ended;
         Assert.Equal(408, answer.Status);
         Assert.Contains("nothing was done", answer.Body, StringComparison.Ordinal);
-        await UntilAsync(() => _memory.ReservedBytes == 4 * Unit, () => $"{_memory.ReservedBytes} taken");
+        await Eventually.TrueAsync(() => _memory.ReservedBytes == 4 * Unit, () => $"{_memory.ReservedBytes} taken");
     }
 
     [Fact]
@@ -92,14 +92,14 @@ public sealed class InFlightTests : IAsyncLifetime
         NetworkStream[] slow = await Task.WhenAll(Enumerable.Range(0, 12).Select(async _ => await SendAsync("GET /get/long HTTP/1.1\r\nHost: x\r\n\r\n")));
         Assert.All(slow, stream => Assert.True(stream.CanRead));
         // The memory for responses suffices for two. Each takes less than two units.
-        await UntilAsync(() => _memory.ReservedBytes > 2 * Unit, () => $"{_memory.ReservedBytes} taken");
+        await Eventually.TrueAsync(() => _memory.ReservedBytes > 2 * Unit, () => $"{_memory.ReservedBytes} taken");
         Assert.InRange(_memory.ReservedBytes, 0, 4 * Unit);
         Assert.Equal(200, (await _server.SendAsync("GET", "/get/short")).Status);
         Task<Answer> asked = _server.SendAsync("GET", "/get/long");
-        await UntilAsync(
+        await Eventually.TrueAsync(
             () =>
             {
-                _time.Advance(1); // a read waits up to a second for memory
+                _time.AdvanceSeconds(1); // a read waits up to a second for memory
                 return asked.IsCompleted;
             },
             () => "it is neither answered nor refused");
@@ -107,7 +107,7 @@ public sealed class InFlightTests : IAsyncLifetime
         Assert.Equal(503, refused.Status);
         Assert.Null(refused.Header("ETag"));
         await EndSlowAsync();
-        await UntilAsync(() => _memory.ReservedBytes == 0, () => $"{_memory.ReservedBytes} of slow readers are still held");
+        await Eventually.TrueAsync(() => _memory.ReservedBytes == 0, () => $"{_memory.ReservedBytes} of slow readers are still held");
         Assert.Equal(200, (await _server.SendAsync("GET", "/get/long")).Status);
     }
 
@@ -118,15 +118,15 @@ public sealed class InFlightTests : IAsyncLifetime
         _server.Store.Change(new Entry("k", new byte[30_000], null, new LogPosition(1, 1)));
         string many = string.Concat(Enumerable.Repeat("GET /get/k HTTP/1.1\r\nHost: x\r\n\r\n", 1000));
         await SendAsync(many, waits: false);
-        await UntilAsync(() => _memory.ReservedBytes > 0, () => "nothing waits");
+        await Eventually.TrueAsync(() => _memory.ReservedBytes > 0, () => "nothing waits");
         using MemoryLease others = _memory.Open(MemoryUse.LargeBody);
         Assert.True(others.TryAcquire(4 * Unit));
 
         // The buffers may still accept data, so advance the clock until nothing is sent any more.
-        await UntilAsync(
+        await Eventually.TrueAsync(
             () =>
             {
-                _time.Advance(1);
+                _time.AdvanceSeconds(1);
                 return _memory.ReservedBytes == 4 * Unit;
             },
             () => $"{_memory.ReservedBytes} taken");
@@ -142,12 +142,12 @@ public sealed class InFlightTests : IAsyncLifetime
             await SendAsync("PUT /v1/kv/k HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n20000\r\n" + new string('v', 0x10000));
             await SendAsync($"POST / HTTP/1.1\r\nHost: x\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: {Unit}\r\n\r\nvalue=vvv");
             await SendAsync("GET /get/long HTTP/1.1\r\nHost: x\r\n\r\n");
-            await UntilAsync(() => _memory.ReservedBytes > 5 * Unit / 2, () => $"{_memory.ReservedBytes} taken");
+            await Eventually.TrueAsync(() => _memory.ReservedBytes > 5 * Unit / 2, () => $"{_memory.ReservedBytes} taken");
             // Alternate between a reset and a clean close.
             _clients.ForEach(client => client.LingerState = new LingerOption(round % 2 == 0, 0));
             _clients.ForEach(client => client.Dispose());
             _clients.Clear();
-            await UntilAsync(() => _memory.ReservedBytes == 0, () => $"{_memory.ReservedBytes} bytes were not given back");
+            await Eventually.TrueAsync(() => _memory.ReservedBytes == 0, () => $"{_memory.ReservedBytes} bytes were not given back");
         }
 
         Assert.Empty(_server.Store.Replicated.Keys.Except(["long"]));
@@ -180,11 +180,11 @@ public sealed class InFlightTests : IAsyncLifetime
     [InlineData("PATCH /v1/kv/short?ttl=60")]
     public async Task Connections_with_unread_responses_are_replaced(string request)
     {
-        var time = new ManualTime();
+        var time = new TestTime();
         await using TestServer server = await TestServer.StartAsync(options => options.MaxConnections = 1, time);
         server.Store.Change(new Entry("short", [1], null, new LogPosition(1, 1)));
         await FillAsync(server, time, request);
-        Assert.Equal(200, await AskUntilServedAsync(server.Port, () => time.Advance(1)));
+        Assert.Equal(200, await AskUntilServedAsync(server.Port, () => time.AdvanceSeconds(1)));
     }
 
     [Theory]
@@ -192,26 +192,26 @@ public sealed class InFlightTests : IAsyncLifetime
     [InlineData("v")]
     public async Task Connections_with_stalled_bodies_are_replaced(string begin)
     {
-        var time = new ManualTime();
+        var time = new TestTime();
         await using TestServer server = await TestServer.StartAsync(options => options.MaxConnections = 1, time);
         NetworkStream slow = await SendAsync($"PUT /v1/kv/k HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\n{begin}", port: server.Port);
-        await UntilAsync(() => server.Services.GetRequiredService<ConnectionLimit>().BusyCount == 1, () => "the request has not begun");
-        Assert.Equal(200, await AskUntilServedAsync(server.Port, () => time.Advance(1)));
+        await Eventually.TrueAsync(() => server.Services.GetRequiredService<ConnectionLimit>().BusyCount == 1, () => "the request has not begun");
+        Assert.Equal(200, await AskUntilServedAsync(server.Port, () => time.AdvanceSeconds(1)));
         Assert.True(await IsClosedAsync(slow));
     }
 
     [Fact]
     public async Task A_connection_with_an_unread_response_is_closed_even_below_the_limit()
     {
-        var time = new ManualTime();
+        var time = new TestTime();
         await using TestServer server = await TestServer.StartAsync(time: time);
         var limit = server.Services.GetRequiredService<ConnectionLimit>();
         await FillAsync(server, time, "GET /x");
         Assert.Equal(1, limit.Count);
-        await UntilAsync(
+        await Eventually.TrueAsync(
             () =>
             {
-                time.Advance(1);
+                time.AdvanceSeconds(1);
                 return limit.Count == 0;
             },
             () => $"{limit.Count} connections are open");
@@ -220,7 +220,7 @@ public sealed class InFlightTests : IAsyncLifetime
     [Fact]
     public async Task At_the_limit_the_longest_idle_connection_is_closed_or_else_the_new_one()
     {
-        var time = new ManualTime();
+        var time = new TestTime();
         await using TestServer server = await TestServer.StartAsync(options => options.MaxConnections = 3, time);
         var limit = server.Services.GetRequiredService<ConnectionLimit>();
         NetworkStream[] idle = new NetworkStream[3];
@@ -245,7 +245,7 @@ public sealed class InFlightTests : IAsyncLifetime
         }
 
         var memory = server.Services.GetRequiredService<MemoryLimiter>();
-        await UntilAsync(() => memory.ReservedBytes == 9, () => $"{memory.ReservedBytes} taken");
+        await Eventually.TrueAsync(() => memory.ReservedBytes == 9, () => $"{memory.ReservedBytes} taken");
         Assert.True(await IsRefusedAsync(server.Port));
         foreach (NetworkStream stream in new[] { idle[0], idle[2], fresh })
         {
@@ -259,8 +259,8 @@ public sealed class InFlightTests : IAsyncLifetime
         async Task ReadToTheEndAsync(NetworkStream stream)
         {
             Assert.Equal(200, (await Answer.ReadAsync(stream)).Status);
-            await UntilAsync(() => limit.BusyCount == 0, () => $"{limit.BusyCount} connections are busy");
-            time.Advance(1);
+            await Eventually.TrueAsync(() => limit.BusyCount == 0, () => $"{limit.BusyCount} connections are busy");
+            time.AdvanceSeconds(1);
         }
     }
 
@@ -268,17 +268,17 @@ public sealed class InFlightTests : IAsyncLifetime
     // that read nothing have timed out by then.
     private async Task EndSlowAsync()
     {
-        await Task.Run(() => _time.Advance(1200));
+        await Task.Run(() => _time.AdvanceSeconds(1200));
         using MemoryLease more = _memory.Open(MemoryUse.Response);
         _ = more.TryAcquire(_memory.MaxBytes);
-        await Task.Run(() => _time.Advance(1));
+        await Task.Run(() => _time.AdvanceSeconds(1));
     }
 
     // Sends requests and reads nothing until the server stops reading.
-    private async Task FillAsync(TestServer server, ManualTime time, string request)
+    private async Task FillAsync(TestServer server, TestTime time, string request)
     {
         await SendAsync(string.Concat(Enumerable.Repeat($"{request} HTTP/1.1\r\nHost: x\r\n\r\n", 50_000)), waits: false, server.Port);
-        await UntilAsync(() => time.TimersSet > 0, () => "nothing is waited for");
+        await Eventually.TrueAsync(() => time.TimersSet > 0, () => "nothing is waited for");
     }
 
     private async Task<int> AskUntilServedAsync(int port, Action onRefused)
@@ -349,15 +349,6 @@ public sealed class InFlightTests : IAsyncLifetime
         }
 
         return await Answer.ReadAsync(stream);
-    }
-
-    private static async Task UntilAsync(Func<bool> condition, Func<string> what)
-    {
-        for (int tries = 0; !condition(); tries++)
-        {
-            Assert.True(tries < 1500, what());
-            await Task.Delay(20); // polls: there is no event to wait for
-        }
     }
 
     private async Task<NetworkStream> SendAsync(string request, bool waits = true, int? port = null)

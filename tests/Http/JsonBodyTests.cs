@@ -123,7 +123,7 @@ public sealed class JsonBodyTests
     [InlineData("{\"conditions\":[{\"key\":\"k\",\"value\":\"QUFBQUFBQQ==\"}]}")]
     public void Values_of_a_transaction_have_a_limit_and_count_for_the_memory_limit(string json)
     {
-        using var memory = new MemoryLimiter(1 << 20, new ManualTime());
+        using var memory = new MemoryLimiter(1 << 20, new TestTime());
         byte[] body = Encoding.UTF8.GetBytes(json);
         using (MemoryLease lease = memory.Open(MemoryUse.SmallBody))
         {

@@ -7,7 +7,7 @@ public sealed class MemoryLimiterTests : IDisposable
     private const long Max = 64 * MemoryLimiter.StepBytes;
     private const long Quarter = Max / 4;
 
-    private readonly ManualTime _time = new();
+    private readonly TestTime _time = new();
     private readonly MemoryLimiter _memory;
 
     public MemoryLimiterTests() => _memory = new MemoryLimiter(Max, _time);
@@ -23,10 +23,10 @@ public sealed class MemoryLimiterTests : IDisposable
         _ = (body.EnforceMinimumRate(), other.EnforceMinimumRate());
         Assert.Equal(1, _time.TimersSet);
         body.StopEnforcingRate();
-        _time.Advance(3);
+        _time.AdvanceSeconds(3);
         Assert.Equal(1, _time.TimersSet);
         other.StopEnforcingRate();
-        _time.Advance(1);
+        _time.AdvanceSeconds(1);
         Assert.Equal(0, _time.TimersSet);
     }
 
@@ -118,13 +118,13 @@ public sealed class MemoryLimiterTests : IDisposable
         Task<bool> waiting = second.AcquireAsync(2 * Quarter, Timeout.InfiniteTimeSpan, default).AsTask();
         using MemoryLease body = _memory.Open(MemoryUse.LargeBody);
         Assert.True(body.TryAcquire(Quarter));
-        _time.Advance(60);
+        _time.AdvanceSeconds(60);
         first.Dispose();
         Assert.True(await waiting);
         second.EnforceMinimumRate();
-        _time.Advance(9);
+        _time.AdvanceSeconds(9);
         Assert.False(second.HasEnded);
-        _time.Advance(1);
+        _time.AdvanceSeconds(1);
         Assert.True(second.HasEnded);
     }
 
@@ -157,7 +157,7 @@ public sealed class MemoryLimiterTests : IDisposable
             for (int second = 0; second < seconds; second++)
             {
                 fast.Progress(MemoryLimiter.MinBytesPerSecond);
-                _time.Advance(1);
+                _time.AdvanceSeconds(1);
             }
         }
     }
@@ -168,11 +168,11 @@ public sealed class MemoryLimiterTests : IDisposable
         using MemoryLease slow = _memory.Open(MemoryUse.LargeBody);
         Assert.True(slow.TryAcquire(2 * Quarter));
         slow.EnforceMinimumRate();
-        _time.Advance(60);
+        _time.AdvanceSeconds(60);
         Assert.False(slow.HasEnded);
         using MemoryLease other = _memory.Open(MemoryUse.LargeBody);
         Assert.False(other.TryAcquire(1));
-        _time.Advance(1);
+        _time.AdvanceSeconds(1);
         Assert.True(slow.HasEnded);
     }
 

@@ -8,7 +8,7 @@ public sealed class MemoryWaitTests : IAsyncLifetime
     private const int Unit = 1 << 20;
     private const string Keys = """{"keys":["a","b"]}""";
 
-    private readonly ManualTime _time = new();
+    private readonly TestTime _time = new();
     private TestServer _server = null!;
     private MemoryLimiter _memory = null!;
 
@@ -35,9 +35,9 @@ public sealed class MemoryWaitTests : IAsyncLifetime
         Assert.Equal((200, true), (before.Status, before.Body.Length > Unit / 2));
 
         // Timers of the first response may still be active.
-        await WaitAsync(() =>
+        await Eventually.TrueAsync(() =>
         {
-            _time.Advance(1);
+            _time.AdvanceSeconds(1);
             return _time.TimersSet == 0;
         });
         using (MemoryLease others = _memory.Open(MemoryUse.Response))
@@ -46,7 +46,7 @@ public sealed class MemoryWaitTests : IAsyncLifetime
             Task<Answer> waiting = _server.SendAsync(method, target, headers, body);
 
             // The wait for memory is the only timer here.
-            await WaitAsync(() => _time.TimersSet == 1);
+            await Eventually.TrueAsync(() => _time.TimersSet == 1);
             Assert.Equal(4 * Unit, _memory.ReservedBytes);
 
             // The response must contain a change that was made during the wait.
@@ -58,7 +58,7 @@ public sealed class MemoryWaitTests : IAsyncLifetime
             Assert.Equal(before.Body.Length, answer.Body.Length);
         }
 
-        await WaitAsync(() => _memory.ReservedBytes == 0);
+        await Eventually.TrueAsync(() => _memory.ReservedBytes == 0);
     }
 
     [Theory]
@@ -69,8 +69,8 @@ public sealed class MemoryWaitTests : IAsyncLifetime
         using MemoryLease others = _memory.Open(MemoryUse.Response);
         Assert.True(others.TryAcquire(4 * Unit));
         Task<Answer> waiting = _server.SendAsync(method, target, headers, body);
-        await WaitAsync(() => _time.TimersSet == 1);
-        _time.Advance(1);
+        await Eventually.TrueAsync(() => _time.TimersSet == 1);
+        _time.AdvanceSeconds(1);
         Answer answer = await waiting;
         Assert.Equal((503, "1"), (answer.Status, answer.Header("Retry-After")));
         Assert.Equal(4 * Unit, _memory.ReservedBytes);
@@ -85,14 +85,5 @@ public sealed class MemoryWaitTests : IAsyncLifetime
         Answer answer = await _server.SendAsync("POST", "/v1/transaction", "Content-Type: application/json\r\n", $$"""{"operations":[{{puts}}]}""");
         Assert.Equal(200, answer.Status);
         Assert.Equal(66, _server.Store.Replicated.Count);
-    }
-
-    private static async Task WaitAsync(Func<bool> condition)
-    {
-        for (int tries = 0; !condition(); tries++)
-        {
-            Assert.True(tries < 1500);
-            await Task.Delay(20); // polls: there is no event to wait for
-        }
     }
 }

@@ -132,12 +132,12 @@ public sealed class NodeKeysTests : IAsyncLifetime
         };
         using TcpClient first = await OpenAsync();
         using TcpClient second = await OpenAsync();
-        await UntilAsync(async () => (await _server.SendAsync("HEAD", "/list")).Status == 503);
+        await Eventually.TrueAsync(async () => (await _server.SendAsync("HEAD", "/list")).Status == 503);
 
         // The sockets' buffers hold only a few pages.
         Assert.InRange(Volatile.Read(ref asked), 1, 40);
         first.Dispose();
-        await UntilAsync(async () => (await _server.SendAsync("HEAD", "/list")).Status == 200);
+        await Eventually.TrueAsync(async () => (await _server.SendAsync("HEAD", "/list")).Status == 200);
     }
 
     [Fact]
@@ -167,13 +167,13 @@ public sealed class NodeKeysTests : IAsyncLifetime
         }
 
         Assert.All(held, bytes => Assert.InRange(bytes, 3 << 20, 6 << 20));
-        await UntilAsync(() => IsTakenAsync(memory, 0));
+        await Eventually.TrueAsync(() => IsTakenAsync(memory, 0));
     }
 
     [Fact]
     public async Task Slow_readers_of_a_listing_are_disconnected_while_memory_is_scarce()
     {
-        var time = new ManualTime();
+        var time = new TestTime();
         await using TestServer server = await TestServer.StartAsync(options => options.ChangeReadTimeout = TimeSpan.FromHours(1), time);
         var memory = server.Services.GetRequiredService<MemoryLimiter>();
         var connections = server.Services.GetRequiredService<ConnectionLimit>();
@@ -183,9 +183,9 @@ public sealed class NodeKeysTests : IAsyncLifetime
 
         // The client reads nothing, so the listing stalls when the system's buffers are full.
         long? stalledSince = null;
-        await UntilAsync(async () =>
+        await Eventually.TrueAsync(async () =>
         {
-            await Task.Run(() => time.Advance(1));
+            await Task.Run(() => time.AdvanceSeconds(1));
             await Task.Delay(20); // polls: there is no event to wait for
             return (stalledSince = connections.Open.Single().Progress.StalledSince) is not null;
         });
@@ -194,10 +194,10 @@ public sealed class NodeKeysTests : IAsyncLifetime
         long half = memory.MaxBytes / 2;
         using MemoryLease others = memory.Open(MemoryUse.LargeBody);
         Assert.True(others.TryAcquire(half));
-        await UntilAsync(async () =>
+        await Eventually.TrueAsync(async () =>
         {
             stalledSince = connections.Open.SingleOrDefault()?.Progress.StalledSince ?? stalledSince;
-            await Task.Run(() => time.Advance(1));
+            await Task.Run(() => time.AdvanceSeconds(1));
             return await IsTakenAsync(memory, half) && connections.Count == 0;
         });
         Assert.True(time.GetElapsedTime(stalledSince!.Value) < ClientProgress.ReadTimeout, "while memory is free, the client has more time");
@@ -218,14 +218,5 @@ public sealed class NodeKeysTests : IAsyncLifetime
         await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes("GET /list HTTP/1.1\r\nHost: x\r\n\r\n"));
         Assert.True(await client.GetStream().ReadAsync(new byte[16]) > 0);
         return client;
-    }
-
-    private static async Task UntilAsync(Func<Task<bool>> isSo)
-    {
-        using var deadline = new CancellationTokenSource(Deadline);
-        while (!await isSo())
-        {
-            deadline.Token.ThrowIfCancellationRequested();
-        }
     }
 }

@@ -57,7 +57,7 @@ public sealed class PageTests : IAsyncLifetime
     [Fact]
     public async Task Open_pages_share_the_status_of_the_cluster_and_others_get_a_new_one()
     {
-        var time = new ManualTime();
+        var time = new TestTime();
         await using TestServer server = await TestServer.StartAsync(time: time);
         ClusterStatus status = await server.Store.GetStatusAsync();
         int reads = 0;
@@ -71,7 +71,7 @@ public sealed class PageTests : IAsyncLifetime
         Assert.Equal(1, reads);
         await GetAsync("");
         Assert.Equal(2, reads);
-        time.Advance(1);
+        time.AdvanceSeconds(1);
         await GetAsync("Cache-Control: max-age=1\r\n");
         Assert.Equal(3, reads);
 

@@ -45,15 +45,6 @@ internal static class TlsClients
         return client;
     }
 
-    public static async Task UntilAsync(Func<bool> condition, Func<string> problem)
-    {
-        for (int tries = 0; !condition(); tries++)
-        {
-            Assert.True(tries < 3000, problem());
-            await Task.Delay(20); // polls: there is no event to wait for
-        }
-    }
-
     private static SslClientAuthenticationOptions Trusting(TrialAuthority authority) => new()
     {
         TargetHost = "localhost",

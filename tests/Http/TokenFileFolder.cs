@@ -6,12 +6,12 @@ namespace Diststore.Http.Tests;
 /// <summary>A file of tokens in a folder of its own.</summary>
 internal sealed class TokenFileFolder : IDisposable
 {
-    private readonly string _folder = Directory.CreateTempSubdirectory("diststore-tokens-").FullName;
+    private readonly TempDirectory _folder = new();
 
     /// <summary>Writes the first one.</summary>
     public TokenFileFolder(params string[] lines) => Replace(lines);
 
-    public string File => Path.Combine(_folder, "tokens");
+    public string File => _folder["tokens"];
 
     /// <summary>A line as docs/operations.md has one made.</summary>
     public static string Line(string name, string role, string token) =>
@@ -26,5 +26,5 @@ internal sealed class TokenFileFolder : IDisposable
         System.IO.File.Move(next, File, overwrite: true);
     }
 
-    public void Dispose() => Directory.Delete(_folder, recursive: true);
+    public void Dispose() => _folder.Dispose();
 }

@@ -13,7 +13,7 @@ public sealed class TokensFileTests : IDisposable
 
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(20);
 
-    private readonly ManualTime _time = new();
+    private readonly TestTime _time = new();
     private readonly TokenFileFolder _folder = new("# who may what", "", Line("ann", "read", "one"), Line("bob", "read", "two"));
 
     public void Dispose() => _folder.Dispose();
@@ -26,7 +26,7 @@ public sealed class TokensFileTests : IDisposable
 
         // The new file has the same length and time.
         _folder.Replace("# who may what", "", Line("ann", "read", "one"), Line("bob", "read", "six"));
-        _time.Advance(2);
+        _time.AdvanceSeconds(2);
         Assert.Equal((404, 401, 404), await TryAsync(server));
         Assert.Contains("has 2 tokens", await server.Log.FirstAsync(Taken).WaitAsync(Deadline), StringComparison.Ordinal);
     }
@@ -36,12 +36,12 @@ public sealed class TokensFileTests : IDisposable
     {
         await using TestServer server = await StartAsync();
         await File.WriteAllTextAsync(_folder.File, Line("ann", "read", "one") + "\n");
-        _time.Advance(1);
+        _time.AdvanceSeconds(1);
         Assert.Equal((404, 404, 401), await TryAsync(server));
         await File.AppendAllTextAsync(_folder.File, Line("bob", "read", "two") + "\n" + Line("bob", "read", "six"));
-        _time.Advance(1);
+        _time.AdvanceSeconds(1);
         Assert.Equal((404, 404, 401), await TryAsync(server));
-        _time.Advance(1);
+        _time.AdvanceSeconds(1);
         Assert.Equal((404, 404, 404), await TryAsync(server));
     }
 
@@ -52,18 +52,18 @@ public sealed class TokensFileTests : IDisposable
         await using TestServer server = await TestServer.StartAsync(options => options.TokensFile = file, _time);
         Assert.Empty(file.Warnings);
         _folder.Replace(Line("ann", "read", "six"), "bob read");
-        _time.Advance(20);
+        _time.AdvanceSeconds(20);
         Assert.Equal((404, 404, 401), await TryAsync(server));
         Assert.Contains("of which line 2 is not", Assert.Single(server.Log.TakeErrors().Split('\n')), StringComparison.Ordinal);
         Assert.Contains("of which line 2 is not", Assert.Single(file.Warnings), StringComparison.Ordinal);
 
         File.Delete(_folder.File);
-        _time.Advance(20);
+        _time.AdvanceSeconds(20);
         Assert.Equal((404, 404, 401), await TryAsync(server));
         Assert.Contains("which does not exist", Assert.Single(server.Log.TakeErrors().Split('\n')), StringComparison.Ordinal);
 
         _folder.Replace(Line("ann", "read", "six"));
-        _time.Advance(2);
+        _time.AdvanceSeconds(2);
         Assert.Equal((401, 401, 404), await TryAsync(server));
         Assert.Equal("", server.Log.TakeErrors());
         Assert.Empty(file.Warnings);
@@ -76,7 +76,7 @@ public sealed class TokensFileTests : IDisposable
         await using (TestServer first = await TestServer.StartAsync(options => options.TokensFile = file, _time))
         {
             _folder.Replace("");
-            _time.Advance(2);
+            _time.AdvanceSeconds(2);
         }
 
         await using TestServer second = await TestServer.StartAsync(options => options.TokensFile = file, _time);
@@ -90,7 +90,7 @@ public sealed class TokensFileTests : IDisposable
         await using TestServer server = await StartAsync();
         Assert.Equal((201, 403, 403), await PutAsync(server));
         _folder.Replace(Line("ann", "write", "one") + " %C3%BC+", Line("bob", "read", "two"));
-        _time.Advance(2);
+        _time.AdvanceSeconds(2);
         Assert.Equal((403, 201, 403), await PutAsync(server));
 
         static async Task<(int, int, int)> PutAsync(TestServer server)
@@ -111,7 +111,7 @@ public sealed class TokensFileTests : IDisposable
         Assert.Equal(("2", null), await AddAsync(server, "two"));
 
         _folder.Replace(Line("ann", "write", "six"), Line("bob", "write", "two"));
-        _time.Advance(2);
+        _time.AdvanceSeconds(2);
         Assert.Equal(("1", "true"), await AddAsync(server, "six"));
         Assert.Equal(("2", "true"), await AddAsync(server, "two"));
 
@@ -129,7 +129,7 @@ public sealed class TokensFileTests : IDisposable
         using HttpResponseMessage stays = await Feed.OpenAsync(server, "/v1/changes", ("Authorization", "Bearer one"));
         using HttpResponseMessage ends = await Feed.OpenAsync(server, "/v1/changes", ("Authorization", "Bearer two"));
         _folder.Replace(Line("ann", "read", "one"));
-        _time.Advance(2);
+        _time.AdvanceSeconds(2);
         Exception? cut = await Record.ExceptionAsync(() => ends.Content.ReadAsStringAsync().WaitAsync(Deadline));
         Assert.True(cut is null or HttpRequestException, cut?.ToString());
 
@@ -160,11 +160,11 @@ public sealed class TokensFileTests : IDisposable
         using Stream body = await answer.Content.ReadAsStreamAsync();
         Assert.Equal(1, await body.ReadAsync(new byte[1]));
         _folder.Replace(Line("ann", "admin", "two"));
-        _time.Advance(2);
+        _time.AdvanceSeconds(2);
 
         // A backup holds no memory, but this one never ends by itself.
         var memory = server.Services.GetRequiredService<MemoryLimiter>();
-        await WaitAsync(() => memory.ReservedBytes == 0, () => $"{memory.ReservedBytes} taken");
+        await Eventually.TrueAsync(() => memory.ReservedBytes == 0, () => $"{memory.ReservedBytes} taken");
         await Assert.ThrowsAnyAsync<IOException>(() => body.CopyToAsync(Stream.Null).WaitAsync(Deadline));
     }
 
@@ -181,14 +181,14 @@ public sealed class TokensFileTests : IDisposable
         request.Headers.Add("Authorization", "Bearer one");
         request.Content = new StringContent("""{"keys":["long"]}""", null, "application/json");
         Task<HttpResponseMessage> sending = server.Client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
-        await WaitAsync(() => _time.TimersSet > timers, static () => "the response does not wait for memory");
+        await Eventually.TrueAsync(() => _time.TimersSet > timers, static () => "the response does not wait for memory");
         others.Dispose();
         using HttpResponseMessage answer = await sending.WaitAsync(Deadline);
         using Stream body = await answer.Content.ReadAsStreamAsync();
         Assert.Equal(1, await body.ReadAsync(new byte[1]));
         _folder.Replace(Line("bob", "read", "two"));
-        _time.Advance(2);
-        await WaitAsync(() => memory.ReservedBytes == 0, () => $"{memory.ReservedBytes} taken");
+        _time.AdvanceSeconds(2);
+        await Eventually.TrueAsync(() => memory.ReservedBytes == 0, () => $"{memory.ReservedBytes} taken");
         await Assert.ThrowsAnyAsync<IOException>(() => body.CopyToAsync(Stream.Null).WaitAsync(Deadline));
     }
 
@@ -202,12 +202,12 @@ public sealed class TokensFileTests : IDisposable
         await writer.ConnectAsync(IPAddress.Loopback, server.Port);
         await writer.GetStream().WriteAsync("PUT /v1/kv/k HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer one\r\nContent-Length: 2\r\n\r\nv"u8.ToArray());
         var memory = server.Services.GetRequiredService<MemoryLimiter>();
-        await WaitAsync(() => memory.ReservedBytes == 2, () => $"{memory.ReservedBytes} taken");
+        await Eventually.TrueAsync(() => memory.ReservedBytes == 2, () => $"{memory.ReservedBytes} taken");
         using HttpResponseMessage unread = await Feed.OpenAsync(server, "/v1/kv/long", ("Authorization", "Bearer one"));
-        await WaitAsync(() => memory.ReservedBytes > 32 << 20, () => $"{memory.ReservedBytes} taken");
+        await Eventually.TrueAsync(() => memory.ReservedBytes > 32 << 20, () => $"{memory.ReservedBytes} taken");
         _folder.Replace(Line("ann", "write", "two"));
-        _time.Advance(2);
-        await WaitAsync(() => memory.ReservedBytes == 2, () => $"{memory.ReservedBytes} taken");
+        _time.AdvanceSeconds(2);
+        await Eventually.TrueAsync(() => memory.ReservedBytes == 2, () => $"{memory.ReservedBytes} taken");
         await writer.GetStream().WriteAsync("v"u8.ToArray());
         Assert.Equal(201, (await Answer.ReadAsync(writer.GetStream())).Status);
     }
@@ -291,15 +291,6 @@ public sealed class TokensFileTests : IDisposable
     }
 
     private string Problem() => Assert.Throws<InvalidDataException>(() => TokensFile.Open(_folder.File)).Message;
-
-    private static async Task WaitAsync(Func<bool> condition, Func<string> what)
-    {
-        for (int tries = 0; !condition(); tries++)
-        {
-            Assert.True(tries < 1500, what());
-            await Task.Delay(20); // polls: there is no event to wait for
-        }
-    }
 
     private Task<TestServer> StartAsync()
     {

@@ -28,13 +28,8 @@ public sealed class TraceTests
             var trace = ActivityTraceId.CreateRandom();
             string headers = $"Authorization: Bearer {token}\r\ntraceparent: 00-{trace}-{ActivitySpanId.CreateRandom()}-01\r\n";
             Assert.Equal(status, (await server.SendAsync("GET", target, headers)).Status);
-            string? name;
-            for (int tries = 0; !names.TryGetValue($"{trace}", out name); tries++)
-            {
-                Assert.True(tries < 1500, "the request has not ended");
-                await Task.Delay(20); // polls: there is no event to wait for
-            }
-
+            string? name = null;
+            await Eventually.TrueAsync(() => names.TryGetValue($"{trace}", out name));
             return name;
         }
     }

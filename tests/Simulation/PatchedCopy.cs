@@ -14,7 +14,7 @@ public sealed class PatchedCopy : IAsyncLifetime
     private static readonly string[] Copied =
     [
         "global.json", ".editorconfig", "Directory.Build.props", "Directory.Packages.props",
-        "tests/Directory.Build.targets", "src/Core", "tests/Simulation",
+        "tests/Directory.Build.targets", "tests/Shared/Common", "src/Core", "tests/Simulation",
     ];
 
     private static readonly TimeSpan BuildTime = TimeSpan.FromMinutes(5);
@@ -24,7 +24,7 @@ public sealed class PatchedCopy : IAsyncLifetime
 
     private static readonly string Root = Path.GetFullPath(Path.Combine(ThisFolder(), "../.."));
 
-    private readonly string _folder = Directory.CreateTempSubdirectory("diststore-planted.").FullName;
+    private readonly TempDirectory _folder = new();
     private MethodInfo? _search;
 
     /// <summary>The patch files, one for each planted bug.</summary>
@@ -53,7 +53,7 @@ public sealed class PatchedCopy : IAsyncLifetime
         await RunAsync("dotnet", [
             "build", "tests/Simulation", "-c", "Release", "--nologo", "-v", "quiet", "-nodeReuse:false",
             "-p:RunAnalyzers=false", "-p:TreatWarningsAsErrors=false", "-p:GenerateDocumentationFile=false"]);
-        string built = Path.Combine(_folder, "tests/Simulation/bin/Release/net10.0/Diststore.Simulation.dll");
+        string built = _folder["tests/Simulation/bin/Release/net10.0/Diststore.Simulation.dll"];
         var context = new CopyContext(built);
         _search = context.LoadFromAssemblyPath(built).GetType(typeof(Planted).FullName!, throwOnError: true)!
             .GetMethod(nameof(Planted.Search), BindingFlags.Public | BindingFlags.Static)!;
@@ -62,7 +62,7 @@ public sealed class PatchedCopy : IAsyncLifetime
     /// <inheritdoc/>
     public Task DisposeAsync()
     {
-        Directory.Delete(_folder, recursive: true);
+        _folder.Dispose();
         return Task.CompletedTask;
     }
 
@@ -77,7 +77,7 @@ public sealed class PatchedCopy : IAsyncLifetime
             string relative = Path.GetRelativePath(Root, file);
             if (!relative.Split(Path.DirectorySeparatorChar).Any(static part => part is "bin" or "obj"))
             {
-                string to = Path.Combine(_folder, relative);
+                string to = _folder[relative];
                 Directory.CreateDirectory(Path.GetDirectoryName(to)!);
                 File.Copy(file, to);
             }
@@ -88,7 +88,7 @@ public sealed class PatchedCopy : IAsyncLifetime
     {
         var start = new ProcessStartInfo(program, arguments)
         {
-            WorkingDirectory = _folder,
+            WorkingDirectory = _folder.Path,
             RedirectStandardOutput = true,
             RedirectStandardError = true,
         };

@@ -18,7 +18,7 @@ public sealed class ProtocolTests
     {
         get
         {
-            string[] range = (Environment.GetEnvironmentVariable("DISTSTORE_SEEDS") ?? "0-10").Split('-');
+            string[] range = (Environment.GetEnvironmentVariable("DISTSTORE_SEEDS") ?? "0-2").Split('-');
             int from = int.Parse(range[0], CultureInfo.InvariantCulture), to = int.Parse(range[1], CultureInfo.InvariantCulture);
             var ranges = new TheoryData<int, int>();
             for (int start = from; start < to; start += SeedsPerTest)

@@ -3,6 +3,7 @@ using Diststore.Core.Tests;
 namespace Diststore.Storage.Tests;
 
 /// <summary>A log that is missing or cut in the middle is found when the store opens. The end of an honest crash is not.</summary>
+[Trait("Category", "long")]
 public sealed class LogHoleTests : IDisposable
 {
     private readonly TestFolder _folder = new();

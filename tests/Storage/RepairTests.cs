@@ -4,6 +4,7 @@ using System.Text;
 namespace Diststore.Storage.Tests;
 
 /// <summary>Two masters with the same log, whose files are damaged at different places.</summary>
+[Trait("Category", "long")]
 public sealed class RepairTests : IDisposable
 {
     private const int Keys = 3000;

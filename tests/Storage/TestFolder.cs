@@ -5,10 +5,12 @@ using RocksDbSharp;
 
 namespace Diststore.Storage.Tests;
 
-/// <summary>A temporary folder that is deleted afterwards.</summary>
+/// <summary>A temporary folder for a store.</summary>
 internal sealed class TestFolder : IDisposable
 {
-    public string Path { get; } = Directory.CreateTempSubdirectory("diststore-storage-").FullName;
+    private readonly TempDirectory _folder = new();
+
+    public string Path => _folder.Path;
 
     public RocksStoreOptions Options => OptionsOf(System.IO.Path.Combine(Path, "data"));
 
@@ -49,7 +51,7 @@ internal sealed class TestFolder : IDisposable
             .Order(StringComparer.Ordinal)
             .Select(file => $"{System.IO.Path.GetFileName(file)} {Convert.ToHexString(SHA256.HashData(File.ReadAllBytes(file)))}")];
 
-    public void Dispose() => Directory.Delete(Path, recursive: true);
+    public void Dispose() => _folder.Dispose();
 }
 
 /// <summary>Writes like a primary.</summary>

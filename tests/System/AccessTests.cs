@@ -50,7 +50,7 @@ public sealed class AccessTests : IDisposable
         }
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_gateway_without_tokens_warns_if_the_nodes_have_some()
     {
         using ChildProcess gateway = StartGateway();

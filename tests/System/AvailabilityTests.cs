@@ -31,7 +31,7 @@ public sealed class AvailabilityTests : IDisposable
         Assert.Equal(200, (await HttpApi.SteadyAsync(() => gateway.Http.PostAsync("after", "1"))).Status);
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_lone_node_says_that_its_quota_is_reached_until_there_is_room()
     {
         using SiloProcess node = await StartAsync("Data:MaxBytes=1048576");
@@ -47,7 +47,7 @@ public sealed class AvailabilityTests : IDisposable
         Assert.True((await node.Http.PutAsync("more", "1")).Status is 200 or 201 or 204);
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_lone_node_says_that_it_needs_another_master()
     {
         using SiloProcess node = await StartAsync("Masters:MinInSync=2");
@@ -55,7 +55,7 @@ public sealed class AvailabilityTests : IDisposable
         await WaitForStatusAsync(node.Http, new WriteStatus("too-few-in-sync", true, 1), () => node.Tail);
     }
 
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "long")]
     public async Task A_lone_node_says_that_its_disk_is_full()
     {
         using SmallDisk disk = SmallDisk.Mount("48m");

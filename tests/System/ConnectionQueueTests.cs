@@ -8,7 +8,7 @@ public sealed class ConnectionQueueTests
     private const int Clients = 1000;
 
     // Otherwise a crowd of new clients would delay the connections of others by seconds.
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_thousand_clients_connect_while_a_node_is_paused()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 1 });

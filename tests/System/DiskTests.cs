@@ -96,7 +96,7 @@ public sealed class DiskTests
         await Damage.CheckAllAsync(silo.Http, () => again.Tail());
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_folder_that_is_in_use_is_refused()
     {
         using var silo = new OneSilo();
@@ -109,7 +109,7 @@ public sealed class DiskTests
         Assert.Equal("1", (await HttpApi.SteadyAsync(() => silo.Http.GetAsync("a"))).Text);
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_folder_of_another_cluster_is_refused_and_one_with_a_torn_log_is_kept()
     {
         using var silo = new OneSilo();
@@ -178,7 +178,7 @@ public sealed class DiskTests
         Assert.All(acknowledged, key => Assert.Equal(Damage.ValueOf(key), cluster[1].Http.GetAsync(key).Result.Text));
     }
 
-    [SkippableFact]
+    [SkippableFact, Trait("Category", "long")]
     public async Task A_node_on_a_full_disk_says_so_and_starts_when_there_is_space()
     {
         using SmallDisk disk = SmallDisk.Mount("64m");

@@ -80,7 +80,7 @@ public sealed class GatewayTests
     /// The silo starts after the gateway. On many machines <c>localhost</c> also has an IPv6 address, where no program
     /// listens.
     /// </summary>
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_gateway_tries_all_addresses_of_a_name_and_says_what_it_tries()
     {
         using var directory = new TempDirectory();

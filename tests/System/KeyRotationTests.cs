@@ -37,7 +37,7 @@ public sealed class KeyRotationTests : IDisposable
     {
         string gatewayKey = ClusterKey.GatewayKey(keys.Split(','), "gateway");
         using GatewayProcess gateway = await cluster.StartGatewayAsync($"Security:ClusterKey={gatewayKey}");
-        var load = new GatewayLoad(gateway.Http);
+        var load = new SteadyLoad(gateway.Http);
         using var stop = new CancellationTokenSource();
         Task clients = Task.WhenAll(Enumerable.Range(0, RollingRestartTests.Clients).Select(number => load.RunAsync(number, stop.Token)));
         SetKeys(keys);

@@ -1,6 +1,3 @@
-using System.Collections.Concurrent;
-using System.Diagnostics;
-using System.Globalization;
 using Diststore.Testing;
 using Xunit.Abstractions;
 
@@ -27,7 +24,7 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
         await gateway.Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
 
-        var load = new GatewayLoad(gateway.Http);
+        var load = new SteadyLoad(gateway.Http);
         using var stop = new CancellationTokenSource();
         Task clients = Task.WhenAll(Enumerable.Range(0, Clients).Select(number => load.RunAsync(number, stop.Token)));
         for (int round = LongRun.Number("DISTSTORE_RESTART_ROUNDS", 1); round > 0; round--)
@@ -57,7 +54,7 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
         ClusterView before = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
         await FillAsync(gateway.Http, megabytes);
         long full = await SyncedAsync(cluster, "full");
-        var load = new GatewayLoad(gateway.Http);
+        var load = new SteadyLoad(gateway.Http);
         using var stop = new CancellationTokenSource();
         Task clients = Task.WhenAll(Enumerable.Range(0, Clients).Select(number => load.RunAsync(number, stop.Token)));
         string[] masters = [before.Primary!, before.Secondary!];
@@ -102,7 +99,7 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
         return each.Sum();
     }
 
-    internal static async Task RestartAsync(TestCluster cluster, SiloProcess node, GatewayLoad load)
+    internal static async Task RestartAsync(TestCluster cluster, SiloProcess node, SteadyLoad load)
     {
         await load.WaitForProgressAsync();
         load.Record($"{node.Name} stops");
@@ -117,81 +114,5 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
         await cluster.WaitUntilCompleteAsync();
         await cluster.WaitForTwoMastersAsync(node, Recovery);
         load.Record("two masters are in sync");
-    }
-}
-
-/// <summary>
-/// Clients of one gateway, each with its own key. Each client posts the next number, reads it, and reads it strongly.
-/// Failures are recorded with their time, together with the events of the test.
-/// </summary>
-internal sealed class GatewayLoad(HttpApi gateway)
-{
-    private const int MinRequests = 200;
-
-    private readonly ConcurrentQueue<string> _events = new();
-    private int _answered;
-    private int _failed;
-
-    /// <summary>The number of successful requests.</summary>
-    public int Answered => Volatile.Read(ref _answered);
-
-    /// <summary>The number of failed requests.</summary>
-    public int Failed => Volatile.Read(ref _failed);
-
-    /// <summary>Sends requests until cancelled.</summary>
-    public async Task RunAsync(int number, CancellationToken stop)
-    {
-        string key = $"client {number}";
-        string path = Uri.EscapeDataString(key);
-        for (int round = 1; !stop.IsCancellationRequested; round++)
-        {
-            string value = round.ToString(CultureInfo.InvariantCulture);
-            await CheckAsync($"POST {value} to {key}", () => gateway.PostAsync(key, value), static answer => answer.Status == 200);
-            await CheckAsync($"GET of {key} at {value}", () => gateway.GetAsync(key), answer => answer.Status == 200 && IsUpTo(round, answer.Text));
-            await CheckAsync(
-                $"strong GET of {key} at {value}",
-                () => gateway.FetchAsync($"/v1/kv/{path}?consistency=strong"),
-                answer => answer.Status == 200 && answer.Text == value);
-        }
-    }
-
-    /// <summary>Waits until more requests have succeeded.</summary>
-    public Task WaitForProgressAsync()
-    {
-        int target = Answered + MinRequests;
-        return Eventually.TrueAsync(
-            () => Task.FromResult(Answered >= target ? null : $"{Answered} of {target} are answered"), Eventually.Timeout, ToString);
-    }
-
-    /// <summary>Records an event of the test.</summary>
-    public void Record(string what) => _events.Enqueue($"{DateTime.Now:HH:mm:ss.fff} {what}");
-
-    /// <inheritdoc/>
-    public override string ToString() => string.Join('\n', _events);
-
-    private static bool IsUpTo(int round, string text) => int.TryParse(text, CultureInfo.InvariantCulture, out int shown) && shown > 0 && shown <= round;
-
-    private async Task CheckAsync(string what, Func<Task<Answer>> request, Func<Answer, bool> isGood)
-    {
-        var clock = Stopwatch.StartNew();
-        string outcome;
-        try
-        {
-            Answer answer = await request();
-            if (isGood(answer))
-            {
-                Interlocked.Increment(ref _answered);
-                return;
-            }
-
-            outcome = $"{answer} by {answer.Node}";
-        }
-        catch (Exception e) when (e is HttpRequestException or TaskCanceledException or IOException)
-        {
-            outcome = e.Message;
-        }
-
-        Interlocked.Increment(ref _failed);
-        Record($"{what}, sent {clock.ElapsedMilliseconds} ms ago: {outcome}");
     }
 }

@@ -12,7 +12,7 @@ public sealed class ServiceTests
 
     private static readonly TimeSpan Watchdog = TimeSpan.FromSeconds(1);
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task The_service_manager_is_told_when_each_is_ready_that_it_lives_and_when_it_stops()
     {
         using var directory = new TempDirectory();
@@ -60,7 +60,7 @@ public sealed class ServiceTests
         }
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task A_backup_is_verified_without_a_store_and_a_damaged_one_is_refused_with_a_sentence()
     {
         using var directory = new TempDirectory();
@@ -91,7 +91,7 @@ public sealed class ServiceTests
         Assert.DoesNotContain('\n', output);
     }
 
-    [Fact]
+    [Fact, Trait("Category", "long")]
     public async Task Each_says_which_release_it_is()
     {
         using var directory = new TempDirectory();

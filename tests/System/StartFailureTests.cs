@@ -4,6 +4,7 @@ using System.Net.Sockets;
 namespace Diststore.SystemTests;
 
 /// <summary>A program that cannot start exits with an error code and one line that names the cause.</summary>
+[Trait("Category", "long")]
 public sealed class StartFailureTests
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);

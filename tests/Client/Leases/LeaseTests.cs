@@ -39,7 +39,7 @@ public sealed class LeaseTests
     [Fact]
     public async Task Waiting_goes_on_while_the_cluster_is_away_for_longer_than_the_timeout_of_a_call()
     {
-        var time = new StepTime();
+        var time = new TestTime();
         Script script = new Script().NoConnection().NoConnection().Refuses(404, "no-such-key")
             .Refuses(503, "nothing-done").Refuses(503, "nothing-done").Refuses(404, "no-such-key")
             .Answers(201, "", ("ETag", "\"1-1\"")).Answers(204);
@@ -78,7 +78,7 @@ public sealed class LeaseTests
     [Fact]
     public async Task An_attempt_takes_over_if_an_earlier_one_saw_the_same_version_a_term_ago()
     {
-        var time = new StepTime();
+        var time = new TestTime();
         string other = Encoding.UTF8.GetString(new LeaseValue("job", TimeSpan.FromSeconds(5)).Bytes.Span);
         Script script = new Script().Answers(200, other, ("ETag", "\"1-7\"")).Answers(200, other, ("ETag", "\"1-7\""))
             .Answers(200, other, ("ETag", "\"1-7\"")).Answers(204, "", ("ETag", "\"2-9\"")).Answers(204);
@@ -103,7 +103,7 @@ public sealed class LeaseTests
     [Fact]
     public void A_client_remembers_a_limited_number_of_leases()
     {
-        var time = new StepTime();
+        var time = new TestTime();
         var sightings = new LeaseSightings(time, maxKeys: 2);
 
         _ = (sightings.RemainingTerm(Seen("a")), sightings.RemainingTerm(Seen("b")));

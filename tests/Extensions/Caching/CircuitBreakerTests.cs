@@ -63,7 +63,7 @@ public sealed class CircuitBreakerTests : IDisposable
         CircuitBreaker breaker = Create(timeout: TimeSpan.FromMilliseconds(1));
         _network.IsDown = true;
         await FailAsync(breaker);
-        await HybridHosts.UntilAsync(() => Task.FromResult(_network.Requests.Count >= 3));
+        await Eventually.TrueAsync(() => Task.FromResult(_network.Requests.Count >= 3));
         await FailAsync(breaker);
         Assert.Equal(1, _calls);
 
@@ -79,7 +79,7 @@ public sealed class CircuitBreakerTests : IDisposable
         _network.IsDown = true;
         WeakReference breaker = await ForgetAsync();
 
-        await HybridHosts.UntilAsync(() =>
+        await Eventually.TrueAsync(() =>
         {
             GC.Collect();
             return Task.FromResult(!breaker.IsAlive);
@@ -128,7 +128,7 @@ public sealed class CircuitBreakerTests : IDisposable
         Assert.Equal(sent, Sent());
 
         (host.Network.IsDown, host.Network.BeforeSending) = (false, null);
-        await HybridHosts.UntilAsync(async () =>
+        await Eventually.TrueAsync(async () =>
         {
             try
             {
@@ -195,7 +195,7 @@ public sealed class CircuitBreakerTests : IDisposable
             throw new DiststoreUnavailableException("away");
         }, isWrite));
 
-    private Task UntilClosedAsync(CircuitBreaker breaker) => HybridHosts.UntilAsync(async () =>
+    private Task UntilClosedAsync(CircuitBreaker breaker) => Eventually.TrueAsync(async () =>
     {
         try
         {

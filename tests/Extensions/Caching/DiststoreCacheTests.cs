@@ -13,7 +13,7 @@ public sealed class DiststoreCacheTests : IAsyncLifetime
 {
     private static readonly byte[] Value = [1, 2, 3];
 
-    private readonly TestClock _time = new();
+    private readonly TestTime _time = new() { Runs = true };
     private DiststoreTestNode _node = null!;
     private CacheHost _host = null!;
     private IDistributedCache _cache = null!;

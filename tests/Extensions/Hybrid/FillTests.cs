@@ -10,7 +10,7 @@ namespace Diststore.Extensions.Tests.Hybrid;
 /// <summary>One caller makes a missing value. The others wait, but not for one that died.</summary>
 public sealed class FillTests : IAsyncLifetime
 {
-    private readonly TestClock _time = new(standsStill: true); // on a busy machine, callers could otherwise come too late for a call
+    private readonly TestTime _time = new() { HasSystemTimers = true }; // on a busy machine, callers could otherwise come too late for a call
     private readonly TaskCompletionSource _begun = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource<string> _result = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private DiststoreTestNode _node = null!;
@@ -115,7 +115,7 @@ public sealed class FillTests : IAsyncLifetime
 
         Assert.Equal("old", await first);
         Assert.Equal("new", await _other.GetOrCreateAsync("key", static _ => ValueTask.FromResult("new")));
-        await HybridHosts.UntilAsync(async () => await _cache.GetOrCreateAsync("key", Fail) == "new");
+        await Eventually.TrueAsync(async () => await _cache.GetOrCreateAsync("key", Fail) == "new");
     }
 
     [Theory, InlineData(false), InlineData(true)]
@@ -282,7 +282,7 @@ public sealed class FillTests : IAsyncLifetime
     private static Task PolledAsync(CacheHost host)
     {
         int before = host.Network.Requests.Count(IsRead);
-        return HybridHosts.UntilAsync(() => Task.FromResult(host.Network.Requests.Count(IsRead) >= before + 2));
+        return Eventually.TrueAsync(() => Task.FromResult(host.Network.Requests.Count(IsRead) >= before + 2));
 
         static bool IsRead(string request) => request.Contains("/v1/read", StringComparison.Ordinal);
     }

@@ -14,7 +14,7 @@ public sealed class HybridCacheTests : IAsyncLifetime
 {
     private static readonly HybridCacheEntryOptions OnlyCached = new() { Flags = HybridCacheEntryFlags.DisableUnderlyingData };
 
-    private readonly TestClock _time = new();
+    private readonly TestTime _time = new() { Runs = true };
     private DiststoreTestNode _node = null!;
     private CacheHost _host = null!;
     private CacheHost _otherHost = null!;
@@ -43,7 +43,7 @@ public sealed class HybridCacheTests : IAsyncLifetime
         Assert.Equal("1", await GetAsync(_cache));
         Assert.Equal("1", await GetAsync(_other));
 
-        await HybridHosts.UntilAsync(async () =>
+        await Eventually.TrueAsync(async () =>
         {
             int before = _otherHost.Network.Requests.Count;
             Assert.Equal("1", await GetAsync(_other));
@@ -59,7 +59,7 @@ public sealed class HybridCacheTests : IAsyncLifetime
 
         await _cache.RemoveAsync("key");
         Assert.Null(await _cache.GetOrCreateAsync("key", NeverAsync, OnlyCached));
-        await HybridHosts.UntilAsync(async () => await _other.GetOrCreateAsync("key", NeverAsync, OnlyCached) is null);
+        await Eventually.TrueAsync(async () => await _other.GetOrCreateAsync("key", NeverAsync, OnlyCached) is null);
 
         Assert.Equal("2", await GetAsync(_other));
         Assert.Equal("2", await GetAsync(_cache));
@@ -75,7 +75,7 @@ public sealed class HybridCacheTests : IAsyncLifetime
 
         await _cache.RemoveByTagAsync(tag);
         Assert.Null(await _cache.GetOrCreateAsync("a", NeverAsync, OnlyCached));
-        await HybridHosts.UntilAsync(async () => await _other.GetOrCreateAsync("a", NeverAsync, OnlyCached) is null);
+        await Eventually.TrueAsync(async () => await _other.GetOrCreateAsync("a", NeverAsync, OnlyCached) is null);
         Assert.Equal(tag == "a" ? "2" : null, await _cache.GetOrCreateAsync("b", NeverAsync, OnlyCached));
 
         await _other.SetAsync("a", "3", tags: ["a"]);
@@ -90,7 +90,7 @@ public sealed class HybridCacheTests : IAsyncLifetime
         await _cache.SetAsync("key", "set");
 
         Assert.Equal("set", await GetAsync(_cache));
-        await HybridHosts.UntilAsync(async () => await GetAsync(_other) == "set");
+        await Eventually.TrueAsync(async () => await GetAsync(_other) == "set");
     }
 
     [Fact]
@@ -139,7 +139,7 @@ public sealed class HybridCacheTests : IAsyncLifetime
         await _cache.SetAsync<string?>("null", null);
         await _cache.SetAsync("number", 7L);
 
-        await HybridHosts.UntilAsync(async () => ReferenceEquals(await ReadAsync<Fixed>("key"), await ReadAsync<Fixed>("key")));
+        await Eventually.TrueAsync(async () => ReferenceEquals(await ReadAsync<Fixed>("key"), await ReadAsync<Fixed>("key")));
         Assert.Equal("a", (await ReadAsync<Fixed>("key")).Name);
         Assert.NotSame(await ReadAsync<List<int>>("list"), await ReadAsync<List<int>>("list"));
         Assert.Equal([1, 2], await ReadAsync<List<int>>("list"));
@@ -199,7 +199,7 @@ public sealed class HybridCacheTests : IAsyncLifetime
         await _cache.SetAsync("other", "3", tags: ["kept"]);
         Assert.Null(await _other.GetOrCreateAsync("evicted", NeverAsync, OnlyCached));
         _time.Advance(TimeSpan.FromHours(1));
-        await HybridHosts.UntilAsync(async () =>
+        await Eventually.TrueAsync(async () =>
         {
             int before = _otherHost.Network.Requests.Count;
             Assert.Equal("2", await _other.GetOrCreateAsync("kept", NeverAsync, OnlyCached));

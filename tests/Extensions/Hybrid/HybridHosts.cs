@@ -20,14 +20,4 @@ internal static class HybridHosts
             options.MaxFillWait = TimeSpan.FromMinutes(1);
             configure?.Invoke(options);
         }), time);
-
-    /// <summary>Waits for a state that the near cache of another process reaches by itself.</summary>
-    public static async Task UntilAsync(Func<Task<bool>> isReached)
-    {
-        for (long started = Stopwatch.GetTimestamp(); !await isReached();)
-        {
-            Assert.True(Stopwatch.GetElapsedTime(started) < Deadline, "The state was not reached.");
-            await Task.Delay(10); // polls: other processes forget a value by themselves
-        }
-    }
 }

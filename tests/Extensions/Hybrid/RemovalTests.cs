@@ -59,6 +59,6 @@ public sealed class RemovalTests
         Assert.True(hits > 0);
 
         // Other processes see the last removal, too.
-        await HybridHosts.UntilAsync(async () => await other.GetOrCreateAsync("key", _ => ValueTask.FromResult(source), tags: ["tag"]) == Removals);
+        await Eventually.TrueAsync(async () => await other.GetOrCreateAsync("key", _ => ValueTask.FromResult(source), tags: ["tag"]) == Removals);
     }
 }

@@ -12,7 +12,7 @@ namespace Diststore.Extensions.Tests.OutputCaching;
 /// <summary>Pages of a web program with the output cache.</summary>
 public sealed class OutputCachePageTests : IAsyncLifetime
 {
-    private readonly TestClock _time = new();
+    private readonly TestTime _time = new() { Runs = true };
     private readonly Network _network = new();
     private DiststoreTestNode _node = null!;
     private WebApplication _app = null!;
@@ -26,7 +26,7 @@ public sealed class OutputCachePageTests : IAsyncLifetime
         WebApplicationBuilder builder = WebApplication.CreateSlimBuilder();
         builder.WebHost.ConfigureKestrel(static kestrel => kestrel.Listen(IPAddress.Loopback, 0));
         builder.Services.AddDiststoreClient(options => options.AddAddresses(_node.Address.ToString()).CreateHandler = _network.Connect);
-        builder.Services.AddSingleton<TimeProvider>(new TestClock(standsStill: true)); // a page that takes long may be old, and would not be kept
+        builder.Services.AddSingleton<TimeProvider>(new TestTime { HasSystemTimers = true }); // a page that takes long may be old, and would not be kept
         builder.Services.AddOutputCache();
         builder.Services.AddDiststoreOutputCache(static options => options.Timeout = TimeSpan.FromSeconds(10));
         _app = builder.Build();
@@ -68,7 +68,7 @@ public sealed class OutputCachePageTests : IAsyncLifetime
     public async Task A_page_made_soon_after_an_eviction_is_not_kept()
     {
         var evictor = _app.Services.GetRequiredService<IOutputCacheStore>();
-        await HybridHosts.UntilAsync(async () =>
+        await Eventually.TrueAsync(async () =>
         {
             long started = _time.GetTimestamp();
             await evictor.EvictByTagAsync("news", default);

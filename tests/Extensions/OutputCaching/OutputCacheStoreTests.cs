@@ -15,7 +15,7 @@ public sealed class OutputCacheStoreTests : IAsyncLifetime
     private static readonly TimeSpan Life = TimeSpan.FromMinutes(1);
     private static readonly byte[] Response = [.. Enumerable.Range(0, 1_017).Select(static i => (byte)i)];
 
-    private readonly TestClock _time = new();
+    private readonly TestTime _time = new() { Runs = true };
     private DiststoreTestNode _node = null!;
     private CacheHost _host = null!;
     private CacheHost _otherHost = null!;

@@ -31,10 +31,11 @@ public sealed class DatagramFaultTests(ITestOutputHelper output)
 
         var up = new UpNodes([.. cluster.Nodes]);
         RegisterClient[] registers = [.. Enumerable.Range(0, Registers).Select(number => new RegisterClient(number, up))];
-        var bounded = new BoundedReader("bounded");
+        var numbered = new NumberedKey();
+        Task<List<(int Number, long BegunAt)>[]> reading = Task.WhenAll(cluster.Nodes.Select(node => NumberedKey.ReadAsync(node.Http, stop.Token)));
         Task working = Task.WhenAll(
-            [sending, .. registers.Select(client => client.RunAsync(stop.Token)), bounded.WriteAsync(copies[0].Http, stop.Token),
-                .. cluster.Nodes.Select(node => bounded.ReadAsync(node.Http, stop.Token)), ReadNewAndMissingKeysAsync(copies, stop.Token)]);
+            [sending, .. registers.Select(client => client.RunAsync(stop.Token)), numbered.WriteAsync(cluster, stop.Token, perSecond: 1000),
+                reading, ReadNewAndMissingKeysAsync(copies, stop.Token)]);
         await Eventually.TrueAsync(
             async () =>
             {
@@ -44,16 +45,18 @@ public sealed class DatagramFaultTests(ITestOutputHelper output)
                 }
 
                 (long repeated, long delayed, long modified) = noise.Sent;
-                return registers.All(static client => client.Acknowledged >= Writes) && bounded.Acknowledged >= Writes
+                return registers.All(static client => client.Acknowledged >= Writes) && numbered.Writes >= Writes
                     && repeated > Noise && delayed > Noise && modified > Noise
                     ? null
-                    : $"{bounded.Acknowledged} writes, {noise.Sent}";
+                    : $"{numbered.Writes} writes, {noise.Sent}";
             },
             Eventually.Timeout,
             cluster.Tails);
         await stop.CancelAsync();
         await working;
 
+        TimeSpan[] ages = [.. (await reading).SelectMany(static reads => reads).Select(read => numbered.AgeOf(read.Number, read.BegunAt))];
+        Assert.InRange(ages.Max(), TimeSpan.Zero, TimeSpan.FromSeconds(1)); // the default of Copies:MaxStaleness
         foreach (SiloProcess node in cluster.Nodes)
         {
             await Task.WhenAll(registers.Select(client => client.CheckAsync(node, cluster.Tails)));
@@ -66,7 +69,7 @@ public sealed class DatagramFaultTests(ITestOutputHelper output)
         output.WriteLine(string.Create(
             CultureInfo.InvariantCulture,
             $"{network.DroppedDatagrams()} datagrams lost, (repeated, delayed, modified) {noise.Sent}; "
-            + $"{registers.Sum(static client => client.Acknowledged)} writes, {bounded.Reads} bounded reads"));
+            + $"{registers.Sum(static client => client.Acknowledged)} writes, {ages.Length} bounded reads"));
     }
 
     // Missing keys and new keys: each read sends a who-has query.

@@ -31,6 +31,24 @@ internal sealed class NumberedKey
     /// <summary>Writes until cancelled.</summary>
     public Task WriteAsync(TestCluster cluster, CancellationToken stop, int perSecond = 10) => EachAsync(perSecond, () => WriteAsync(cluster), stop);
 
+    /// <summary>Reads until cancelled, and returns each number with the time at which its read began. 404 counts as 0.</summary>
+    public static async Task<List<(int Number, long BegunAt)>> ReadAsync(HttpApi http, CancellationToken stop)
+    {
+        List<(int, long)> reads = [];
+        while (!stop.IsCancellationRequested)
+        {
+            long begunAt = Stopwatch.GetTimestamp();
+            Answer answer = await http.ReadAsync(Name);
+            Assert.True(answer.Status is 200 or 404 or 503, $"{http.Url}: {answer}");
+            if (answer.Status != 503)
+            {
+                reads.Add((answer.Status == 200 ? int.Parse(answer.Text, CultureInfo.InvariantCulture) : 0, begunAt));
+            }
+        }
+
+        return reads;
+    }
+
     /// <summary>Returns how long before a read a newer value had been acknowledged, or zero.</summary>
     public TimeSpan AgeOf(int number, long begunAt)
     {

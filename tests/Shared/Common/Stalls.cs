@@ -1,6 +1,6 @@
 using System.Diagnostics;
 
-namespace Diststore.SystemTests;
+namespace Diststore.Tests;
 
 /// <summary>
 /// Notices when this machine stands still. After such a time, nodes take one another for dead and start again, so a test

@@ -1,6 +1,7 @@
 using System.Diagnostics;
+using System.Runtime.CompilerServices;
 
-namespace Diststore.SystemTests;
+namespace Diststore.Tests;
 
 /// <summary>Waits for conditions by polling.</summary>
 internal static class Eventually
@@ -8,7 +9,7 @@ internal static class Eventually
     /// <summary>The default deadline. It leaves room for a loaded machine.</summary>
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
 
-    private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(25);
+    private const int MaxIntervalMilliseconds = 25;
 
     /// <summary>
     /// Polls until <paramref name="probe"/> returns a value. Fails with the last problem at the deadline.
@@ -47,7 +48,7 @@ internal static class Eventually
                 Assert.Fail($"not within {deadline.TotalSeconds:0.#} s, but still after {clock.Elapsed.TotalSeconds:0.#} s: {problem}\n{explain?.Invoke()}");
             }
 
-            await Task.Delay(Interval); // polls: another process sends no event
+            await Task.Delay((int)Math.Clamp(clock.ElapsedMilliseconds / 20, 1, MaxIntervalMilliseconds)); // polls: there is no event to wait for
         }
     }
 
@@ -57,4 +58,27 @@ internal static class Eventually
             async () => await problem() is { } wrong ? (null, wrong) : ("", (string?)null),
             deadline,
             explain);
+
+    /// <summary>Polls until a condition holds, at most for <see cref="Timeout"/>.</summary>
+    public static Task TrueAsync(Func<Task<bool>> condition, Func<string>? explain = null, [CallerArgumentExpression(nameof(condition))] string what = "") =>
+        TrueAsync(async () => await condition() ? null : what, Timeout, explain);
+
+    /// <summary>Polls until a condition holds, at most for <see cref="Timeout"/>.</summary>
+    public static Task TrueAsync(Func<bool> condition, Func<string>? explain = null, [CallerArgumentExpression(nameof(condition))] string what = "") =>
+        TrueAsync(() => Task.FromResult(condition()), explain, what);
+
+    /// <summary>Polls until a condition holds whose calls may fail or hang meanwhile, as those to a cluster that changes.</summary>
+    public static Task TrueAsync(string what, Func<Task<bool>> condition, TimeSpan? within = null) => TrueAsync(
+        async () =>
+        {
+            try
+            {
+                return await condition().WaitAsync(within ?? Timeout) ? null : $"not true that {what}";
+            }
+            catch (Exception e)
+            {
+                return $"not true that {what}: {e}";
+            }
+        },
+        within ?? Timeout);
 }

@@ -1,4 +1,4 @@
-namespace Diststore.SystemTests;
+namespace Diststore.Tests;
 
 /// <summary>A temporary directory. It is kept if the environment variable <c>DISTSTORE_KEEP_LOGS</c> is set.</summary>
 /// <param name="inMemory">Whether to avoid the disk if possible, for tests that a slow one would break.</param>
@@ -8,6 +8,9 @@ internal sealed class TempDirectory(bool inMemory = false) : IDisposable
     public string Path { get; } = inMemory && Directory.Exists("/dev/shm")
         ? Directory.CreateDirectory($"/dev/shm/diststore-{Guid.NewGuid():N}").FullName
         : Directory.CreateTempSubdirectory("diststore-").FullName;
+
+    /// <summary>Returns the path of an entry in this directory.</summary>
+    public string this[string name] => System.IO.Path.Combine(Path, name);
 
     /// <inheritdoc/>
     public void Dispose()
