@@ -172,7 +172,8 @@ public sealed class BackupCommandTests : IAsyncLifetime
 
     private Task<CliRun> BackUpAsync(string file, params string[] options) => CliRun.OfAsync(_server, ["backup", _folder[file], .. options]);
 
-    private string[] Files() => [.. Directory.EnumerateFileSystemEntries(_folder.Path).Select(static file => Path.GetFileName(file)).Order(StringComparer.Ordinal)];
+    private string[] Files() =>
+        [.. Directory.EnumerateFileSystemEntries(_folder.Path).Select(static file => Path.GetFileName(file)).Order(StringComparer.Ordinal)];
 
     // In parts, with the checksum in the last one, like a master.
     private byte[] Serve(int bytes)

@@ -6,7 +6,7 @@ public sealed class CachedMultiGetTests
     private static readonly Guid History = Guid.NewGuid();
     private static readonly TimeSpan Bound = TimeSpan.FromSeconds(1);
 
-    private readonly TestTime _time = new();
+    private readonly TestTime _time = new() { HasSystemTimers = true };
     private readonly CopyCache _copies;
     private readonly CachedReads _reads;
     private readonly List<MultiGetRequest> _requests = [];

@@ -7,7 +7,7 @@ namespace Diststore.Core.Tests;
 public sealed partial class RegistryTests
 {
     private readonly Nodes _nodes = new();
-    private readonly TestTime _time = new();
+    private readonly TestTime _time = new() { HasSystemTimers = true };
     private readonly TaskScheduler _scheduler = new ConcurrentExclusiveSchedulerPair().ExclusiveScheduler;
     private readonly MasterRegistry _registry;
 

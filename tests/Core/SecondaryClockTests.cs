@@ -8,7 +8,7 @@ public sealed class SecondaryClockTests : IAsyncLifetime
     private const int Seconds = 60;
     private static readonly TimeSpan Ahead = TimeSpan.FromHours(1); // of the primary's clock
 
-    private readonly TestTime _time = new();
+    private readonly TestTime _time = new() { HasSystemTimers = true };
     private readonly FakePair _pair = new();
     private readonly NodeSettings _settings = new() { Name = OneNode.Name, MaxStaleness = TimeSpan.FromHours(1) };
     private Node _node = null!;
@@ -27,7 +27,16 @@ public sealed class SecondaryClockTests : IAsyncLifetime
         _pair.OnFetch = _ => new FetchReply(FetchStatus.NotFound);
     }
 
-    public Task DisposeAsync() => _node.StopAsync();
+    // The node waits a while for a successor.
+    public Task DisposeAsync()
+    {
+        Task stopping = _node.StopAsync();
+        return Eventually.TrueAsync(() =>
+        {
+            _time.AdvanceSeconds(1);
+            return stopping.IsCompleted;
+        });
+    }
 
     [Fact]
     public async Task The_secondary_serves_an_entry_until_it_may_have_expired_at_the_primary()

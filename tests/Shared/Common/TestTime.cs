@@ -45,7 +45,7 @@ internal sealed class TestTime : TimeProvider
             once();
         }
 
-        return Ticks;
+        return TimeSpan.TicksPerHour + Ticks; // never 0, as with a real clock
     }
 
     public override DateTimeOffset GetUtcNow() => Start.AddTicks(Ticks + Volatile.Read(ref _wallAhead));
