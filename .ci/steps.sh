@@ -37,8 +37,8 @@ tests() { # MINUTES NAME ARGUMENT...
   step "$1" "$2" dotnet test -c Release --no-build --nologo --results-directory "$results/tests" --logger trx "${@:3}"
 }
 
-# Runs the tests of a category, project by project. In a run of the solution, a failed project would keep the next ones from
-# being tested. The time limit is for all projects together.
+# Runs the tests of a category, project by project, because two clusters at once overload a small machine.
+# The time limit is for all projects together.
 category() { # MINUTES CATEGORY
   local until=$((SECONDS + $1 * 60)) project minutes
   for project in $(grep -rl --include='*.cs' "Trait(\"Category\", \"$2\")" tests | cut -d/ -f1,2 | sort -u); do
@@ -66,7 +66,7 @@ install() {
 build() {
   step 8 "build" dotnet build Diststore.Orleans.sln -c Release --nologo -v quiet -p:CheckAll=true
   export DISTSTORE_PROGRAMS=$results/published
-  ((${#failures[@]})) || step 4 "publish" dotnet publish src/Silo -c Release -o "$DISTSTORE_PROGRAMS/src/Silo" --nologo -v quiet -p:RunAnalyzers=false
+  ((${#failures[@]})) || step 4 "publish" dotnet publish src/Silo -c Release -o "$DISTSTORE_PROGRAMS/src/Silo" --nologo -v quiet
   chmod o+x "$results"
   ((${#failures[@]} == 0)) || report
 }

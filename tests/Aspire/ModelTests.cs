@@ -56,6 +56,7 @@ public sealed class ModelTests
     {
         using var folder = new Diststore.Tests.TempDirectory();
         string file = folder["file"];
+        File.WriteAllText(file, "");
         var error = Assert.Throws<InvalidDataException>(() => DiststoreBuilderExtensions.ReadPort(file));
         Assert.Contains(file, error.Message, StringComparison.Ordinal);
         File.WriteAllText(file, "50123");

@@ -98,6 +98,7 @@ public sealed class EntryCommandTests : IAsyncLifetime
         await File.WriteAllTextAsync(file, "secret\n");
         Assert.Equal(5, (await CliRun.OfAsync(guarded, "put", "k", "v")).Code);
         Assert.Equal(0, (await CliRun.OfAsync(guarded, "put", "k", "v", "--token-file", file)).Code);
+        File.Delete(file);
         Assert.Equal(6, (await CliRun.OfAsync(guarded, "put", "k", "v", "--token-file", file)).Code);
         Assert.Equal(6, (await CliRun.OfAsync(guarded, "put", "k", "--file", file)).Code);
 
@@ -116,7 +117,6 @@ public sealed class EntryCommandTests : IAsyncLifetime
             Assert.Equal(0, (await CliRun.OfAsync(_server, "put", word, word)).Code);
             Assert.Equal((0, word), Said(await CliRun.OfAsync(_server, "get", word)));
         }
-
     }
 
     [Fact]

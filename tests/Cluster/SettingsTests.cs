@@ -173,6 +173,7 @@ public sealed class SettingsTests
     {
         using var folder = new TempDirectory();
         string file = folder["file"];
+        File.WriteAllText(file, "");
         string message = Assert.Throws<ConfigurationException>(() => Read(("Security:TokensFile", file))).Message;
         Assert.Equal($"Diststore:Security:TokensFile names {file}, which is empty.", message);
         File.WriteAllText(file, $"ann read {new string('a', 64)}");
@@ -181,6 +182,7 @@ public sealed class SettingsTests
         nodes[1].ApplyTo(http);
         Assert.Equal(file, http.TokensFile?.Path);
 
+        File.Delete(file);
         string gone = Assert.Throws<ConfigurationException>(() => Read(("Security:TokensFile", file))).Message;
         Assert.Contains("which does not exist", gone, StringComparison.Ordinal);
     }

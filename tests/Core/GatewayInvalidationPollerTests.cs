@@ -6,7 +6,7 @@ public sealed class GatewayInvalidationPollerTests : IAsyncLifetime
     private static readonly Guid History = Guid.NewGuid(), Process = Guid.NewGuid();
     private static readonly TimeSpan Bound = TimeSpan.FromSeconds(1);
 
-    private readonly TestTime _time = new();
+    private readonly TestTime _time = new() { HasSystemTimers = true };
     private readonly CopyCache _copies;
     private readonly CancellationTokenSource _stopping = new();
     private readonly Queue<(GatewayInvalidationRequest Request, TimeSpan Timeout, TaskCompletionSource<GatewayInvalidationReply?> Reply)> _polls = new();

@@ -10,7 +10,7 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
 
     private static readonly NodeSettings Settings = new() { Name = OneNode.Name, IdempotencyRetention = TimeSpan.FromMinutes(10) };
 
-    private readonly TestTime _time = new();
+    private readonly TestTime _time = new() { HasSystemTimers = true };
     private readonly CountedMeters _meters = new();
     private readonly OneNode _transport = new();
     private MemoryStore _store = null!;

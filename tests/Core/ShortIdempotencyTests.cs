@@ -15,7 +15,7 @@ public sealed class ShortIdempotencyTests : IAsyncLifetime
     private static readonly NodeSettings Real = new() { Name = OneNode.Name };
     private static readonly NodeSettings Scaled = Real with { ShortIdempotencyMaxBytes = Real.ShortIdempotencyMaxBytes / Scale };
 
-    private readonly TestTime _time = new();
+    private readonly TestTime _time = new() { HasSystemTimers = true };
     private readonly OneNode _transport = new();
     private MemoryStore _store = null!;
     private Node _node = null!;

@@ -9,7 +9,7 @@ public sealed class SnapshotPassTests : IAsyncLifetime
 
     private static readonly NodeSettings Settings = new() { Name = OneNode.Name, TombstoneRetention = TimeSpan.FromHours(1) };
 
-    private readonly TestTime _time = new();
+    private readonly TestTime _time = new() { HasSystemTimers = true };
     private readonly OneNode _transport = new();
     private Node _node = null!;
 

@@ -12,7 +12,7 @@ public sealed class TombstoneTests : IAsyncLifetime
         SyncRetention = TimeSpan.FromHours(6),
     };
 
-    private readonly TestTime _time = new();
+    private readonly TestTime _time = new() { HasSystemTimers = true };
     private readonly OneNode _transport = new();
     private readonly MasterId _learner = new("b", Guid.NewGuid(), Guid.NewGuid(), Durable: false);
     private Node _node = null!;

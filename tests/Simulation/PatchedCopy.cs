@@ -52,7 +52,7 @@ public sealed class PatchedCopy : IAsyncLifetime
 
         await RunAsync("dotnet", [
             "build", "tests/Simulation", "-c", "Release", "--nologo", "-v", "quiet", "-nodeReuse:false",
-            "-p:RunAnalyzers=false", "-p:TreatWarningsAsErrors=false", "-p:GenerateDocumentationFile=false"]);
+            "-p:TreatWarningsAsErrors=false", "-p:GenerateDocumentationFile=false"]);
         string built = _folder["tests/Simulation/bin/Release/net10.0/Diststore.Simulation.dll"];
         var context = new CopyContext(built);
         _search = context.LoadFromAssemblyPath(built).GetType(typeof(Planted).FullName!, throwOnError: true)!

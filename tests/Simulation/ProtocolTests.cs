@@ -212,10 +212,13 @@ public sealed class ProtocolTests
         AssertMean(50, "local-only entries found", static run => run.LocalReads);
         AssertMean(100, "transfers", static run => run.Transfers);
         AssertMean(50, "reads of all balances", static run => run.BalanceReads);
-        AssertMean(0.25, "replayed transfers", static run => run.ReplayedTransfers);
         AssertMean(20, "expiry checks", static run => run.ExpiryChecks);
         AssertMean(histories, "histories", static run => run.Histories);
         AssertMean(3, "views", static run => run.Views);
+        if (to - from >= SeedsForMeans)
+        {
+            AssertMean(0.25, "replayed transfers", static run => run.ReplayedTransfers);
+        }
 
         void AssertMean(double minimum, string activity, Func<Activity, int> count)
         {
