@@ -120,6 +120,28 @@ public sealed class RateLimitTests
     }
 
     [Fact]
+    public async Task No_permit_is_lost_when_idle_limiters_are_discarded()
+    {
+        await using DiststoreTestNode node = await DiststoreTestNode.StartAsync();
+        var options = new DiststoreFixedWindowOptions { PermitLimit = 200, Window = TimeSpan.FromHours(1), Timeout = Patient };
+        RateLimiter limiter = Create(node, options);
+        int acquired = 0;
+        for (int burst = 0; burst < 30; burst++)
+        {
+            for (int call = 0; call < 8; call++)
+            {
+                using RateLimitLease lease = await limiter.AcquireAsync();
+                acquired += lease.IsAcquired ? 1 : 0;
+            }
+
+            _clock.Advance(TimeSpan.FromSeconds(11));
+            limiter = limiter.IdleDuration > TimeSpan.FromSeconds(10) ? Create(node, options) : limiter; // as .NET does
+        }
+
+        Assert.Equal(200, acquired);
+    }
+
+    [Fact]
     public async Task After_a_clock_was_set_back_the_next_period_has_permits()
     {
         await using DiststoreTestNode node = await DiststoreTestNode.StartAsync();

@@ -40,8 +40,10 @@ internal sealed class SharedRateLimiter(
         {
             lock (_lock)
             {
-                // .NET discards an idle limiter. A new one would have all of its own permits again.
-                bool isNeeded = _waiting > 0 || (_ownPermits is not null && limit.Replenish(_ownPermits, OwnTime).Available < limit.Permits);
+                // .NET discards an idle limiter. The permits that it has taken would be lost, and a new one would have all of its own again.
+                bool isNeeded = _waiting > 0
+                    || (_permits > 0 && time.GetUtcNow() < _permitsEnd)
+                    || (_ownPermits is not null && limit.Replenish(_ownPermits, OwnTime).Available < limit.Permits);
                 return isNeeded ? null : time.GetElapsedTime(_used);
             }
         }
@@ -245,6 +247,7 @@ internal sealed class SharedRateLimiter(
         {
             Condition = version is null ? WriteCondition.IfAbsent : WriteCondition.IfVersion(version.Value),
             Expiry = limit.Expiry,
+            Timeout = options.Timeout,
         }, cancellation).ConfigureAwait(false);
         if (!written.IsApplied)
         {
@@ -267,7 +270,7 @@ internal sealed class SharedRateLimiter(
 
     private async Task<(SharedPermits? Permits, EntryVersion? Version)> ReadAsync(CancellationToken cancellation)
     {
-        DiststoreEntry? entry = await client.GetAsync(key, ReadOptions.Strong, cancellation).ConfigureAwait(false);
+        DiststoreEntry? entry = await client.GetAsync(key, ReadOptions.Strong with { Timeout = options.Timeout }, cancellation).ConfigureAwait(false);
         return entry is null ? (null, null) : (SharedPermits.Of(entry), entry.Version);
     }
 }
