@@ -26,6 +26,10 @@ internal sealed record SlidingExpiry(TimeSpan Window, DateTimeOffset? Deadline)
     // Half of the window more than promised. So an entry is written at most once in half of the window.
     private TimeSpan Life => Window * 1.5;
 
+    // The last extension reaches the deadline, so all earlier ones end clearly before it. Otherwise the rounded life in a response
+    // would not show whether the entry still needs one.
+    private TimeSpan LastLife => Life + (2 * Rounding);
+
     /// <summary>Returns the options to store an entry.</summary>
     /// <exception cref="ArgumentOutOfRangeException">The entry has already expired.</exception>
     public static PutOptions ToPutOptions(DistributedCacheEntryOptions options, DateTimeOffset now)
@@ -44,7 +48,7 @@ internal sealed record SlidingExpiry(TimeSpan Window, DateTimeOffset? Deadline)
         }
 
         var sliding = new SlidingExpiry(window > MaxLife / 2 ? MaxLife / 2 : window, now + life);
-        return new PutOptions { Expiry = life < sliding.Life ? life.Value : sliding.Life, ContentType = sliding.ToContentType() };
+        return new PutOptions { Expiry = life <= sliding.LastLife ? life.Value : sliding.Life, ContentType = sliding.ToContentType() };
     }
 
     /// <summary>Reads the expiry from an entry's media type. Returns null if it does not slide.</summary>
@@ -73,7 +77,7 @@ internal sealed record SlidingExpiry(TimeSpan Window, DateTimeOffset? Deadline)
             return null;
         }
 
-        if (Deadline is not { } deadline || deadline - now > Life)
+        if (Deadline is not { } deadline || deadline - now > LastLife)
         {
             return Life;
         }

@@ -163,6 +163,30 @@ public sealed class DiststoreCacheTests : IAsyncLifetime
     }
 
     [Fact]
+    public void An_entry_that_is_accessed_in_time_lives_until_its_absolute_expiry()
+    {
+        DateTimeOffset start = DateTimeOffset.UnixEpoch;
+        TimeSpan window = TimeSpan.FromSeconds(4);
+        for (TimeSpan life = window; life < 5 * window; life += TimeSpan.FromMilliseconds(100))
+        {
+            PutOptions put = SlidingExpiry.ToPutOptions(new() { SlidingExpiration = window, AbsoluteExpirationRelativeToNow = life }, start);
+            SlidingExpiry sliding = SlidingExpiry.Of(put.ContentType!)!;
+            DateTimeOffset end = EndOf(put.Expiry, start);
+            for (DateTimeOffset now = start; now < end; now += TimeSpan.FromMilliseconds(700))
+            {
+                end = sliding.AfterAccess(TimeSpan.FromSeconds(Math.Ceiling((end - now).TotalSeconds)), now) is { } next ? EndOf(next, now) : end;
+            }
+
+            Assert.Equal(life, end - start);
+        }
+
+        // The client does not show an expiry's value, so this finds it among those that are possible.
+        DateTimeOffset EndOf(Expiry expiry, DateTimeOffset now) => Enumerable.Range(1, 300).Select(static tenths => TimeSpan.FromMilliseconds(100 * tenths))
+            .Select(time => expiry == Expiry.After(time) ? now + time : expiry == Expiry.At(start + time) ? start + time : (DateTimeOffset?)null)
+            .First(static end => end is not null)!.Value;
+    }
+
+    [Fact]
     public async Task An_extension_does_not_undo_a_concurrent_write()
     {
         await _cache.SetAsync("key", Value, new() { SlidingExpiration = TimeSpan.FromMinutes(1) });
