@@ -1,10 +1,12 @@
 using System.Collections.Concurrent;
+using System.Text;
 using System.Text.Json;
 using Diststore.Client;
 using Diststore.Testing;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
+using Microsoft.Extensions.Primitives;
 
 namespace Diststore.Extensions.Tests;
 
@@ -132,6 +134,56 @@ public sealed class ConfigurationTests : IDisposable
 
         Assert.Null(configuration["a"]);
         Assert.Contains(errors, static error => error is JsonException or ArgumentException);
+    }
+
+    [Theory]
+    [InlineData("\uFEFF{\"a\":1}")]
+    [InlineData("""{"list":[],"section":{},"none":null,"deep":[[],{}],"on":true}""")]
+    [InlineData("{}")]
+    public async Task Json_gives_the_same_keys_as_a_file_of_settings(string json)
+    {
+        byte[] bytes = Encoding.UTF8.GetBytes(json);
+        await using DiststoreTestNode node = await DiststoreTestNode.StartAsync();
+        using DiststoreClient client = node.CreateClient();
+        await client.PutAsync("c/", bytes, new PutOptions { ContentType = "application/json" });
+
+        using var configuration = (ConfigurationRoot)new ConfigurationBuilder()
+            .AddDiststore("c/", options => options.Client.Addresses.Add(node.Address)).Build();
+
+        Assert.Equal(new ConfigurationBuilder().AddJsonStream(new MemoryStream(bytes)).Build().AsEnumerable(), configuration.AsEnumerable());
+    }
+
+    [Fact]
+    public async Task A_new_expiry_is_no_change_and_a_typing_error_is_logged_by_default()
+    {
+        await using DiststoreTestNode node = await DiststoreTestNode.StartAsync();
+        using DiststoreClient client = node.CreateClient();
+        using var configuration = (ConfigurationRoot)new ConfigurationBuilder()
+            .AddDiststore("c/", options => options.Client.Addresses.Add(node.Address)).Build();
+        var seen = new ConcurrentQueue<string?>();
+        using IDisposable _ = ChangeToken.OnChange(configuration.GetReloadToken, () => seen.Enqueue(configuration["a"]));
+        await client.PutAsync("c/a", "1");
+        await Eventually.TrueAsync(() => seen.Contains("1"));
+
+        TextWriter before = Console.Error;
+        using var error = new StringWriter();
+        Console.SetError(error);
+        try
+        {
+            await client.PutAsync("c/b", "{", new PutOptions { ContentType = "application/json" });
+            await Eventually.TrueAsync(() => error.ToString().Contains("The value of 'c/b'", StringComparison.Ordinal));
+        }
+        finally
+        {
+            Console.SetError(before);
+        }
+
+        await client.TouchAsync("c/a", TimeSpan.FromHours(1));
+        await client.DeleteAsync("c/b");
+        await Task.Delay(300); // polls: a reload follows after 50 ms without a change
+        await client.PutAsync("c/a", "2");
+        await Eventually.TrueAsync(() => seen.Contains("2"));
+        Assert.Equal(["1", "2"], seen.OfType<string>());
     }
 
     [Fact]

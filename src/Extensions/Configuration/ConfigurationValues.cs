@@ -16,15 +16,18 @@ internal static class ConfigurationValues
         foreach (DiststoreEntry entry in entries)
         {
             string key = entry.Key[prefix.Length..].Replace("/", ConfigurationPath.KeyDelimiter, StringComparison.Ordinal);
+
+            // Editors on Windows begin a file with a byte order mark.
+            string text = entry.GetText().TrimStart('\uFEFF');
             if (!IsJson(entry.ContentType))
             {
-                values[key] = entry.GetText();
+                values[key] = text;
                 continue;
             }
 
             try
             {
-                using JsonDocument json = JsonDocument.Parse(entry.Value, new JsonDocumentOptions
+                using JsonDocument json = JsonDocument.Parse(text, new JsonDocumentOptions
                 {
                     AllowTrailingCommas = true,
                     CommentHandling = JsonCommentHandling.Skip,
@@ -50,6 +53,13 @@ internal static class ConfigurationValues
     {
         switch (json.ValueKind)
         {
+            // As in appsettings.json: the key exists, and the binder makes an empty array of an empty text.
+            case JsonValueKind.Object when json.GetPropertyCount() == 0 && key.Length > 0:
+                values[key] = null;
+                break;
+            case JsonValueKind.Array when json.GetArrayLength() == 0 && key.Length > 0:
+                values[key] = "";
+                break;
             case JsonValueKind.Object:
                 foreach (JsonProperty member in json.EnumerateObject())
                 {

@@ -25,7 +25,7 @@ public sealed class DiststoreConfigurationOptions
 
     /// <summary>
     /// Called when the values cannot be followed or used, or the file cannot be read or written. The provider keeps the
-    /// last values and tries again. The callback must not throw.
+    /// last values and tries again. The callback must not throw. Without one, the provider writes a line to standard error.
     /// </summary>
     public Action<Exception>? OnError { get; set; }
 }

@@ -46,7 +46,7 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
         }
         catch (Exception e) when (_options.Optional)
         {
-            _options.OnError?.Invoke(e);
+            Report(e);
             Dictionary<string, string?> values = ReadLastKnown();
             lock (_lock)
             {
@@ -71,6 +71,19 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
         _client.Dispose();
     }
 
+    // A configuration exists before the application's loggers do.
+    private void Report(Exception error)
+    {
+        if (_options.OnError is { } onError)
+        {
+            onError(error);
+        }
+        else
+        {
+            Console.Error.WriteLine($"warn: Diststore: configuration '{_prefix}': {error.Message}");
+        }
+    }
+
     private Dictionary<string, string?> ReadLastKnown()
     {
         try
@@ -80,7 +93,7 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
         catch (Exception e) when (e is JsonException or ArgumentException or IOException or UnauthorizedAccessException)
         {
             // The file is damaged, or has two keys that differ only in their case.
-            _options.OnError?.Invoke(e);
+            Report(e);
             return [];
         }
     }
@@ -105,7 +118,7 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
                     _started.TrySetException(e);
                 }
 
-                _options.OnError?.Invoke(e);
+                Report(e);
                 await Task.Delay(RetryDelay, _time, _stop.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
@@ -181,12 +194,18 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
         {
             // The last values stay until the key has a valid one.
             _started.TrySetException(e);
-            _options.OnError?.Invoke(e);
+            Report(e);
             return;
         }
 
         lock (_lock)
         {
+            // For example, only an expiry has changed.
+            if (_isCurrent && Data.Count == values.Count && !values.Except(Data).Any())
+            {
+                return;
+            }
+
             (Data, _isCurrent) = (values, true);
         }
 
@@ -200,7 +219,7 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            _options.OnError?.Invoke(e);
+            Report(e);
         }
 
         try
@@ -210,7 +229,7 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
         catch (Exception e)
         {
             // A callback of the application failed, for example because an option has an invalid value.
-            _options.OnError?.Invoke(e);
+            Report(e);
         }
     }
 }
