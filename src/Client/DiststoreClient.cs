@@ -57,7 +57,7 @@ public sealed class DiststoreClient : IDisposable
     }
 
     /// <summary>Operations on the cluster, for operators.</summary>
-    public ClusterOperations Cluster => new(_runner, _options.AttemptTimeout);
+    public ClusterOperations Cluster => new(_runner, _options.Timeout);
 
     /// <summary>The sequence of the last write in this session, to continue it in another process.</summary>
     public long SessionSequence => _session?.Sequence ?? 0;
@@ -77,7 +77,7 @@ public sealed class DiststoreClient : IDisposable
 
     /// <summary>Operations on a single node, including its local-only entries.</summary>
     /// <param name="name">The node's name, or null for the node at the client's only address.</param>
-    public NodeOperations Node(string? name = null) => new(_runner, _reads, _options.AttemptTimeout, name);
+    public NodeOperations Node(string? name = null) => new(_runner, _reads, _options.Timeout, name);
 
     /// <summary>Reads a key. Returns null if the key does not exist.</summary>
     /// <exception cref="DiststoreException">The read failed.</exception>
@@ -341,7 +341,7 @@ public sealed class DiststoreClient : IDisposable
     private (EntryReads Reads, EntryWrites Writes, Listings Listings, Watches Watches) CreateParts()
     {
         var listings = new Listings(_runner, _session);
-        var reads = new EntryReads(_runner, _session, _options.AttemptTimeout);
+        var reads = new EntryReads(_runner, _session, _options.Timeout);
         return (reads, new EntryWrites(_runner, _session), listings, new Watches(_runner, listings, _options));
     }
 }

@@ -20,15 +20,54 @@ public sealed partial class RetryTests
         });
 
         Task<WriteResult> put = client.PutAsync("k", "v", new PutOptions { IdempotencyKey = key });
-        await _time.FireAsync(TimeSpan.FromSeconds(10));
+        await _time.FireAsync(TimeSpan.FromSeconds(7.5));
         await _time.FireAsync(TimeSpan.FromSeconds(1));
-        await _time.FireAsync(TimeSpan.FromSeconds(4));
+        await _time.FireAsync(TimeSpan.FromSeconds(6.5));
         var error = await Assert.ThrowsAsync<DiststoreOutcomeUnknownException>(() => put);
 
         Assert.Equal(key, error.IdempotencyKey);
         Assert.Equal((2, new Uri("http://b:2")), (error.Attempts, error.Address));
         Assert.Single(script.Sent.Select(static sent => sent.Header("Idempotency-Key")).Distinct());
         Assert.All(script.Sent, sent => Assert.Equal(key is null ? "15" : null, sent.Header("Idempotency-Lifetime")));
+    }
+
+    [Theory]
+    [InlineData(10, 2)]
+    [InlineData(0.5, 0.25)]
+    public async Task A_call_leaves_a_node_that_hangs_in_time(double timeout, double attempt)
+    {
+        Script script = new Script().Hangs().Answers(201);
+        using DiststoreClient client = script.Client(options =>
+        {
+            options.TimeProvider = _time;
+            options.Timeout = TimeSpan.FromSeconds(timeout);
+            options.FirstRetryDelay = options.MaxRetryDelay = TimeSpan.FromMilliseconds(100);
+        });
+
+        Task<WriteResult> put = client.PutAsync("k", "v");
+        await _time.FireAsync(TimeSpan.FromSeconds(attempt));
+        await _time.FireAsync(TimeSpan.FromMilliseconds(50));
+
+        Assert.True((await put).IsApplied);
+    }
+
+    [Fact]
+    public async Task Attempts_get_more_time_if_all_addresses_are_slow()
+    {
+        using DiststoreClient client = new Script().Hangs().Hangs().Hangs().Client(options =>
+        {
+            options.TimeProvider = _time;
+            options.Timeout = TimeSpan.FromSeconds(10);
+            options.FirstRetryDelay = options.MaxRetryDelay = TimeSpan.FromSeconds(2);
+        });
+
+        Task<DiststoreEntry?> get = client.GetAsync("k");
+        foreach (int seconds in new[] { 2, 1, 2, 1, 4 })
+        {
+            await _time.FireAsync(TimeSpan.FromSeconds(seconds));
+        }
+
+        Assert.Equal(3, (await Assert.ThrowsAsync<DiststoreUnavailableException>(() => get)).Attempts);
     }
 
     [Fact]
@@ -50,7 +89,7 @@ public sealed partial class RetryTests
 
         Task<WriteResult> put = client.PutAsync("k", "v");
         _time.JumpWall(TimeSpan.FromMinutes(1));
-        await _time.FireAsync(TimeSpan.FromSeconds(10));
+        await _time.FireAsync(TimeSpan.FromSeconds(2));
         Assert.Equal(1, (await Assert.ThrowsAsync<DiststoreOutcomeUnknownException>(() => put.WaitAsync(TimeSpan.FromSeconds(30)))).Attempts);
         Assert.Single(script.Sent);
     }
@@ -103,13 +142,13 @@ public sealed partial class RetryTests
             .Client(options =>
             {
                 options.TimeProvider = _time;
-                options.Timeout = TimeSpan.FromSeconds(5);
+                options.Timeout = TimeSpan.FromSeconds(1.8);
                 options.FirstRetryDelay = options.MaxRetryDelay = TimeSpan.FromSeconds(2);
             });
 
         Task<DiststoreEntry?> get = client.GetAsync("k");
         await _time.FireAsync(TimeSpan.FromSeconds(1));
-        await _time.FireAsync(TimeSpan.FromSeconds(4));
+        await _time.FireAsync(TimeSpan.FromSeconds(0.8));
         var error = await Assert.ThrowsAsync<DiststoreUnavailableException>(() => get);
 
         Assert.Contains("wrong certificate", error.Message, StringComparison.Ordinal);

@@ -85,10 +85,12 @@ internal sealed partial class CallRunner : IDisposable
             (Failure Failure, Uri Address)? lastReason = null;
             var token = new CallToken();
             TimeSpan remaining = timeout;
+            TimeSpan attemptTime = GetAttemptTime(call, timeout);
+            int timeouts = 0;
             for (int attempt = 1; ; attempt++)
             {
                 int current = address;
-                TimeSpan limit = call.IsLongRunning || remaining < _options.AttemptTimeout ? remaining : _options.AttemptTimeout;
+                TimeSpan limit = remaining < attemptTime ? remaining : attemptTime;
                 (ParsedResponse<T> result, Failure? failure, int status) =
                     await TryAsync(call, token, current, limit, parse, cancellation).ConfigureAwait(false);
                 if (failure is null)
@@ -112,6 +114,9 @@ internal sealed partial class CallRunner : IDisposable
                     await Task.Delay(delay, Time, cancellation).ConfigureAwait(false);
                     remaining = timeout - clock.Elapsed;
 
+                    // If all addresses are slow, the cause can be a slow network or a large value.
+                    attemptTime *= failure.IsLate && ++timeouts % _endpoints.Count == 0 ? 2 : 1;
+
                     // A shorter attempt would time out at once, and the outcome of a write would be unknown.
                     if (remaining >= Backoff.Min)
                     {
@@ -120,7 +125,7 @@ internal sealed partial class CallRunner : IDisposable
                 }
 
                 // The last attempt gets only the remaining time. If it timed out, an earlier failure says more.
-                bool isCutShort = limit < _options.AttemptTimeout && failure.IsLate;
+                bool isCutShort = limit < attemptTime && failure.IsLate;
                 (failure, Uri failedAt) = (isCutShort || isOutweighed) && lastReason is { } earlier ? earlier : (failure, _endpoints[current]);
                 LogFailure(call.Operation, attempt, failedAt, failure.Text);
                 operation.Ended(failedAt, failure.Status, failure.ErrorType, failure.Text);
@@ -195,6 +200,12 @@ internal sealed partial class CallRunner : IDisposable
 
     // Indicates whether another address may succeed.
     public static bool IsTransient(FailureKind kind) => kind is FailureKind.NotSent or FailureKind.NothingDone or FailureKind.Unknown;
+
+    // An early end helps only if the call can then go to another address.
+    private TimeSpan GetAttemptTime(Call call, TimeSpan timeout) =>
+        call.IsLongRunning || !CanRetry(call, FailureKind.Unknown) ? timeout
+        : _endpoints.Count > 1 && timeout / 2 < _options.AttemptTimeout ? timeout / 2
+        : _options.AttemptTimeout;
 
     private static bool CanRetry(Call call, FailureKind kind) => kind switch
     {

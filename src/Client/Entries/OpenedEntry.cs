@@ -18,7 +18,7 @@ public sealed class OpenedEntry : IAsyncDisposable, IDisposable
     public EntryInfo Info { get; }
 
     /// <summary>
-    /// The value or range. If the connection fails or is idle for <see cref="DiststoreClientOptions.AttemptTimeout"/>,
+    /// The value or range. If the connection fails or is idle for <see cref="DiststoreClientOptions.Timeout"/>,
     /// a read throws an <see cref="IOException"/>. To continue, open a <see cref="ValueRange"/> from there.
     /// </summary>
     public Stream Content { get; }
