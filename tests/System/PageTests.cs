@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Globalization;
 using System.Text.RegularExpressions;
 using Deque.AxeCore.Commons;
@@ -29,6 +30,27 @@ public sealed class PageTests(PageTests.Machine machine) : IClassFixture<PageTes
         await page.GetByRole(AriaRole.Region, new() { Name = "Keys" }).GetByRole(AriaRole.Link, new() { Name = "ä b" }).WaitForAsync();
         await page.GetByRole(AriaRole.Region, new() { Name = "Live changes" }).GetByText("new/ä b").WaitForAsync();
         Assert.Equal("hello", (await machine.Api.ReadStrongAsync("new/ä b")).Text);
+        await page.CloseAsync();
+    }
+
+    [SkippableFact, Trait("Category", "long")]
+    public async Task The_overview_can_be_left_and_the_editor_keeps_mixed_line_ends()
+    {
+        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        await machine.Api.PutUntilDoneAsync("mixed", "one\r\ntwo\nthree\r\nfour\rfive", machine.Cluster.Tails);
+        IPage page = await machine.OpenAsync("");
+        var errors = new ConcurrentQueue<string>();
+        page.PageError += (_, error) => errors.Enqueue(error);
+        await page.Locator(".line canvas").First.WaitForAsync();
+
+        await page.EvaluateAsync("location.hash = '#/keys?key=mixed'");
+        await page.GetByRole(AriaRole.Button, new() { Name = "Edit" }).ClickAsync();
+        await page.GetByRole(AriaRole.Textbox, new() { Name = "Value", Exact = true }).FillAsync("ONE\ntwo\nnew\nthree\nfour\nfive");
+        await page.GetByRole(AriaRole.Button, new() { Name = "Save" }).ClickAsync();
+        await page.GetByRole(AriaRole.Button, new() { Name = "Edit" }).WaitForAsync();
+
+        Assert.Equal("ONE\r\ntwo\nnew\r\nthree\r\nfour\rfive", (await machine.Api.ReadStrongAsync("mixed")).Text);
+        Assert.Empty(errors);
         await page.CloseAsync();
     }
 

@@ -23,7 +23,7 @@ export function HotKeys({ cluster, limit }) {
           ({ key, readsPerSecond, nodes: holders }) => html`
           <tr key=${key}>
             <td class="key"><a href=${`#/keys?key=${encodeURIComponent(key)}`} title=${key}>${key}</a></td>
-            <td class="rate"><meter min="0" max=${highest} value=${readsPerSecond} aria-hidden="true"></meter>${rate(readsPerSecond)}</td>
+            <td class="rate"><meter min="0" max=${highest} value=${readsPerSecond} aria-hidden="true"></meter>${rate(readsPerSecond)}/s</td>
             <td><${Holders} nodes=${nodes} holders=${holders} partition=${partition} /></td>
           </tr>`,
         )}

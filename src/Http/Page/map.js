@@ -18,7 +18,7 @@ export function ClusterMap({ cluster, activity }) {
     ...[...processes.keys()].filter(name => processes.get(name).kind === 'gateway'),
   ];
   const isNarrow = width < 560; // then the masters stand one above the other
-  const height = ring.length === 0 && !isNarrow ? 170 : isNarrow ? 440 : 330;
+  const height = isNarrow ? 440 : ring.length <= 2 ? 170 : 330; // two nodes stand left and right of the masters
   const places = new Map([...placeMasters(masters, width, height, isNarrow), ...placeRing(ring, width, height, isNarrow)]);
   const loudest = Math.max(1, ...ring.map(name => processes.get(name)?.hitsPerSecond ?? 0));
   const isCrowded = places.get(ring[0])?.room < labelRoom;

@@ -48,7 +48,8 @@ function Line({ of, highest, onPoint }) {
       [[], []],
       box.current,
     );
-    const observer = new ResizeObserver(() => plot.current.setSize({ width: box.current.clientWidth, height: box.current.clientHeight }));
+    // The element is removed before this effect ends, and the observer reports that too.
+    const observer = new ResizeObserver(([{ target }]) => plot.current.setSize({ width: target.clientWidth, height: target.clientHeight }));
     observer.observe(box.current);
     return () => {
       observer.disconnect();

@@ -1,4 +1,4 @@
-// The first page: how things stand, the cluster, the numbers that matter, hot keys and events.
+// The first page: how things stand, the cluster and its events, hot keys, and the numbers that matter.
 
 import { html } from './vendor.js';
 import { processesOf, useFeed } from './feeds.js';
@@ -24,7 +24,11 @@ export function Overview({ cluster, activity }) {
         <p class="hint">The size of a node shows how many reads it answers itself.</p>
         <${ClusterMap} cluster=${cluster} activity=${activity} />
       </section>
-      <${Numbers} />
+      <section class="card">
+        <h2><a href="#/events">Events</a></h2>
+        <p class="hint">What changed, and why.</p>
+        <${NewestEvents} feed=${events} limit=${6} />
+      </section>
     </div>
     <div class="row">
       <section class="card">
@@ -32,11 +36,7 @@ export function Overview({ cluster, activity }) {
         <p class="hint">The more often a key is read, the more nodes hold it.</p>
         <${HotKeys} cluster=${cluster} limit="8" />
       </section>
-      <section class="card">
-        <h2><a href="#/events">Events</a></h2>
-        <p class="hint">What changed, and why.</p>
-        <${NewestEvents} feed=${events} limit=${6} />
-      </section>
+      <${Numbers} />
     </div>
     <${Nodes} cluster=${cluster} activity=${activity} />`;
 }

@@ -33,7 +33,7 @@ export function situationOf(cluster, activity, events = []) {
   const news = takeover ? `${takeover.text} ${since(takeover.time)} ago. ` : '';
   if (secondary && cluster.failoverPossible) {
     const others = cluster.nodes.length - 2;
-    const copies = others > 0 ? ` ${others === 1 ? 'One more node keeps' : `${others} more nodes keep`} copies of what they are asked for.` : '';
+    const copies = others > 0 ? ` ${others === 1 ? 'One more node keeps' : `${others} more nodes keep`} copies of the keys that clients read.` : '';
     const slow = activity?.processes.filter(process => isSlow(process) && [primary, secondary].includes(process.name)) ?? [];
     const disks = slow.map(({ name, disk }) => ` The disk of ${name} is slow: fsyncs take up to ${milliseconds(disk.fsyncP99Ms)}.`).join('');
     return {

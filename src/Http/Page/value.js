@@ -39,7 +39,6 @@ async function read(key) {
     isOld,
     size,
     text,
-    hasCrLf: /\r\n/.test(text) && !/(^|[^\r])\n/.test(text),
     etag: response.headers.get('ETag'),
     expiresIn: expiresIn === null ? null : Math.ceil(Number(expiresIn)),
   };
@@ -54,6 +53,15 @@ function textOf(data, type, isWhole) {
   } catch {
     return null;
   }
+}
+
+// A text field returns only line feeds. A line gets the end that it had, and a changed one the end of the line at its place.
+function withLineEndsOf(original, edited) {
+  const lines = [...original.matchAll(/([^\r\n]*)(\r\n?|\n|$)/g)].filter(([, , end]) => end);
+  const ends = Map.groupBy(lines.toReversed(), ([, line]) => line);
+  const parts = edited.split(/\r\n?|\n/);
+  const endOf = (line, index) => (ends.get(line)?.pop() ?? lines[index] ?? lines.at(-1))?.[2] ?? '\n';
+  return parts.map((line, index) => (index < parts.length - 1 ? line + endOf(line, index) : line)).join('');
 }
 
 function problemWith(text, type) {
@@ -129,8 +137,7 @@ export function Value({ name, canWrite, onChanged, onClosed }) {
     attempt(async () => {
       const problem = problemWith(draft.text, draft.type);
       if (problem) throw problem;
-      // A text field returns only line feeds.
-      const text = value.hasCrLf ? draft.text.replace(/\r?\n/g, '\r\n') : draft.text;
+      const text = withLineEndsOf(value.text ?? '', draft.text);
       await save(name, { ...draft, text }, etag ? { 'If-Match': etag } : { 'If-None-Match': '*' });
       setDraft(null);
       setNewer(null);
