@@ -15,25 +15,21 @@ public sealed partial class HouseRulesTests
     private static readonly Dictionary<string, string[]> Arrows = new(StringComparer.Ordinal)
     {
         ["Core"] = [],
-        ["Connections"] = ["Http"],
-        ["Files"] = [],
-        ["Storage"] = ["Core", "Files"],
+        ["Storage"] = ["Core"],
         ["Contracts"] = ["Core"],
         ["Http"] = ["Core"],
-        ["Logging"] = [],
         ["Client"] = [],
         ["Extensions"] = ["Client"],
         ["Aspire"] = [],
         ["AspNetCore"] = ["Extensions"],
         ["FusionCache"] = ["Client"],
         ["Testing"] = ["Client", "Core", "Http"],
-        ["Cli"] = ["Client", "Files"],
-        ["Settings"] = ["Connections", "Http"],
+        ["Cli"] = ["Client"],
+        ["Daemon"] = ["Http"],
         ["Grains"] = ["Core", "Contracts"],
         ["Hosting"] = ["Core", "Grains", "Http", "Storage"],
-        ["Voters"] = ["Connections", "Core", "Logging", "Settings"],
-        ["Gateway"] = ["Connections", "Core", "Contracts", "Http", "Logging", "Settings"],
-        ["Silo"] = ["Connections", "Core", "Storage", "Contracts", "Http", "Grains", "Hosting", "Logging", "Settings", "Voters"],
+        ["Gateway"] = ["Core", "Contracts", "Daemon", "Http"],
+        ["Silo"] = ["Core", "Storage", "Contracts", "Daemon", "Http", "Grains", "Hosting"],
     };
 
     // Attributes and generated code for serialization, logging's interface, hashes, and analyzers; nothing that does I/O.
@@ -78,6 +74,8 @@ public sealed partial class HouseRulesTests
             // The client cannot reference Core, but its near cache must follow the same rules.
             .Where(path => path.StartsWith("..", StringComparison.Ordinal) && !(Short(project).EndsWith("Diststore.Client.csproj", StringComparison.Ordinal)
                 && path.Split(';').All(static file => file.StartsWith("../Core/Caching/", StringComparison.Ordinal))))
+            // The command line does not ship the store's engine.
+            .Where(static path => path != "../Storage/Files/FileStatus.cs")
             .Select(path => $"{Short(project)}: {path}")));
 
     [Fact]

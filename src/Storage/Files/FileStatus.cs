@@ -6,7 +6,7 @@ namespace Diststore.Files;
 /// <param name="User">User id of the owner.</param>
 /// <param name="Group">Group id.</param>
 /// <param name="IsRegular">True for a regular file; false for a directory, device, pipe or link.</param>
-public readonly partial record struct FileStatus(int User, int Group, bool IsRegular)
+internal readonly partial record struct FileStatus(int User, int Group, bool IsRegular)
 {
     private const int CurrentDirectory = -100; // AT_FDCWD
     private const int NoFollow = 0x100; // AT_SYMLINK_NOFOLLOW
