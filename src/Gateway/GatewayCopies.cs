@@ -15,7 +15,7 @@ internal sealed record GatewayCopies(CopyCache? Cache, string Name, TimeSpan Bou
 
     /// <summary>Creates the copies according to the settings.</summary>
     public static GatewayCopies Of(GatewaySettings settings, TimeProvider time) => new(
-        settings.CopiesMaxBytes == 0 ? null : new CopyCache(settings.CopiesMaxBytes, settings.CopiesTimeToLive, time),
+        settings.CopiesMaxBytes == 0 ? null : new CopyCache(settings.CopiesMaxBytes, NodeSettings.CopiesTimeToLive, time),
         settings.NodeName,
         settings.MaxStaleness);
 

@@ -27,7 +27,7 @@ IConfiguration configuration;
 string? warning;
 try
 {
-    if (Printout.Of(args, GatewaySettingsTable.All, static rest => GatewaySettings.Read(rest).Settings) is { } text)
+    if (Printout.Of(args, GatewaySettings.Table.All, static rest => GatewaySettings.Read(rest).Settings) is { } text)
     {
         output.WriteLine(text);
         return 0;

@@ -23,7 +23,7 @@ using var output = LineOutput.ToStandardOutput();
 using Meter version = ProductVersion.CreateMeter();
 try
 {
-    if (Printout.Of(args, SettingsTable.All, static rest => SettingsReader.Read(rest).Nodes[0]) is { } text)
+    if (Printout.Of(args, SettingsReader.Table.All, static rest => SettingsReader.Read(rest).Nodes[0]) is { } text)
     {
         output.WriteLine(text);
         return 0;
@@ -49,12 +49,7 @@ try
     await using var nodes = new NodeGroup(options, logs, clustering, output);
     Task report = ServiceReport.RunAsync(() => nodes.State, nodes.IsAliveAsync, TimeProvider.System, signals.Stop);
     await nodes.StartAsync(signals.Stop);
-    output.WriteLine(StartupBanner.Text(options.Nodes));
-    foreach (string warning in new[] { options.Warning, options.Nodes[0].OpenPortsWarning }.OfType<string>())
-    {
-        output.WriteLine($"Warning: {warning}");
-    }
-
+    output.WriteLine(StartupBanner.Text(options));
     await nodes.RunAsync(signals.Stop);
     await report;
     return 0;

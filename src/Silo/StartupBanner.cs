@@ -6,12 +6,18 @@ namespace Diststore.Silo;
 /// <summary>The texts that the process prints after its start, and for <c>--help</c> and <c>--version</c>.</summary>
 internal static class StartupBanner
 {
-    public static string Text(IReadOnlyList<SiloSettings> nodes)
+    public static string Text(StartupOptions options)
     {
+        IReadOnlyList<SiloSettings> nodes = options.Nodes;
         SiloSettings first = nodes[0];
         int width = nodes.Max(static node => node.NodeName.Length);
         bool onDisk = first.Durability == DataDurability.Fsync;
         var text = new StringBuilder();
+        foreach (string warning in new[] { options.Warning, first.OpenPortsWarning }.OfType<string>())
+        {
+            text.AppendLine($"Warning: {warning}");
+        }
+
         string count = nodes.Count == 1 ? "1 node" : $"{nodes.Count} nodes";
         text.AppendLine($"Diststore {ProductVersion.Text}: {count} of cluster '{first.ClusterId}'{(onDisk ? "" : ", data in memory")}");
         foreach (SiloSettings node in nodes)
@@ -25,6 +31,7 @@ internal static class StartupBanner
         text.AppendLine($"  {curl} -d key=hello -d value=world {first.Url}/");
         text.AppendLine($"  {curl} {nodes[nodes.Count > 1 ? 1 : 0].Url}/get/hello");
         text.AppendLine($"  {curl} {nodes[^1].Url}/v1/cluster");
+        text.AppendLine($"Open {first.Url}/ in a browser to see the cluster.");
         text.Append("Ctrl-C stops.");
         return text.ToString();
     }
@@ -43,6 +50,6 @@ internal static class StartupBanner
           --gateway-key NAME  prints the Security:ClusterKey of the gateway NAME
           --voters REQUEST  shows or replaces the voters: show, new, add HOST..., remove HOST..., replace HOST HOST
           --version         prints the version
-        {SettingsReader.Help()}
+        {SettingsReader.Table.Help()}
         """;
 }

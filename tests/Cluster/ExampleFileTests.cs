@@ -13,15 +13,11 @@ public sealed partial class ExampleFileTests
     public void It_contains_every_setting_with_its_description()
     {
         string text = Text();
-        Assert.All(SettingsTable.All, setting =>
+        Assert.All(SettingsReader.Table.All, setting =>
         {
-            Assert.True(SettingNotes.All.ContainsKey(setting.Name), $"{nameof(SettingNotes)} has no description of {setting.Name}");
-            Assert.Contains(SettingNotes.All[setting.Name], text, StringComparison.Ordinal);
+            Assert.Contains(setting.Declared.Text, text, StringComparison.Ordinal);
             Assert.Contains($"\"{setting.Name.Split(':', 2)[1]}\": ", text, StringComparison.Ordinal);
         });
-
-        // There are no descriptions of removed settings.
-        Assert.Empty(SettingNotes.All.Keys.Except(SettingsTable.All.Select(static setting => setting.Name)));
     }
 
     [Fact]
@@ -37,9 +33,9 @@ public sealed partial class ExampleFileTests
     {
         string all = CommentedOut().Replace(Text(), "$1");
         IConfiguration configuration = Parse(all);
-        Assert.InRange(Given(configuration).Count(), 25, SettingsTable.All.Count);
+        Assert.InRange(Given(configuration).Count(), 25, SettingsReader.Table.All.Count);
         SiloSettings node = Assert.Single(SettingsReader.Read(configuration, null));
-        Assert.Equal(new SiloSettings { AllowedHosts = node.AllowedHosts, Tokens = node.Tokens, DataPath = node.DataPath, VoterPath = node.VoterPath }, node);
+        Assert.Equal(new SiloSettings { AllowedHosts = node.AllowedHosts, Tokens = node.Tokens, DataPath = node.DataPath }, node);
     }
 
     [Fact]
@@ -62,7 +58,7 @@ public sealed partial class ExampleFileTests
     private static string Text(params string[] given) => Print([ExampleFile.Argument, .. given])!;
 
     private static string? Print(params string[] arguments) =>
-        Printout.Of(arguments, SettingsTable.All, static rest => SettingsReader.Read(rest).Nodes[0]);
+        Printout.Of(arguments, SettingsReader.Table.All, static rest => SettingsReader.Read(rest).Nodes[0]);
 
     private static IEnumerable<string> Given(IConfiguration configuration) =>
         configuration.AsEnumerable().Where(static pair => pair.Value is { Length: > 0 }).Select(static pair => pair.Key);

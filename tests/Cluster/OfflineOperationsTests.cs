@@ -15,10 +15,10 @@ public sealed class OfflineOperationsTests : IDisposable
     public OfflineOperationsTests()
     {
         string data = Path.Combine(_folder.Path, "data");
-        _settings = new SiloSettings { NodeName = "a", Join = ["127.0.0.1"], DataPath = data, VoterPath = Path.Combine(data, "voter") };
+        _settings = new SiloSettings { NodeName = "a", Join = ["127.0.0.1"], DataPath = data };
     }
 
-    private string FirstView => Path.Combine(_settings.VoterPath!, "first-view.json");
+    private string FirstView => Path.Combine(_settings.VoterPath, "first-view.json");
 
     public void Dispose() => _folder.Dispose();
 

@@ -19,7 +19,7 @@ public sealed class SettingsTests
         Assert.Empty(node.Join);
         Assert.Equal(
             (true, "239.192.74.1", 4983, 100),
-            (node.MulticastEnabled, node.MulticastGroup.ToString(), node.MulticastPort, node.WhoHasTimeout.TotalMilliseconds));
+            (node.MulticastEnabled, node.MulticastGroup.ToString(), node.MulticastPort, node.WhoHasMilliseconds));
         Assert.Equal((4 << 20, 256L << 20, 1), (node.MaxValueBytes, node.CopiesMaxBytes, node.MinInSync));
         Assert.Equal((DataDurability.Fsync, 0L, 64L << 20), (node.Durability, node.DataMaxBytes, node.DataCacheBytes));
         Assert.Equal(Path.Combine(Environment.CurrentDirectory, "data", node.NodeName), node.DataPath);
@@ -156,14 +156,15 @@ public sealed class SettingsTests
     [Fact]
     public void Each_setting_accepts_its_bounds()
     {
-        Setting<SiloSettings>[] bounded = [.. SettingsTable.All.Where(static setting => setting.Bounds.Length > 0)];
+        Setting<SiloSettings>[] bounded = [.. SettingsReader.Table.All.Where(static setting => setting.Declared.Bounds.Count > 0)];
         foreach (Setting<SiloSettings> setting in bounded)
         {
-            Assert.All(setting.Bounds, value => Assert.True(setting.TryTake(new SiloSettings(), value), $"{setting.Name}={value}"));
+            Assert.All(setting.Declared.Bounds, value => Assert.True(setting.TryTake(new SiloSettings(), value), $"{setting.Name}={value}"));
         }
 
         // Other tests start processes with these values.
-        Assert.Equal(SettingBounds.Silo, bounded.Select(static setting => (setting.Name, setting.Bounds[0], setting.Bounds[1])));
+        Assert.Equal(
+            SettingBounds.Silo.Order(), bounded.Select(static setting => (setting.Name, setting.Declared.Bounds[0], setting.Declared.Bounds[1])).Order());
 
         Assert.All(["00:00:00.049", "1.00:00:00.001"], value => Assert.Throws<ConfigurationException>(() => Read(("Copies:MaxStaleness", value))));
     }
@@ -210,11 +211,11 @@ public sealed class SettingsTests
     [Fact]
     public void Help_lists_every_setting_with_its_exact_name() =>
         Assert.All(
-            SettingsTable.All,
+            SettingsReader.Table.All,
             static setting => Assert.Contains($"--Diststore:{setting.Name} ", StartupBanner.Help(), StringComparison.Ordinal));
 
     [Fact]
-    public void The_documentation_lists_every_setting() => SettingsDocument.Check("Nodes", SettingsTable.All);
+    public void The_documentation_lists_every_setting() => SettingsDocument.Check("Nodes", SettingsReader.Table.All);
 
     [Fact]
     public void An_error_does_not_contain_the_secret() =>

@@ -33,7 +33,7 @@ internal sealed class VoterGroup : IAsyncDisposable
         Address = IPAddress.Parse(Address),
         Join = [.. _ports.Select(port => string.Create(CultureInfo.InvariantCulture, $"{Host}:{port}"))],
         VoterPort = _ports[number],
-        VoterPath = Path.Combine(_folder.Path, $"{number}"),
+        DataPath = Path.Combine(_folder.Path, $"{number}"),
         ClusterKeys = _keys,
     };
 
@@ -84,7 +84,7 @@ internal sealed class VoterGroup : IAsyncDisposable
         _voters[number] = null;
         if (losesDisk)
         {
-            Directory.Delete(SettingsOf(number).VoterPath!, recursive: true);
+            Directory.Delete(SettingsOf(number).VoterPath, recursive: true);
         }
     }
 

@@ -47,7 +47,7 @@ public sealed class VoterProcessTests
         });
 
         DateTime[] WriteTimes() => [.. Enumerable.Range(0, 3)
-            .SelectMany(number => Directory.GetFiles(voters.SettingsOf(number).VoterPath!).Order(StringComparer.Ordinal))
+            .SelectMany(number => Directory.GetFiles(voters.SettingsOf(number).VoterPath).Order(StringComparer.Ordinal))
             .Select(File.GetLastWriteTimeUtc)];
     }
 
@@ -105,7 +105,7 @@ public sealed class VoterProcessTests
         string[] join = [.. voters.SettingsOf(0).Join];
         await PutAsync(voters.Register(), "old");
         await StopAllAsync();
-        var copies = Enumerable.Range(0, 2).SelectMany(number => Directory.GetFiles(voters.SettingsOf(number).VoterPath!))
+        var copies = Enumerable.Range(0, 2).SelectMany(number => Directory.GetFiles(voters.SettingsOf(number).VoterPath))
             .ToDictionary(static file => file, File.ReadAllBytes);
         await Task.WhenAll(Enumerable.Range(0, 3).Select(number => voters.StartAsync(number)));
         await PutAsync(voters.Register(), "newer");
@@ -124,7 +124,7 @@ public sealed class VoterProcessTests
         await Eventually.TrueAsync("it has its place", async () => (await voters.Register(0).GetAsync()).Voters is { Leaving: [], Number: > 1 });
         await StopAllAsync();
         Restore(0);
-        Directory.Delete(voters.SettingsOf(1).VoterPath!, recursive: true);
+        Directory.Delete(voters.SettingsOf(1).VoterPath, recursive: true);
         await voters.StartAsync(2, joins: false);
         await voters.StartAsync(1, joins: false);
         await FailsAsync(() => voters.JoinAsync(0, join), "; run 'diststore voters new'; these lost their folder or were restored");
@@ -132,7 +132,7 @@ public sealed class VoterProcessTests
         Task StopAllAsync() => Task.WhenAll(Enumerable.Range(0, 3).Select(number => voters.StopAsync(number)));
         void Restore(int number)
         {
-            foreach (string file in Directory.GetFiles(voters.SettingsOf(number).VoterPath!))
+            foreach (string file in Directory.GetFiles(voters.SettingsOf(number).VoterPath))
             {
                 File.WriteAllBytes(file, copies[file]);
             }
@@ -282,7 +282,7 @@ public sealed class VoterProcessTests
         // If the others of its cluster are gone, it says so instead of waiting for them without a word.
         await Task.WhenAll(Enumerable.Range(0, 3).Select(number => others.StopAsync(number)));
         string[] join = [.. settings.Join.Take(2), others.SettingsOf(2).Join[2]];
-        await FailsAsync(() => others.JoinAsync(2, join), "delete the folder of Cluster:VoterPath");
+        await FailsAsync(() => others.JoinAsync(2, join), "delete the folder voter in Data:Path");
     }
 
     [Fact]

@@ -61,14 +61,15 @@ public sealed class GatewaySettingsTests
     [Fact]
     public void Each_setting_accepts_its_bounds()
     {
-        Setting<GatewaySettings>[] bounded = [.. GatewaySettingsTable.All.Where(static setting => setting.Bounds.Length > 0)];
+        Setting<GatewaySettings>[] bounded = [.. GatewaySettings.Table.All.Where(static setting => setting.Declared.Bounds.Count > 0)];
         foreach (Setting<GatewaySettings> setting in bounded)
         {
-            Assert.All(setting.Bounds, value => Assert.True(setting.TryTake(new GatewaySettings(), value), $"{setting.Name}={value}"));
+            Assert.All(setting.Declared.Bounds, value => Assert.True(setting.TryTake(new GatewaySettings(), value), $"{setting.Name}={value}"));
         }
 
         // Other tests start processes with these values.
-        Assert.Equal(SettingBounds.Gateway, bounded.Select(static setting => (setting.Name, setting.Bounds[0], setting.Bounds[1])));
+        Assert.Equal(
+            SettingBounds.Gateway.Order(), bounded.Select(static setting => (setting.Name, setting.Declared.Bounds[0], setting.Declared.Bounds[1])).Order());
     }
 
     [Theory]
@@ -96,10 +97,10 @@ public sealed class GatewaySettingsTests
     [Fact]
     public void The_example_file_contains_every_setting_with_its_description()
     {
-        string text = Printout.Of([ExampleFile.Argument], GatewaySettingsTable.All, static _ => new GatewaySettings())!;
-        Assert.All(GatewaySettingsTable.All, setting =>
+        string text = Printout.Of([ExampleFile.Argument], GatewaySettings.Table.All, static _ => new GatewaySettings())!;
+        Assert.All(GatewaySettings.Table.All, setting =>
         {
-            Assert.Contains(SettingNotes.All[setting.Name], text, StringComparison.Ordinal);
+            Assert.Contains(setting.Declared.Text, text, StringComparison.Ordinal);
             Assert.Contains($"\"{setting.Name.Split(':', 2)[1]}\": ", text, StringComparison.Ordinal);
         });
     }
@@ -107,11 +108,11 @@ public sealed class GatewaySettingsTests
     [Fact]
     public void Help_names_each_setting_as_it_has_to_be_written() =>
         Assert.All(
-            GatewaySettingsTable.All,
+            GatewaySettings.Table.All,
             static setting => Assert.Contains($"--Diststore:{setting.Name} ", GatewaySettings.Help(), StringComparison.Ordinal));
 
     [Fact]
-    public void The_documentation_lists_every_setting() => SettingsDocument.Check("Gateways", GatewaySettingsTable.All);
+    public void The_documentation_lists_every_setting() => SettingsDocument.Check("Gateways", GatewaySettings.Table.All);
 
     private static GatewaySettings Good(params string[] settings) => GatewaySettings.Read(Configuration(settings));
 

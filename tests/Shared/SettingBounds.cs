@@ -21,11 +21,9 @@ internal static class SettingBounds
         ("Masters:MinInSync", "1", "2"),
         ("Masters:TombstoneRetention", "00:00:01", "366.00:00:00"),
         ("Masters:RestartGrace", "00:00:00", "1.00:00:00"),
-        ("Masters:SyncRetention", "00:00:01", "366.00:00:00"),
         ("Masters:IdempotencyRetention", "00:00:01", "1.00:00:00"),
         ("Masters:ReplyTimeout", "00:00:00.05", "00:00:04"),
         ("Copies:MaxBytes", "1 MiB", "1024 GiB"),
-        ("Copies:TimeToLive", "00:00:00.001", "366.00:00:00"),
         ("Copies:MaxStaleness", "00:00:00.05", "1.00:00:00"),
         ("Limits:MaxValueBytes", "1", "64 MiB"),
         ("Limits:MaxConnections", "1", "1000000"),
@@ -38,7 +36,7 @@ internal static class SettingBounds
         ("Http:Port", "0", "65535"),
         ("Https:Port", "0", "65535"),
         ("Copies:MaxBytes", "0", "1024 GiB"),
-        .. Silo.Where(static setting => setting.Name is "Copies:TimeToLive" or "Copies:MaxStaleness"
+        .. Silo.Where(static setting => setting.Name is "Copies:MaxStaleness"
             || setting.Name.StartsWith("Limits:", StringComparison.Ordinal)),
     ];
 }

@@ -11,6 +11,7 @@ internal static class SettingsDocument
 
     /// <summary>Checks the first table below a heading.</summary>
     public static void Check<T>(string heading, IEnumerable<Setting<T>> settings)
+        where T : new()
     {
         string file = Find();
         List<string> lines = [.. File.ReadAllLines(file)];
@@ -20,7 +21,7 @@ internal static class SettingsDocument
         [
             "| setting | default | value | |",
             "| --- | --- | --- | --- |",
-            .. settings.GroupBy(static setting => setting.Name.Split(':')[0]).SelectMany(static section => section).Select(Row),
+            .. settings.Select(Row),
         ];
         if (!string.IsNullOrEmpty(Environment.GetEnvironmentVariable(Record)))
         {
@@ -33,8 +34,9 @@ internal static class SettingsDocument
 
     private static bool IsRow(string line) => line.StartsWith('|');
 
-    private static string Row<T>(Setting<T> setting) =>
-        $"| `{setting.Name}` | {setting.Default} | {setting.Takes} | {SettingNotes.All[setting.Name].Replace("|", "\\|", StringComparison.Ordinal)} |";
+    private static string Row<T>(Setting<T> setting)
+        where T : new() =>
+        $"| `{setting.Name}` | {setting.Default} | {setting.Declared.Takes.Replace("|", "\\|", StringComparison.Ordinal)} | {setting.Declared.Text} |";
 
     private static string Find()
     {

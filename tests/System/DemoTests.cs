@@ -35,6 +35,8 @@ public sealed partial class DemoTests
             Eventually.Timeout,
             () => demo.Tail());
         Assert.All(Enumerable.Range(1, 3), number => Assert.Contains($"node-{number}", demo.Output, StringComparison.Ordinal));
+        await Eventually.TrueAsync(() => demo.Output.Contains($"Open http://127.0.0.1:{port}/ in a browser", StringComparison.Ordinal));
+        Assert.DoesNotContain(" info: ", demo.Output, StringComparison.Ordinal);
 
         foreach (string line in lines)
         {

@@ -87,7 +87,7 @@ public sealed partial class Node : IDiststore, INodeAccess, IPeer
             Fail = reason => FailOnScheduler(() => OnFailure(reason)),
         };
         _channel = new DatagramChannel(settings.Name, settings.ClusterKeys, transport);
-        _copies = new CopyCache(settings.CopiesMaxBytes, settings.CopiesTimeToLive, time);
+        _copies = new CopyCache(settings.CopiesMaxBytes, NodeSettings.CopiesTimeToLive, time);
 
         // The parts call each other in cycles. These callbacks close them, and run only after this constructor.
         _locals = new LocalOnlyEntries(_context) { OnReportNeeded = RefreshNow };

@@ -7,7 +7,7 @@ public static class NodeNames
     public const int MaxLength = 64;
 
     /// <summary>Describes a valid name.</summary>
-    public static readonly string Format = $"1 to {MaxLength} letters, digits, dots, dashes or underscores, not dots alone";
+    public const string Format = "1 to 64 letters, digits, dots, dashes or underscores, not dots alone";
 
     /// <summary>Returns whether this is a valid name.</summary>
     public static bool IsValid(string name)

@@ -56,7 +56,7 @@ public sealed record NodeSettings
     public long CopiesMaxBytes { get; init; } = 256L << 20;
 
     /// <summary>How long a copy is kept at most.</summary>
-    public TimeSpan CopiesTimeToLive { get; init; } = TimeSpan.FromMinutes(5);
+    public static TimeSpan CopiesTimeToLive { get; } = TimeSpan.FromMinutes(5);
 
     /// <summary>The maximum age of the result of a normal read.</summary>
     public TimeSpan MaxStaleness { get; init; } = TimeSpan.FromSeconds(1);

@@ -194,7 +194,7 @@ internal sealed class Proposer(VoterContext context, Voter own)
         bool isAlone = found.All(info => info is null || info.Id == id);
         if (_foreign.Length > 0 && isAlone)
         {
-            throw new RegisterUnavailableException(ForeignText + "; to join that one, delete the folder of Cluster:VoterPath on this node");
+            throw new RegisterUnavailableException(ForeignText + "; to join that one, delete the folder voter in Data:Path on this node");
         }
     }
 

@@ -5,138 +5,109 @@ using Diststore.Core.Nodes;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
-using static Diststore.Settings.SettingValues;
 
 namespace Diststore.Settings;
 
-/// <summary>The settings that nodes and gateways share. Each program has a table with its own ones.</summary>
+#pragma warning disable CS1591 // The declaration of a setting describes it.
+
+/// <summary>The settings that nodes and gateways share. The derived class of each program declares the abstract ones, and its own.</summary>
 public abstract record CommonSettings
 {
-    /// <summary>The upper bound of memory settings, in bytes. It catches typing errors.</summary>
-    public const long MostMemoryBytes = 1L << 40;
+    /// <summary>The purpose of <see cref="HttpPort"/>.</summary>
+    protected const string HttpPortText = "The port of the HTTP API without TLS.";
+
+    /// <summary>The purpose of <see cref="HttpsPort"/>.</summary>
+    protected const string HttpsPortText = "The port of the HTTP API with TLS. Used with Https:CertificateFile.";
+
+    /// <summary>The purpose of the cluster key.</summary>
+    protected const string ClusterKeyText =
+        "The secret that nodes and gateways need to connect to each other. Required unless Node:Address is on loopback.";
 
     private const string Section = CommandLine.Section;
 
-    /// <summary>
-    /// The name in responses. By default the full host name, because the first part may not be unique.
-    /// </summary>
+    // The default is the full host name, because its first part may not be unique.
+    [Setting("Node:Name", "Unique in the cluster, and the same after every restart. Responses carry it.",
+        Default = "host name", Takes = NodeNames.Format, Parser = nameof(ParseName))]
     public string NodeName { get; set; } = Dns.GetHostName();
 
-    /// <summary>The address to listen on.</summary>
-    public IPAddress Address { get; set; } = IPAddress.Loopback;
+    public abstract IPAddress Address { get; set; }
 
-    /// <summary>The port of the HTTP API.</summary>
-    public int HttpPort { get; set; }
+    public abstract int HttpPort { get; set; }
 
-    /// <summary>Whether the HTTP API is served without TLS.</summary>
+    public abstract int HttpsPort { get; set; }
+
+    public abstract long CopiesMaxBytes { get; set; }
+
+    [Setting("Http:Enabled", "If false, the HTTP API is served with TLS only.")]
     public bool HttpEnabled { get; set; } = true;
 
-    /// <summary>The port of the HTTP API with TLS.</summary>
-    public int HttpsPort { get; set; }
+    [Setting("Http:AllowedHosts", "Hosts that requests may name besides Node:Address; others get 421. Behind a proxy, add the public host.",
+        Default = "on loopback: localhost and Node:Name; else any", Takes = DiststoreHttpOptions.HostsFormat, Parser = nameof(ParseHosts))]
+    public IReadOnlyList<string>? AllowedHosts { get; set; }
 
-    /// <summary>The files of <see cref="Https"/>.</summary>
-    public TlsFiles HttpsFiles { get; set; } = TlsFiles.None;
+    [Setting("Https:CertificateFile", "Serves the HTTP API with TLS. Reloaded when it changes, like the next two.",
+        Takes = "a PEM file: the certificate, then its intermediate certificates")]
+    public string? CertificateFile { get; set; }
+
+    [Setting("Https:KeyFile", "Readable for the user of this process only. It can be the same file.",
+        Takes = "a PEM file with the key of Https:CertificateFile, without a passphrase")]
+    public string? KeyFile { get; set; }
+
+    [Setting("Https:ClientCaFile", "If set, HTTPS clients need a certificate of one of these CAs.", Takes = "a PEM file with one or more CAs")]
+    public string? ClientCaFile { get; set; }
+
+    [Setting("Cluster:Id", "The name of the cluster. All its nodes and gateways need the same one.", Takes = NodeNames.Format, Parser = nameof(ParseName))]
+    public string ClusterId { get; set; } = "diststore";
+
+    // A timer can run for at most 49 days, and some timers add up several of these bounds.
+    [TimeSetting("Copies:MaxStaleness", "00:00:00.05", "1.00:00:00",
+        "Reads return nothing older unless the request allows it. Use the same value on all nodes.")]
+    public TimeSpan MaxStaleness { get; set; } = TimeSpan.FromSeconds(1);
+
+    [SizeSetting("Limits:MaxValueBytes", "The largest value. Use the same limit on all nodes and gateways.", 1, DiststoreHttpOptions.MaxValueBytesUpperBound)]
+    public int MaxValueBytes { get; set; } = 4 << 20;
+
+    [NumberSetting("Limits:MaxConnections", 1, DiststoreHttpOptions.MaxConnectionsUpperBound,
+        "Above it, the connection that has been idle longest is closed. If none is idle, the new one is closed.")]
+    public int MaxConnections { get; set; } = 10_000;
+
+    [SizeSetting("Limits:MaxBytesInFlight",
+        "Memory for request bodies and for responses to slow clients, at least 4 times Limits:MaxValueBytes. Above it, requests get 503.",
+        DiststoreHttpOptions.BytesInFlightLowerBound, DiststoreHttpOptions.BytesInFlightUpperBound)]
+    public long MaxBytesInFlight { get; set; } = 256L << 20;
+
+    [NumberSetting("Limits:MaxStreams", 1, DiststoreHttpOptions.MaxStreamsUpperBound,
+        "Concurrent watchers of changes, at most half of Limits:MaxConnections. Above it, new ones get 503.")]
+    public int MaxStreams { get; set; } = 1000;
+
+    [Setting("Security:AllowInsecure", "If true, no cluster key is required.")]
+    public bool AllowInsecure { get; set; }
+
+    [Setting("Security:Tokens", "Bearer tokens that allow everything. Without any token, the API is open. Put them into a file, see next.",
+        Takes = "one or more bearer tokens without spaces, separated by commas", Parser = nameof(ParseTokens))]
+    public IReadOnlyList<string> Tokens { get; set; } = [];
+
+    [Setting("Security:TokensFile", "Bearer tokens with roles. Reloaded when it changes.",
+        Takes = "a file with a line for each token: 'NAME read|write|admin SHA256-OF-THE-TOKEN [KEY-PREFIX]'", Parser = nameof(OpenTokens))]
+    public TokensFile? TokensFile { get; set; }
+
+    [Setting("Security:AuditWrites", "If true, the log has a line for each written key. Administrative and refused requests always have one.")]
+    public bool AuditWrites { get; set; }
 
     /// <summary>The certificate of the HTTP API, or <see langword="null"/> if it is not served with TLS.</summary>
     public CertificateFiles? Https { get; private set; }
 
-    /// <summary>The name of the cluster.</summary>
-    public string ClusterId { get; set; } = "diststore";
-
-    /// <summary>The largest value that clients may write, in bytes.</summary>
-    public int MaxValueBytes { get; set; } = 4 << 20;
-
-    /// <summary>The hosts that requests may name; <see langword="null"/> derives them from address and name.</summary>
-    public IReadOnlyList<string>? AllowedHosts { get; set; }
-
-    /// <summary>The limit of open HTTP connections.</summary>
-    public int MaxConnections { get; set; } = 10_000;
-
-    /// <summary>The limit of memory for requests and responses in flight, in bytes.</summary>
-    public long MaxBytesInFlight { get; set; } = 256L << 20;
-
-    /// <summary>The limit of concurrent change streams.</summary>
-    public int MaxStreams { get; set; } = 1000;
-
-    /// <summary>The memory limit for copies, in bytes.</summary>
-    public long CopiesMaxBytes { get; set; } = 256L << 20;
-
-    /// <summary>The age at which a copy is dropped.</summary>
-    public TimeSpan CopiesTimeToLive { get; set; } = TimeSpan.FromMinutes(5);
-
-    /// <summary>The default limit for the staleness of reads.</summary>
-    public TimeSpan MaxStaleness { get; set; } = TimeSpan.FromSeconds(1);
-
-    /// <summary>
-    /// Bearer tokens that allow everything. Without any and without a file of tokens, the API is open.
-    /// </summary>
-    public IReadOnlyList<string> Tokens { get; set; } = [];
-
-    /// <summary>Whether a missing cluster key is accepted beyond loopback.</summary>
-    public bool AllowInsecure { get; set; }
-
     /// <summary>Whether the ports inside the cluster require a key.</summary>
     public abstract bool HasClusterKey { get; }
 
-    /// <summary>The file of bearer tokens with names and roles.</summary>
-    public TokensFile? TokensFile { get; set; }
-
     /// <summary>Whether the HTTP API requires a token.</summary>
     public bool HasTokens => Tokens.Count > 0 || TokensFile is not null;
-
-    /// <summary>Whether the audit log has a line for each written key.</summary>
-    public bool AuditWrites { get; set; }
 
     /// <summary>Warnings about secret files with loose permissions, except the file of tokens.</summary>
     public IReadOnlyList<string> Warnings { get; set; } = [];
 
     /// <summary>Adds a warning that the program prints when it starts.</summary>
     public void AddWarning(string warning) => Warnings = [.. Warnings, warning];
-
-    /// <summary>Returns the rows of these settings for the table of a program.</summary>
-    /// <typeparam name="T">The program's settings.</typeparam>
-    /// <param name="keyFormat">The valid values of the cluster key.</param>
-    /// <param name="takeKey">Parses and stores the cluster key.</param>
-    public static IReadOnlyList<Setting<T>> Table<T>(string keyFormat, Func<T, string, bool> takeKey)
-        where T : CommonSettings =>
-    [
-        new("Node:Name", "host name", NameWords, (s, v) => IsName(v) && Do(s.NodeName = v)),
-        new("Http:AllowedHosts", "on loopback: localhost and Node:Name; else any", DiststoreHttpOptions.HostsFormat,
-            (s, v) => DiststoreHttpOptions.TryParseHosts(v, out IReadOnlyList<string> hosts) && Do(s.AllowedHosts = hosts)),
-        new("Http:Enabled", "true", "true or false", (s, v) => TakeBool(v, x => s.HttpEnabled = x)),
-        new("Https:CertificateFile", "none", "a PEM file: the certificate, then its intermediate certificates",
-            (s, v) => v.Length > 0 && Do(s.HttpsFiles = s.HttpsFiles with { Certificate = v })),
-        new("Https:KeyFile", "none", "a PEM file with the key of Https:CertificateFile, without a passphrase",
-            (s, v) => v.Length > 0 && Do(s.HttpsFiles = s.HttpsFiles with { Key = v })),
-        new("Https:ClientCaFile", "none", "a PEM file with one or more CAs",
-            (s, v) => v.Length > 0 && Do(s.HttpsFiles = s.HttpsFiles with { Authorities = v })),
-        new("Cluster:Id", "diststore", NameWords, (s, v) => IsName(v) && Do(s.ClusterId = v)),
-        new("Copies:TimeToLive", "00:05:00", SpanWords + "from 00:00:00.001 to 366 days",
-            (s, v) => TakeSpan(v, TimeSpan.FromMilliseconds(1), TimeSpan.FromDays(366), x => s.CopiesTimeToLive = x), "00:00:00.001", "366.00:00:00"),
-
-        // A timer can run for at most 49 days, and some timers add up several of these bounds.
-        new("Copies:MaxStaleness", "00:00:01", SpanWords + "from 00:00:00.05 to 1 day",
-            (s, v) => TakeSpan(v, TimeSpan.FromMilliseconds(50), TimeSpan.FromDays(1), x => s.MaxStaleness = x), "00:00:00.05", "1.00:00:00"),
-        new("Limits:MaxValueBytes", "4 MiB", BytesWords + "from 1 to 64 MiB",
-            (s, v) => TakeBytes(v, 1, DiststoreHttpOptions.MaxValueBytesUpperBound, x => s.MaxValueBytes = (int)x), "1", "64 MiB"),
-        new("Limits:MaxConnections", "10000", $"1 to {DiststoreHttpOptions.MaxConnectionsUpperBound}",
-            (s, v) => TakeInt(v, 1, DiststoreHttpOptions.MaxConnectionsUpperBound, x => s.MaxConnections = x),
-                "1", $"{DiststoreHttpOptions.MaxConnectionsUpperBound}"),
-        new("Limits:MaxBytesInFlight", "256 MiB",
-            BytesWords + $"from 1 MiB to 1024 GiB, at least {DiststoreHttpOptions.ValuesInFlight} times Limits:MaxValueBytes",
-            (s, v) => TakeBytes(v, DiststoreHttpOptions.BytesInFlightLowerBound, DiststoreHttpOptions.BytesInFlightUpperBound, x => s.MaxBytesInFlight = x),
-            "1 MiB", "1024 GiB"),
-        new("Limits:MaxStreams", "1000", $"1 to {DiststoreHttpOptions.MaxStreamsUpperBound}",
-            (s, v) => TakeInt(v, 1, DiststoreHttpOptions.MaxStreamsUpperBound, x => s.MaxStreams = x), "1", $"{DiststoreHttpOptions.MaxStreamsUpperBound}"),
-        new("Security:ClusterKey", "none", keyFormat, takeKey),
-        new("Security:ClusterKeyFile", "none", $"a file that holds only Security:ClusterKey, {keyFormat}", takeKey) { FileOf = "Security:ClusterKey" },
-        new("Security:AllowInsecure", "false", "true or false", (s, v) => TakeBool(v, x => s.AllowInsecure = x)),
-        new("Security:Tokens", "none", "one or more bearer tokens without spaces, separated by commas", (s, v) => TakeTokens(v, x => s.Tokens = x)),
-        new("Security:TokensFile", "none",
-            "a file of bearer tokens, a line each: a name, a role (read, write or admin), the token's SHA-256 and optionally a prefix of keys",
-            (s, v) => v.Length > 0 && Do(s.TokensFile = OpenTokens(v))),
-        new("Security:AuditWrites", "false", "true or false", (s, v) => TakeBool(v, x => s.AuditWrites = x)),
-    ];
 
     /// <summary>The URL of the HTTP API, without TLS if possible.</summary>
     public string Url => HttpEnabled ? $"http://{new IPEndPoint(Address, HttpPort)}" : $"https://{new IPEndPoint(Address, HttpsPort)}";
@@ -186,21 +157,35 @@ public abstract record CommonSettings
     /// <exception cref="ConfigurationException">A file is missing or invalid.</exception>
     internal void OpenCertificate()
     {
-        Https = HttpsFiles.Open();
-        if (Https is null && !HttpEnabled)
+        if ((CertificateFile ?? KeyFile ?? ClientCaFile) is null)
         {
-            throw new ConfigurationException($"{Section}:Https:CertificateFile is missing. It is required with {Section}:Http:Enabled=false.");
+            Https = HttpEnabled
+                ? null
+                : throw new ConfigurationException($"{Section}:Https:CertificateFile is missing. It is required with {Section}:Http:Enabled=false.");
+            return;
         }
+
+        try
+        {
+            SettingFile? authorities = ClientCaFile is null ? null : new("Https:ClientCaFile", ClientCaFile);
+            Https = CertificateFiles.Open(Required("Https:CertificateFile", CertificateFile), Required("Https:KeyFile", KeyFile), authorities);
+        }
+        catch (InvalidDataException exception)
+        {
+            throw new ConfigurationException($"{Section}:{exception.Message}.");
+        }
+
+        static SettingFile Required(string name, string? path) => new(name, path ?? throw new ConfigurationException($"{Section}:{name} is missing."));
     }
 
     /// <summary>Checks settings that depend on each other, and the name if it is the host name.</summary>
     /// <exception cref="ConfigurationException">A setting is invalid.</exception>
     public void Check()
     {
-        if (!IsName(NodeName))
+        if (!NodeNames.IsValid(NodeName))
         {
             throw new ConfigurationException(
-                $"{Section}:Node:Name takes {NameWords}. The host name '{NodeName}' is not valid, so set {Section}:Node:Name.");
+                $"{Section}:Node:Name takes {NodeNames.Format}. The host name '{NodeName}' is not valid, so set {Section}:Node:Name.");
         }
 
         if (MaxBytesInFlight < (long)DiststoreHttpOptions.ValuesInFlight * MaxValueBytes)
@@ -217,11 +202,22 @@ public abstract record CommonSettings
         }
     }
 
-    private static TokensFile OpenTokens(string path)
+    private static string? ParseName(string value) => NodeNames.IsValid(value) ? value : null;
+
+    private static IReadOnlyList<string>? ParseHosts(string value) => DiststoreHttpOptions.TryParseHosts(value, out IReadOnlyList<string> hosts) ? hosts : null;
+
+    // An empty list is invalid, because it would leave the API open.
+    private static string[]? ParseTokens(string value)
+    {
+        string[] tokens = value.Split(',', StringSplitOptions.TrimEntries);
+        return tokens.All(static token => token.Length > 0 && token.All(static c => c is > ' ' and < (char)127)) ? tokens : null;
+    }
+
+    private static TokensFile? OpenTokens(string path)
     {
         try
         {
-            return TokensFile.Open(path);
+            return path.Length > 0 ? TokensFile.Open(path) : null;
         }
         catch (InvalidDataException exception)
         {

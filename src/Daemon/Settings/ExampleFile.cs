@@ -64,11 +64,11 @@ public static class ExampleFile
         where T : new()
     {
         // Some defaults are descriptions, such as "host name", and not values.
-        string value = given ?? (setting.Default != Unset && setting.TryTake(new T(), setting.Default) ? setting.Default : "");
+        string value = given ?? (setting.Declared.Default is null && setting.Default != Unset ? setting.Default : "");
         string json = JsonSerializer.Serialize(value, s_plain);
         return $"""
-                  // {SettingNotes.All.GetValueOrDefault(setting.Name)}
-                  // Takes {setting.Takes}. Default: {setting.Default}.
+                  // {setting.Declared.Text}
+                  // Takes {setting.Declared.Takes}. Default: {setting.Default}.
                   {(given is null ? "// " : "")}"{setting.Name.Split(':', 2)[1]}": {json},
 
             """;

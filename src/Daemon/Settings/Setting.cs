@@ -1,17 +1,34 @@
+using System.Reflection;
+
 namespace Diststore.Settings;
 
-/// <summary>A row of a settings table.</summary>
+/// <summary>A setting of a program: a property with its <see cref="SettingAttribute"/>.</summary>
 /// <typeparam name="T">The program's settings.</typeparam>
-/// <param name="Name">The name below "Diststore:", such as <c>Http:Port</c>.</param>
-/// <param name="Default">The default, as a value or a description.</param>
-/// <param name="Takes">The valid values. Completes the message "NAME takes ...".</param>
-/// <param name="TryTake">Parses and stores a value; returns <see langword="false"/> if it is invalid.</param>
-/// <param name="Bounds">The smallest and the largest valid value, or nothing.</param>
-public sealed record Setting<T>(string Name, string Default, string Takes, Func<T, string, bool> TryTake, params string[] Bounds)
+public sealed class Setting<T>
+    where T : new()
 {
-    /// <summary>
-    /// If this setting names a file with a secret: the setting for the secret itself. <see cref="TryTake"/> gets the
-    /// content of the file.
-    /// </summary>
-    public string? FileOf { get; init; }
+    private readonly PropertyInfo _property;
+
+    internal Setting(PropertyInfo property, SettingAttribute declared) => (_property, Declared) = (property, declared);
+
+    /// <summary>The declaration.</summary>
+    public SettingAttribute Declared { get; }
+
+    /// <summary>The name below "Diststore:".</summary>
+    public string Name => Declared.Name;
+
+    /// <summary>The default, as a value or a description.</summary>
+    public string Default => Declared.Default ?? Declared.Format(_property.GetValue(new T()));
+
+    /// <summary>Parses and stores a value. Returns false if it is invalid.</summary>
+    public bool TryTake(T settings, string value)
+    {
+        object? parsed = Declared.Parse(_property, value);
+        if (parsed is not null)
+        {
+            _property.SetValue(settings, parsed);
+        }
+
+        return parsed is not null;
+    }
 }

@@ -1,19 +1,28 @@
+using System.Reflection;
 using System.Text;
 using Microsoft.Extensions.Configuration;
 
 namespace Diststore.Settings;
 
-/// <summary>
-/// Reads the settings of a program from its configuration. The table also makes the help, the example file and
-/// docs/settings.md, which <c>IConfiguration.Bind</c> could not.
-/// </summary>
+/// <summary>Reads the settings of a program from its configuration.</summary>
 /// <typeparam name="T">The program's settings.</typeparam>
-/// <param name="table">Every setting that the program takes.</param>
-public sealed class SettingsReader<T>(IReadOnlyList<Setting<T>> table)
-    where T : CommonSettings
+public sealed class SettingsReader<T>
+    where T : CommonSettings, new()
 {
     private const string Section = CommandLine.Section;
     private const string TokensName = "Security:Tokens";
+
+    /// <summary>Every setting that the program takes, by section.</summary>
+    public IReadOnlyList<Setting<T>> All { get; } =
+    [
+        .. typeof(T).GetProperties()
+            .SelectMany(static property => property.GetCustomAttributes<SettingAttribute>(inherit: false).Select(one => new Setting<T>(property, one)))
+            .GroupBy(static setting => setting.Name.Split(':')[0])
+            .SelectMany(static section => section),
+    ];
+
+    /// <summary>The names of <see cref="All"/>.</summary>
+    public IReadOnlyCollection<string> Names => [.. All.Select(static setting => setting.Name)];
 
     /// <summary>Copies the configuration to <paramref name="settings"/>.</summary>
     /// <exception cref="ConfigurationException">A name is unknown, or a value is invalid.</exception>
@@ -23,16 +32,16 @@ public sealed class SettingsReader<T>(IReadOnlyList<Setting<T>> table)
         ArgumentNullException.ThrowIfNull(settings);
         foreach ((string name, string? value) in Flatten(configuration.GetSection(Section)))
         {
-            Setting<T> setting = table.FirstOrDefault(known => known.Name.Equals(name, StringComparison.OrdinalIgnoreCase))
+            Setting<T> setting = All.FirstOrDefault(known => known.Name.Equals(name, StringComparison.OrdinalIgnoreCase))
                 ?? throw new ConfigurationException($"There is no setting {Section}:{name}. {Suggest(name)}");
-            string? parsed = setting.FileOf is null ? value : ReadFile(configuration, setting, value, settings);
+            string? parsed = setting.Declared.FileOf is null ? value : ReadFile(configuration, setting, value, settings);
             if (parsed is null || !setting.TryTake(settings, parsed))
             {
                 // The message must not contain a secret.
-                bool isSecret = setting.FileOf is not null
+                bool isSecret = setting.Declared.FileOf is not null
                     || name.StartsWith("Security", StringComparison.OrdinalIgnoreCase);
                 string given = isSecret || value is null ? "" : $", not '{value}'";
-                throw new ConfigurationException($"{Section}:{setting.Name} takes {setting.Takes}{given}.");
+                throw new ConfigurationException($"{Section}:{setting.Name} takes {setting.Declared.Takes}{given}.");
             }
         }
 
@@ -49,14 +58,14 @@ public sealed class SettingsReader<T>(IReadOnlyList<Setting<T>> table)
         text.AppendLine(
             $"Settings come from appsettings.json, the file of --{CommandLine.ConfigArgument} FILE (JSON with the same sections), "
             + $"the environment ({Section}__Http__Port=8181) and the command line (--{Section}:Http:Port=8181). Later ones override earlier ones:");
-        foreach ((string option, string setting) in CommandLine.ShortForms([.. table.Select(static setting => setting.Name)]))
+        foreach ((string option, string setting) in CommandLine.ShortForms(Names))
         {
             text.AppendLine($"  {option,-12} is short for --{Section}:{setting}");
         }
 
-        foreach (Setting<T> setting in table.GroupBy(static setting => setting.Name.Split(':')[0]).SelectMany(static section => section))
+        foreach (Setting<T> setting in All)
         {
-            text.AppendLine($"  --{Section}:{setting.Name,-30} {setting.Default,-14} {setting.Takes}");
+            text.AppendLine($"  --{Section}:{setting.Name,-30} {setting.Default,-14} {setting.Declared.Takes}");
         }
 
         return text.ToString().TrimEnd();
@@ -64,9 +73,9 @@ public sealed class SettingsReader<T>(IReadOnlyList<Setting<T>> table)
 
     private static string? ReadFile(IConfiguration configuration, Setting<T> setting, string? path, T settings)
     {
-        if (configuration[$"{Section}:{setting.FileOf}"] is not null)
+        if (configuration[$"{Section}:{setting.Declared.FileOf}"] is not null)
         {
-            throw new ConfigurationException($"{Section}:{setting.FileOf} and {Section}:{setting.Name} are both set. Remove one of them.");
+            throw new ConfigurationException($"{Section}:{setting.Declared.FileOf} and {Section}:{setting.Name} are both set. Remove one of them.");
         }
 
         if (path is null)
@@ -110,7 +119,7 @@ public sealed class SettingsReader<T>(IReadOnlyList<Setting<T>> table)
     private string Suggest(string name)
     {
         string last = name.Split(':')[^1];
-        Setting<T>? near = table.FirstOrDefault(setting => setting.Name.EndsWith(last, StringComparison.OrdinalIgnoreCase));
+        Setting<T>? near = All.FirstOrDefault(setting => setting.Name.EndsWith(last, StringComparison.OrdinalIgnoreCase));
         return near is null ? "--help lists all settings." : $"Did you mean {Section}:{near.Name}? --help lists all settings.";
     }
 }

@@ -31,11 +31,11 @@ internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings) :
         // Root may run the restore, and the file must belong to the node's user.
         OwnerImpersonation.Run(settings.DataPath!, () =>
         {
-            Directory.CreateDirectory(settings.VoterPath!);
-            string file = Path.Combine(settings.VoterPath!, FirstViewName);
+            Directory.CreateDirectory(settings.VoterPath);
+            string file = Path.Combine(settings.VoterPath, FirstViewName);
 
             // If this node has refused the last restore, the operator knows what the cluster had then.
-            Guid known = File.Exists(file) && Read(file).Refused is var refused && refused != Guid.Empty ? refused : ReadKnown(settings.VoterPath!);
+            Guid known = File.Exists(file) && Read(file).Refused is var refused && refused != Guid.Empty ? refused : ReadKnown(settings.VoterPath);
             Write(file, new FirstView(view, TimeProvider.System.GetUtcNow(), known));
             return true;
         });
@@ -44,7 +44,7 @@ internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings) :
     public override async Task JoinAsync(Guid storeId, Action<string> onWaiting, CancellationToken stop)
     {
         await voter.JoinAsync(onWaiting, stop);
-        string file = Path.Combine(settings.VoterPath!, FirstViewName);
+        string file = Path.Combine(settings.VoterPath, FirstViewName);
         if (!File.Exists(file))
         {
             return;

@@ -64,18 +64,9 @@ internal static class NodeHostFactory
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ApplicationName = "Diststore.Silo" });
         builder.Configuration.AddConfiguration(configuration);
-        AddLogging(builder, output);
+        builder.Logging.AddConfiguration(configuration.GetSection("Logging")).AddProvider(new LineLoggerProvider(output, TimeProvider.System));
         AddLifetime(builder.Services);
         return builder;
-    }
-
-    private static void AddLogging(WebApplicationBuilder builder, LineOutput output)
-    {
-        builder.Logging.AddConfiguration(builder.Configuration.GetSection("Logging"));
-
-        // The supervisor logs why a host did not start or stop, without a stack trace.
-        builder.Logging.AddFilter("Microsoft.Extensions.Hosting.Internal.Host", LogLevel.None);
-        builder.Logging.AddProvider(new LineLoggerProvider(output, TimeProvider.System));
     }
 
     private static void AddLifetime(IServiceCollection services)

@@ -23,10 +23,10 @@ internal static class OfflineOperations
         _ => Begin(request, settings),
     };
 
-    private static string GatewayKey(string gateway, SiloSettings settings) => settings.HasClusterKey && SettingValues.IsName(gateway)
+    private static string GatewayKey(string gateway, SiloSettings settings) => settings.HasClusterKey && NodeNames.IsValid(gateway)
         ? ClusterKey.GatewayKey(settings.ClusterKeys, gateway)
         : throw new ConfigurationException(settings.HasClusterKey
-            ? $"--gateway-key takes the gateway's name: {SettingValues.NameWords}."
+            ? $"--gateway-key takes the gateway's name: {NodeNames.Format}."
             : "--gateway-key needs the cluster key. Name the node's settings with --config, or set Diststore:Security:ClusterKeyFile.");
 
     private static async Task<string> RunVotersAsync(string request, SiloSettings settings)

@@ -53,16 +53,15 @@ internal static class SettingsReader
         ("empty", OfflineAction.Empty), ("gateway-key NAME", OfflineAction.GatewayKey), ("voters REQUEST", OfflineAction.Voters),
     ];
 
-    private static readonly SettingsReader<SiloSettings> s_reader = new(SettingsTable.All);
-
-    public static string Help() => s_reader.Help();
+    /// <summary>The settings of a node.</summary>
+    public static SettingsReader<SiloSettings> Table { get; } = new();
 
     public static StartupOptions Read(string[] arguments)
     {
         CommandLine line = CommandLine.Parse(
             arguments,
             [$"{NodesArgument} N", $"{CommandLine.ConfigArgument} FILE", .. s_operations.Select(static one => one.Option), DryRunArgument],
-            [.. SettingsTable.All.Select(static x => x.Name)]);
+            Table.Names);
         OfflineRequest? offline = ReadRequest(line.Given);
         if (offline is { Action: OfflineAction.Verify })
         {
@@ -70,13 +69,27 @@ internal static class SettingsReader
             return new StartupOptions([new SiloSettings()], new ConfigurationBuilder().Build(), offline, line.Warning);
         }
 
-        IConfiguration configuration = SettingsSources.Read(line, []);
+        IConfiguration configuration = SettingsSources.Read(line, LogLevels(isTrial: line.Given.ContainsKey(NodesArgument)));
         IReadOnlyList<SiloSettings> nodes = Read(configuration, line.Given.GetValueOrDefault(NodesArgument));
         return ChangesData(offline) && (nodes.Count > 1 || nodes[0].Durability == DataDurability.Memory)
             ? throw new ConfigurationException(
                 "--restore, --source and --empty work on the data directory of one node. Remove --nodes, or Data:Durability=Memory.")
             : new StartupOptions(nodes, configuration, offline, line.WarningWith(nodes[0]));
     }
+
+    // Several nodes in one process are for trying Diststore. Their log would hide the lines to try.
+    private static Dictionary<string, LogLevel> LogLevels(bool isTrial) => new()
+    {
+        ["Default"] = LogLevel.Warning,
+        ["Diststore"] = isTrial ? LogLevel.Warning : LogLevel.Information,
+
+        // Diststore reports the faults of the cluster and of its storage itself. Orleans adds a stack trace for each call.
+        ["Orleans"] = LogLevel.Critical,
+
+        // Only this category reports that the machine or the process was paused for long.
+        ["Orleans.Runtime.MembershipService.LocalSiloHealthMonitor"] = LogLevel.Error,
+        ["Polly"] = LogLevel.None,
+    };
 
     private static OfflineRequest? ReadRequest(IReadOnlyDictionary<string, string?> given)
     {
@@ -102,7 +115,7 @@ internal static class SettingsReader
     public static IReadOnlyList<SiloSettings> Read(IConfiguration configuration, string? nodes)
     {
         var settings = new SiloSettings();
-        s_reader.Apply(configuration, settings);
+        Table.Apply(configuration, settings);
         int? count = nodes is null ? null : ParseNodes(nodes);
         CheckName(configuration, count);
         CheckTogether(settings, count ?? 1);

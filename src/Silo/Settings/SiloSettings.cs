@@ -1,5 +1,8 @@
+using System.Globalization;
 using System.Net;
+using System.Net.Sockets;
 using System.Text;
+using Diststore.Connections;
 using Diststore.Hosting;
 using Diststore.Settings;
 using Diststore.Voters;
@@ -16,66 +19,108 @@ internal enum DataDurability
     Memory,
 }
 
-/// <summary>The validated settings of one node. <see cref="SettingsTable"/> has their names.</summary>
+/// <summary>The settings of one node.</summary>
 internal sealed record SiloSettings : CommonSettings
 {
     private const string DataFolder = "data"; // relative to the working directory
 
-    public SiloSettings() => (HttpPort, HttpsPort) = (8181, 8444);
+    private NodeSettings _node = new() { Name = "" }; // has the defaults of the protocol
 
+    [Setting("Node:Address", "The address for HTTP, for the silo and for datagrams.",
+        Takes = "the IPv4 address of this machine that other nodes can reach", Parser = nameof(ParseAddress))]
+    public override IPAddress Address { get; set; } = IPAddress.Loopback;
+
+    [PortSetting("Http:Port", HttpPortText)]
+    public override int HttpPort { get; set; } = 8181;
+
+    [PortSetting("Https:Port", HttpsPortText)]
+    public override int HttpsPort { get; set; } = 8444;
+
+    [PortSetting("Silo:Port", "The port where other nodes reach this one: TCP for calls, UDP for datagrams.")]
     public int SiloPort { get; set; } = 11111;
 
+    [PortSetting("Silo:GatewayPort", "The port where gateways reach this node.")]
     public int GatewayPort { get; set; } = 30000;
 
-    /// <summary>The first voters, as host or host:port; empty if this process runs the whole cluster.</summary>
+    [Setting("Cluster:Join", "The nodes that keep the membership and the masters' view, the same list everywhere. Without it, the process is a cluster.",
+        Takes = "1, 3 or 5 nodes with commas between them, each as host or host:port", Parser = nameof(ParseVoters))]
     public IReadOnlyList<string> Join { get; set; } = [];
 
-    /// <summary>The settings of the voter.</summary>
-    public VoterOptions Voter => new(new IPEndPoint(Address, VoterPort), Join, VoterPath ?? "", ClusterKeys);
-
-    /// <summary>The port at which this node answers other voters.</summary>
+    [PortSetting("Cluster:Port", "The port where a node of Cluster:Join answers the others. Entries without a port have this one.")]
     public int VoterPort { get; set; } = 12111;
 
-    /// <summary>The folder for the state of the voter. <see cref="Nodes"/> sets the full path.</summary>
-    public string? VoterPath { get; set; }
-
-    /// <summary>The data directory. <see cref="Nodes"/> sets the full path.</summary>
+    // Nodes() sets the full path.
+    [Setting("Data:Path", "Holds the data of this node only; created if missing. The disk must honour fsync.",
+        Default = "./data/NAME", Takes = "a directory; with --nodes, each node has a subdirectory")]
     public string? DataPath { get; set; }
 
+    [Setting("Data:Durability", "With Memory, the data is lost when the process ends.",
+        Takes = "Fsync (writes are on disk before they are acknowledged) or Memory")]
     public DataDurability Durability { get; set; } = DataDurability.Fsync;
 
-    /// <summary>The quota for replicated keys and values, in bytes; 0 for no limit.</summary>
-    public long DataMaxBytes { get; set; }
+    [SizeSetting("Data:MaxBytes", "Quota for replicated keys and values. Above it, writes get 507 and deletes still work.", 0, long.MaxValue,
+        Takes = "a size in bytes, KiB, MiB or GiB, or 0 for no limit")]
+    public long DataMaxBytes { get => _node.DataMaxBytes; set => _node = _node with { DataMaxBytes = value }; }
 
-    /// <summary>The quota for local-only keys and values, in bytes.</summary>
-    public long LocalMaxBytes { get; set; } = 64L << 20;
+    [SizeSetting("Data:LocalMaxBytes", "Quota for the local-only keys and values of this node. Above it, new ones get 507.", 0, long.MaxValue,
+        Takes = "a size in bytes, KiB, MiB or GiB, or 0 for no local-only entries")]
+    public long LocalMaxBytes { get => _node.LocalMaxBytes; set => _node = _node with { LocalMaxBytes = value }; }
 
+    [SizeSetting("Data:CacheBytes", "Cache for data on disk. A master needs more memory than this: docs/performance.md.", 1 << 20)]
     public long DataCacheBytes { get; set; } = 64L << 20;
 
+    [Setting("Multicast:Enabled", "If false, queries and invalidations go to each node by unicast.")]
     public bool MulticastEnabled { get; set; } = true;
 
+    [Setting("Multicast:Group", "The multicast group of the nodes.",
+        Takes = "an IPv4 multicast address, 224.0.0.0 to 239.255.255.255", Parser = nameof(ParseGroup))]
     public IPAddress MulticastGroup { get; set; } = new([239, 192, 74, 1]);
 
+    [PortSetting("Multicast:Port", "The UDP port of the group.")]
     public int MulticastPort { get; set; } = 4983;
 
-    public TimeSpan WhoHasTimeout { get; set; } = TimeSpan.FromMilliseconds(100);
+    [NumberSetting("Multicast:TimeoutMilliseconds", 1, 10_000, "Time to wait for answers to a who-has query before asking the primary.")]
+    public int WhoHasMilliseconds
+    {
+        get => (int)_node.WhoHasTimeout.TotalMilliseconds;
+        set => _node = _node with { WhoHasTimeout = TimeSpan.FromMilliseconds(value) };
+    }
 
-    public bool IsEligible { get; set; } = true;
+    [Setting("Masters:Eligible", "If false, this node votes, keeps copies and answers, but does not become a master. For a small third machine.")]
+    public bool IsEligible { get => _node.IsEligible; set => _node = _node with { IsEligible = value }; }
 
-    public int MinInSync { get; set; } = 1;
+    [NumberSetting("Masters:MinInSync", 1, 2, "With 2, writes are refused while only one master is in sync.", Takes = "1 or 2")]
+    public int MinInSync { get => _node.MinInSync; set => _node = _node with { MinInSync = value }; }
 
-    public TimeSpan TombstoneRetention { get; set; } = TimeSpan.FromHours(1);
+    [TimeSetting("Masters:TombstoneRetention", "00:00:01", "366.00:00:00",
+        "Time to keep tombstones, for watchers of changes and for a master that comes back.")]
+    public TimeSpan TombstoneRetention { get => _node.TombstoneRetention; set => _node = _node with { TombstoneRetention = value }; }
 
-    public TimeSpan SyncRetention { get; set; } = TimeSpan.FromHours(6);
+    [TimeSetting("Masters:RestartGrace", "00:00:00", "1.00:00:00",
+        "Time to reserve a master's place after an orderly stop. Until it is back, new writes are on one disk only.")]
+    public TimeSpan RestartGrace { get => _node.RestartGrace; set => _node = _node with { RestartGrace = value }; }
 
-    public TimeSpan IdempotencyRetention { get; set; } = TimeSpan.FromMinutes(10);
+    [TimeSetting("Masters:IdempotencyRetention", "00:00:01", "1.00:00:00",
+        "Minimum time during which a repeated write with the same Idempotency-Key is not applied again.")]
+    public TimeSpan IdempotencyRetention { get => _node.IdempotencyRetention; set => _node = _node with { IdempotencyRetention = value }; }
 
-    public TimeSpan RestartGrace { get; set; }
+    [TimeSetting("Masters:ReplyTimeout", "00:00:00.05", "00:00:04", "Time to wait for a reply of the other master before it counts as lost.")]
+    public TimeSpan ReplyTimeout { get => _node.ReplyTimeout; set => _node = _node with { ReplyTimeout = value }; }
 
-    public TimeSpan ReplyTimeout { get; set; } = TimeSpan.FromSeconds(1);
+    [SizeSetting("Copies:MaxBytes", "Memory for copies.", 1 << 20)]
+    public override long CopiesMaxBytes { get => _node.CopiesMaxBytes; set => _node = _node with { CopiesMaxBytes = value }; }
 
-    /// <summary>The cluster keys: the one in use, and at most one other that is accepted too.</summary>
+    // The key in use, and at most one other that is accepted too.
+    [Setting("Security:ClusterKey", ClusterKeyText, Takes = ClusterKey.Format, Parser = nameof(ParseKeys))]
+    [Setting("Security:ClusterKeyFile", "Use it instead of Security:ClusterKey.",
+        Takes = $"a file that holds only Security:ClusterKey, {ClusterKey.Format}", Parser = nameof(ParseKeys), FileOf = "Security:ClusterKey")]
     public IReadOnlyList<string> ClusterKeys { get; set; } = [];
+
+    /// <summary>The folder for the state of the voter.</summary>
+    public string VoterPath => Path.Combine(DataPath!, "voter");
+
+    /// <summary>The settings of the voter.</summary>
+    public VoterOptions Voter => new(new IPEndPoint(Address, VoterPort), Join, VoterPath, ClusterKeys);
 
     /// <inheritdoc/>
     public override bool HasClusterKey => ClusterKeys.Count > 0;
@@ -85,25 +130,13 @@ internal sealed record SiloSettings : CommonSettings
         ? null
         : $"there is no Diststore:Security:ClusterKey, so every program that reaches {Address}:{SiloPort} can read and change all data.";
 
-    public NodeSettings ToNodeSettings() => new()
+    public NodeSettings ToNodeSettings() => _node with
     {
         Name = NodeName,
-        WhoHasTimeout = WhoHasTimeout,
-        IsEligible = IsEligible,
-        MinInSync = MinInSync,
-        DataMaxBytes = DataMaxBytes,
-        LocalMaxBytes = LocalMaxBytes,
-        TombstoneRetention = TombstoneRetention,
-        SyncRetention = SyncRetention,
-        ReplyTimeout = ReplyTimeout,
-        IdempotencyRetention = IdempotencyRetention,
-        RestartGrace = RestartGrace,
         Url = Url,
         Warnings = () => CurrentWarnings,
         Version = ProductVersion.Text,
         RequiresToken = HasTokens,
-        CopiesMaxBytes = CopiesMaxBytes,
-        CopiesTimeToLive = CopiesTimeToLive,
         MaxStaleness = MaxStaleness,
         ClusterKeys = [.. ClusterKeys.Select(static key => (ReadOnlyMemory<byte>)Encoding.UTF8.GetBytes(key))],
     };
@@ -127,11 +160,7 @@ internal sealed record SiloSettings : CommonSettings
 
     /// <summary>Returns these settings, or <paramref name="count"/> copies with consecutive names and ports.</summary>
     public IReadOnlyList<SiloSettings> Nodes(int? count) => count is null
-        ? [this with
-        {
-            DataPath = Path.GetFullPath(DataPath ?? Path.Combine(DataFolder, NodeName)),
-            VoterPath = Path.GetFullPath(VoterPath ?? Path.Combine(DataPath ?? Path.Combine(DataFolder, NodeName), "voter")),
-        }]
+        ? [this with { DataPath = Path.GetFullPath(DataPath ?? Path.Combine(DataFolder, NodeName)) }]
         : [.. Enumerable.Range(0, count.Value).Select(i => this with
         {
             NodeName = $"node-{i + 1}",
@@ -141,4 +170,25 @@ internal sealed record SiloSettings : CommonSettings
             GatewayPort = GatewayPort + i,
             DataPath = Path.GetFullPath(Path.Combine(DataPath ?? DataFolder, $"node-{i + 1}")),
         })];
+
+    // The parser of .NET also accepts "1" and "1.2", which are most likely mistakes.
+    private static IPAddress? ParseAddress(string value) =>
+        value.Count(static c => c == '.') == 3 && IPAddress.TryParse(value, out IPAddress? address)
+        && address.AddressFamily == AddressFamily.InterNetwork && !address.Equals(IPAddress.Any) ? address : null;
+
+    private static IPAddress? ParseGroup(string value) => ParseAddress(value) is { } group && group.GetAddressBytes()[0] is >= 224 and <= 239 ? group : null;
+
+    private static string[]? ParseVoters(string value)
+    {
+        string[] entries = value.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+        bool isValid = entries.Length is 0 or 1 or 3 or 5
+            && entries.Distinct(StringComparer.OrdinalIgnoreCase).Count() == entries.Length
+            && entries.All(static entry => HasPort(entry) || Uri.CheckHostName(entry) is UriHostNameType.Dns or UriHostNameType.IPv4);
+        return isValid ? entries : null;
+
+        static bool HasPort(string entry) => entry.LastIndexOf(':') is > 0 and int colon
+            && ushort.TryParse(entry[(colon + 1)..], NumberStyles.None, CultureInfo.InvariantCulture, out ushort port) && port > 0;
+    }
+
+    private static IReadOnlyList<string>? ParseKeys(string value) => ClusterKey.TryParse(value, out IReadOnlyList<string> keys) ? keys : null;
 }
