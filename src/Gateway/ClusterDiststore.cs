@@ -380,6 +380,161 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IClust
         LogCallFailed(node.Name, exception.Message);
     }
 
+    /// <inheritdoc/>
+    public ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellation = default) =>
+        query.Options.IsStrong && query.Keys.Length > 0 ? ReadSnapshotAsync(query) : _reads.GetManyAsync(query);
+
+    /// <inheritdoc/>
+    public async ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete request, CancellationToken cancellation = default)
+    {
+        PrefixDeleteResult result = await WriteAsync(
+            grain => grain.DeleteAsync(request), static (outcome, node, detail) => new PrefixDeleteResult(outcome, 0, true, node, detail));
+        if (result.DeletedRange is { } gone && _copies is not null)
+        {
+            await _copies.OnDeletedAsync(gone, result.Last);
+        }
+
+        return result;
+    }
+
+    // Returns at least the first result. Tries another node if one does not reply or has no result.
+    private Task<ReadResult[]> ReadManyFromClusterAsync(MultiGetRequest query) => _limiter.RunAsync(
+        async () =>
+        {
+            ReadResult[]? results = await AnyAsync(
+                grain => grain.GetManyAsync(query), static reply => reply.Length > 0 && reply[0].Outcome != ReadOutcome.Unavailable);
+            return results is { Length: > 0 }
+                ? results
+                : [new ReadResult(ReadOutcome.Unavailable, null, "", _nodes.NotReadyBecause ?? "no node answers")];
+        },
+        static () => [TooMany]);
+
+    // Any node can begin the snapshot at the primary. Further pages are read from the primary itself.
+    private ValueTask<MultiGetResult> ReadSnapshotAsync(MultiGetRequest query) => new(_limiter.RunAsync(
+        async () =>
+        {
+            long started = _time.GetTimestamp();
+            SnapshotReply? reply = await AnyAsync(
+                grain => grain.BeginSnapshotAsync(query), static reply => reply.Status != SnapshotStatus.Unknown);
+            IReadOnlyList<Entry?>? entries = reply is null ? null : await reply.GatherAsync(
+                async (node, id, from) => (await AtAsync(node, grain => grain.ReadSnapshotRestAsync(id, from))).Result);
+            return MultiGetResult.Of(reply, entries, reply?.Node ?? "", query.Keys.Length, _time.GetElapsedTime(started), Availability);
+        },
+        static () => MultiGetResult.Failed(TooMany)));
+
+    /// <inheritdoc/>
+    public async ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellation = default)
+    {
+        // Another node would not know which invalidation datagrams this client has seen.
+        long now = _time.GetTimestamp();
+        ClusterNode? node = _nodes.All.FirstOrDefault(known =>
+            known.InvalidationSource == request.LastInvalidation.IncarnationId && !known.IsLeaving && !known.IsEjected(now)) ?? _nodes.Next();
+        if (node is null)
+        {
+            return null;
+        }
+
+        GatewayInvalidationRequest shorter = request with { Wait = request.Wait < MaxWait ? request.Wait : MaxWait };
+        try
+        {
+            GatewayInvalidationReply? reply = await CallAsync(node, grain => grain.GetGatewayInvalidationsAsync(shorter), NodePool.ReadTimeout);
+            node.InvalidationSource = reply?.LastInvalidation.IncarnationId;
+            return reply;
+        }
+        catch (Exception exception)
+        {
+            Eject(node, exception);
+            return null;
+        }
+    }
+
+    /// <inheritdoc/>
+    public async Task<ClusterActivity> GetActivityAsync(ActivityDetail detail) =>
+        await AnyAsync(grain => grain.GetActivityAsync(detail), static _ => true) ?? new ClusterActivity("", []);
+
+    /// <inheritdoc/>
+    public async Task<HotKeys> GetHotKeysAsync() =>
+        await AnyAsync(static grain => grain.GetHotKeysAsync(), static _ => true) ?? new HotKeys("", 0, [], []);
+
+    /// <inheritdoc/>
+    public async ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellation = default)
+    {
+        if (node is null)
+        {
+            return new RoleResult(RoleOutcome.Refused, "", "a gateway has no role; name the node with ?node=NAME");
+        }
+
+        (Reached reached, RoleResult? result) = await AtAsync(node, static grain => grain.StepDownAsync());
+        return result ?? reached switch
+        {
+            Reached.NoSuchNode => new RoleResult(RoleOutcome.UnknownNode, ""),
+            Reached.NotSent => new RoleResult(RoleOutcome.Unavailable, "", NotSentBecause),
+            _ => new RoleResult(RoleOutcome.Unavailable, "", "the node did not answer, so the outcome is unknown; check GET /v1/cluster"),
+        };
+    }
+
+    /// <inheritdoc/>
+    public ValueTask<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss, CancellationToken cancellation = default) =>
+        CallOnceAsync(grain => grain.ForceElectionAsync(node, acceptsDataLoss));
+
+    /// <inheritdoc/>
+    public ValueTask<RoleResult> StartMaintenanceAsync(string node, TimeSpan time, CancellationToken cancellation = default) =>
+        CallOnceAsync(grain => grain.MaintainAsync(node, time));
+
+    /// <inheritdoc/>
+    public async ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellation = default)
+    {
+        ClusterStatus status = await AnyAsync(grain => grain.GetStatusAsync(), static _ => true) ?? new ClusterStatus([], [], "", Availability);
+        IEnumerable<string> own = _settings is null ? []
+            : _settings.CurrentWarnings.Append(OpenGatewayCheck.FindProblem(_settings, status)).OfType<string>();
+        return status with { Warnings = [.. status.Warnings ?? [], .. own.Select(warning => $"gateway {_settings!.NodeName}: {warning}")] };
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellation = default) =>
+        await AnyAsync(grain => grain.GetEventsAsync(limit), static _ => true) ?? new EventList("", []);
+
+    /// <inheritdoc/>
+    public async ValueTask ReportAsync(OperatorRequest request)
+    {
+        try
+        {
+            await CallOnceAsync(async grain =>
+            {
+                await grain.ReportAsync(request);
+                return new RoleResult(RoleOutcome.Done, "");
+            });
+        }
+        catch (OperatorRefusedException exception)
+        {
+            // The request itself was done. Only this node does not know the token.
+            LogCallFailed(null, exception.Message);
+        }
+    }
+
+    private async ValueTask<RoleResult> CallOnceAsync(Func<INodeGrain, Task<RoleResult>> call)
+    {
+        // Try another node only if nothing was sent. Otherwise the outcome is unknown.
+        for (int attempt = 0; attempt <= _nodes.All.Count && _nodes.Next() is { } node; attempt++)
+        {
+            try
+            {
+                return await CallAsync(node, call, NodePool.CallTimeout);
+            }
+            catch (NodeNotFoundException exception)
+            {
+                Eject(node, exception);
+            }
+            catch (Exception exception) when (exception is not OperatorRefusedException)
+            {
+                Eject(node, exception);
+                return new RoleResult(RoleOutcome.Unavailable, "", "the node did not answer, so the outcome is unknown; check GET /v1/cluster");
+            }
+        }
+
+        return new RoleResult(RoleOutcome.Unavailable, "", _nodes.NotReadyBecause ?? "no node could be reached");
+    }
+
     // The outcome of a call to a named node.
     private enum Reached
     {
@@ -391,4 +546,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IClust
 
     // AnyAsync needs a class.
     private sealed record ReadReply(ReadResult Result);
+
+    [LoggerMessage(2020, LogLevel.Debug, "A call to {Node} failed: {Reason}")]
+    private partial void LogCallFailed(string? node, string reason);
 }

@@ -152,4 +152,7 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
             after.ForEach(static node => node.EndEarlier());
         }
     }
+
+    [LoggerMessage(2000, LogLevel.Information, "Live nodes: {Nodes}.")]
+    private partial void LogNodes(string nodes);
 }

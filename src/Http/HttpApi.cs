@@ -271,4 +271,7 @@ internal sealed partial class HttpApi(
         return Problems.WriteAsync(context, new ApiProblem(
             StatusCodes.Status500InternalServerError, ProblemType.Failed, "internal error; see the server's log"));
     }
+
+    [LoggerMessage(1000, LogLevel.Error, "A {Method} request failed.")]
+    private partial void LogFailed(Exception exception, string method);
 }

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using System.Runtime.InteropServices;
 using System.Text;
 
 namespace Diststore.Storage;
@@ -7,8 +8,12 @@ namespace Diststore.Storage;
 /// Implements the write operations. Each writes one atomic batch, by the rules of <see cref="StoreState"/>. When an
 /// operation returns, its batch is visible but not synced, see <see cref="GroupCommitter"/>. Writer thread only.
 /// </summary>
-internal sealed partial class StoreWriter
+internal sealed class StoreWriter
 {
+    // Limits of one operation, so that others wait only a few milliseconds.
+    private const int MaxRemovedEntries = 1024;
+    private const int MaxScannedRows = 16 * 1024;
+
     private readonly Engine _engine;
     private readonly EntryCache _cache;
     private readonly DataDirectory _directory;
@@ -211,4 +216,198 @@ internal sealed partial class StoreWriter
             _manifestLength = _directory.ManifestLength;
         }
     }
+
+    private long _syncs;
+
+    /// <summary>Number of syncs started. A sync invalidates the results of earlier scans. Thread-safe.</summary>
+    public long LearnerSyncs => Volatile.Read(ref _syncs);
+
+    public bool StartSync(long epoch, SyncKind kind, Guid history)
+    {
+        if (State.StartSync(epoch, kind, history) is not { } started)
+        {
+            return false;
+        }
+
+        _cleanup = null;
+        Volatile.Write(ref _syncs, _syncs + 1);
+        using var batch = NewBatch();
+        Write(batch, started);
+        return true;
+    }
+
+    public PageOutcome WritePage(long epoch, string? after, KeyPage page)
+    {
+        StoreState state = State;
+        (bool isTaken, StoreState otherwise) = state.EvaluatePage(epoch, after, page);
+        using var batch = NewBatch();
+        if (!isTaken)
+        {
+            Write(batch, otherwise);
+            return PageOutcome.Refused;
+        }
+
+        if (!ReferenceEquals(_cleanup?.Page, page))
+        {
+            _cleanup = new RangeCleanup(page);
+        }
+
+        if ((page.LastKey(after) is not null || !page.HasMore) && !RemoveMissing(batch, after, _cleanup))
+        {
+            Write(batch, state);
+            return PageOutcome.Partial;
+        }
+
+        Dictionary<string, StoredRow> existing = _cleanup.Existing;
+        _cleanup = null;
+        DateTimeOffset now = _time.GetUtcNow();
+        foreach (Entry entry in page.Entries)
+        {
+            // The cleanup has seen all rows of the range, so a key in the range without a header has no row.
+            bool isInRange = after is null || KeyOrder.Instance.Compare(entry.Key, after) > 0;
+            ExistingRow row = existing.TryGetValue(entry.Key, out StoredRow old) ? ExistingRow.Entry(old) : isInRange ? ExistingRow.None : default;
+            batch.Put(entry, now, row);
+        }
+
+        Write(batch, state.AfterPage(after, page));
+        return PageOutcome.Written;
+    }
+
+    public bool WriteChanges(long epoch, ChangePage page)
+    {
+        if (State.AfterChanges(epoch, page) is not { } next)
+        {
+            return false;
+        }
+
+        using var batch = NewBatch();
+        DateTimeOffset now = _time.GetUtcNow(); // the page has no write times, so tombstones age from now
+        foreach (Entry entry in page.Entries)
+        {
+            batch.Put(entry, now);
+        }
+
+        Write(batch, next);
+        return true;
+    }
+
+    /// <summary>Removes the found tombstones below <paramref name="keepFrom"/> that still exist.</summary>
+    public bool PurgeTombstones(List<AgedTombstone> found, long keepFrom)
+    {
+        long end = State.CompactsThrough(keepFrom);
+        long compactedThrough = 0;
+        using var batch = NewBatch();
+        foreach ((long ticks, long sequence, string key) in found)
+        {
+            // If the index row still exists, the tombstone was not replaced.
+            if (sequence <= end && _engine.Get(ColumnFamily.Tombstones, RowFormat.TombstoneKey(_row, ticks, sequence, key).Written, static _ => true))
+            {
+                batch.Remove(key, ExistingRow.Entry(new StoredRow(new LogPosition(0, sequence), ticks, null, 0)));
+                compactedThrough = Math.Max(compactedThrough, sequence);
+            }
+        }
+
+        Write(batch, State.WithCompactedThrough(compactedThrough));
+        return true;
+    }
+
+    /// <summary>
+    /// Removes expired idempotency records, unless they were replaced since the scan, and records how far they are
+    /// purged. Returns false and changes nothing if a sync has started since the scan.
+    /// </summary>
+    public bool PurgeIdempotencyRecords(IdempotencyPurge purge, List<ExpiredIdempotencyRow> found, long through, long syncs)
+    {
+        if (syncs != _syncs)
+        {
+            return false;
+        }
+
+        using var batch = NewBatch();
+        foreach ((long sequence, string key, ExistingRow row) in found)
+        {
+            if (_engine.Get(ColumnFamily.Changes, RowFormat.ChangeKey(_row, sequence, key).Written, static _ => true))
+            {
+                batch.Remove(key, row);
+            }
+        }
+
+        Write(batch, State.WithPurged(purge, through));
+        return true;
+    }
+
+    // Removes entries in the page's range that the page lacks, and collects the headers of the others for the write
+    // that follows. Returns false if one operation's limit is reached. Several batches are safe, because a store serves
+    // no reads during a full sync, and the same page can be written again after a crash.
+    private bool RemoveMissing(RowBatch batch, string? after, RangeCleanup cleanup)
+    {
+        KeyPage page = cleanup.Page;
+        byte[]? first = after is null ? null : RowFormat.Key(after);
+        byte[]? last = !page.HasMore ? null : page.Entries.Length > 0 ? RowFormat.Key(page.Entries[^1].Key) : first;
+        int scanned = 0;
+        int removed = 0;
+        using RowIterator rows = _engine.Scan(ColumnFamily.Entries, null, fillCache: false);
+        for (rows.Seek(cleanup.ResumeKey ?? first ?? []); rows.IsValid && (last is null || rows.Key.SequenceCompareTo(last) <= 0); rows.Next())
+        {
+            if (first is not null && rows.Key.SequenceEqual(first))
+            {
+                continue;
+            }
+
+            if (removed >= MaxRemovedEntries || scanned >= MaxScannedRows)
+            {
+                cleanup.ResumeKey = rows.Key.ToArray();
+                return false;
+            }
+
+            scanned++;
+            string key = RowFormat.Text(rows.Key);
+            StoredRow row = RowFormat.ReadStored(rows.Key.Length, rows.Row);
+            if (cleanup.Keys.Contains(key))
+            {
+                cleanup.Existing[key] = row;
+            }
+            else
+            {
+                batch.Remove(key, ExistingRow.Entry(row));
+                removed++;
+            }
+        }
+
+        return true;
+    }
+
+    /// <summary>Progress of <see cref="RemoveMissing"/> for one page.</summary>
+    private sealed class RangeCleanup(KeyPage page)
+    {
+        private HashSet<string>? _keys; // created on demand: most pages fill an empty range
+
+        public KeyPage Page => page;
+
+        public HashSet<string> Keys => _keys ??= page.Entries.Select(static entry => entry.Key).ToHashSet(StringComparer.Ordinal);
+
+        public Dictionary<string, StoredRow> Existing { get; } = new(StringComparer.Ordinal);
+
+        /// <summary>The key to continue with.</summary>
+        public byte[]? ResumeKey { get; set; }
+    }
 }
+
+/// <summary>The change index row of an expired idempotency record.</summary>
+/// <param name="Sequence">The sequence of the record.</param>
+/// <param name="Key">Its key.</param>
+/// <param name="Row">Its row, as far as the index shows it.</param>
+[StructLayout(LayoutKind.Auto)]
+internal readonly record struct ExpiredIdempotencyRow(long Sequence, string Key, ExistingRow Row)
+{
+    /// <summary>Parses a row of the change index.</summary>
+    public static ExpiredIdempotencyRow Read(long sequence, string key, ReadOnlySpan<byte> row)
+    {
+        int bytes = new RowReader(row).Int();
+        bool hasSeparateValue = bytes - key.Length > RowFormat.MaxInlineBytes; // the key is ASCII
+        return new ExpiredIdempotencyRow(
+            sequence, key, ExistingRow.Entry(new StoredRow(new LogPosition(0, sequence), null, null, bytes, hasSeparateValue)));
+    }
+}
+
+/// <summary>A row of the tombstone index.</summary>
+internal readonly record struct AgedTombstone(long Ticks, long Sequence, string Key);

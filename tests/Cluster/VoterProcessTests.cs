@@ -184,8 +184,7 @@ public sealed class VoterProcessTests
     public async Task A_restored_store_replaces_the_view_at_the_next_start_unless_it_was_emptied()
     {
         await using VoterGroup voters = await VoterGroup.StartAsync();
-        using var data = new TempDirectory();
-        SiloSettings settings = voters.SettingsOf(0) with { DataPath = data.Path };
+        SiloSettings settings = voters.SettingsOf(0);
         Clustering clustering = voters.ClusteringOf(0);
         var views = new RegisterViewStorage(voters.Register(), TimeProvider.System);
         var restored = new MasterId(settings.NodeName, Guid.NewGuid(), Guid.NewGuid(), Durable: true);
@@ -213,8 +212,7 @@ public sealed class VoterProcessTests
     public async Task A_restored_store_does_not_replace_newer_data(string since, int hours, string? reason)
     {
         await using VoterGroup voters = await VoterGroup.StartAsync();
-        using var data = new TempDirectory();
-        SiloSettings settings = voters.SettingsOf(0) with { DataPath = data.Path };
+        SiloSettings settings = voters.SettingsOf(0);
         var views = new RegisterViewStorage(voters.Register(1), TimeProvider.System);
         static MasterView ViewOf(string name) => new(
             7, Guid.NewGuid(), new MasterId(name, Guid.NewGuid(), Guid.NewGuid(), Durable: true), Other: null, OtherInSync: false);

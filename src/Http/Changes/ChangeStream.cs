@@ -91,4 +91,7 @@ internal sealed partial class ChangeStream(
             await sink.FlushAsync();
         }
     }
+
+    [LoggerMessage(1002, LogLevel.Error, "Skipped the change {Version} because it is not newer than {Position}.")]
+    private partial void LogNotAscending(ResumeToken version, ResumeToken position);
 }

@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using System.Net;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging;
 
@@ -157,4 +158,16 @@ internal sealed partial class ChangeRoutes(
             context.Abort();
         }
     }
+
+    [LoggerMessage(
+        1001,
+        LogLevel.Warning,
+        "Disconnected the watcher {Address}:{Port}: it read nothing for {Seconds} s. It started after {Since} and reached about {Position}.")]
+    private partial void LogTooSlow(IPAddress? address, int port, double seconds, ResumeToken since, ResumeToken position);
+
+    [LoggerMessage(
+        1003,
+        LogLevel.Warning,
+        "Disconnected the watcher {Address}:{Port}: it held a page for over {Seconds} s while others waited for memory. It started after {Since}.")]
+    private partial void LogEvicted(IPAddress? address, int port, double seconds, ResumeToken since);
 }

@@ -65,4 +65,17 @@ internal sealed partial class AuditLog(DiststoreHttpOptions options, TimeProvide
     }
 
     private static string Visible(ReadOnlySpan<char> query) => string.Concat(query.ToArray().Select(static c => c is > ' ' and <= '~' ? c : '?'));
+
+    [LoggerMessage(
+        1030, LogLevel.Information, "token={Token} address={Address} method={Method} route={Route} key={Key} outcome={Outcome}")]
+    private partial void LogServed(string token, IPAddress address, string method, string route, string key, string outcome);
+
+    [LoggerMessage(
+        1031,
+        LogLevel.Information,
+        "token={Token} address={Address} method={Method} route={Route} key={Key} outcome={Outcome} suppressed={Suppressed}")]
+    private partial void LogRefused(string token, IPAddress address, string method, string route, string key, string outcome, int suppressed);
+
+    [LoggerMessage(1032, LogLevel.Information, "address={Address} suppressed={Suppressed}")]
+    private partial void LogSuppressed(IPAddress address, int suppressed);
 }

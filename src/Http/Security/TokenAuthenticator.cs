@@ -99,4 +99,13 @@ internal sealed partial class TokenAuthenticator : IDisposable
         // Start the timer again only now. Otherwise a hanging disk would block more and more threads.
         _timer!.Change(Period, Timeout.InfiniteTimeSpan);
     }
+
+    [LoggerMessage(1010, LogLevel.Information, "Security:TokensFile has changed: {Path} has {Count} tokens.")]
+    private partial void LogReloaded(string path, int count);
+
+    [LoggerMessage(1011, LogLevel.Error, "Security:TokensFile names {Path}, {Problem}. The previous tokens stay valid.")]
+    private partial void LogInvalid(string path, string problem);
+
+    [LoggerMessage(1012, LogLevel.Warning, "{Warning}")]
+    private partial void LogExposed(string warning);
 }
