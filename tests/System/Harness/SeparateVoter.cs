@@ -91,6 +91,14 @@ internal sealed class SeparateVoter : IDisposable
 
     private sealed record VoterSettings : CommonSettings
     {
+        public override IPAddress Address { get; set; } = IPAddress.Loopback;
+
+        public override int HttpPort { get; set; }
+
+        public override int HttpsPort { get; set; }
+
+        public override long CopiesMaxBytes { get; set; }
+
         public override bool HasClusterKey => true;
     }
 }
