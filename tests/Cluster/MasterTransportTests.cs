@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.IO.Pipelines;
 using Diststore.Grains;
 using Diststore.Silo;
 using Microsoft.AspNetCore.Connections;
@@ -17,16 +18,14 @@ namespace Diststore.Cluster.Tests;
 /// <summary>The masters' own connection beside the calls of Orleans, over real sockets.</summary>
 public sealed class MasterTransportTests
 {
-    // A slow machine must not look like a lost master.
-    private static readonly TimeSpan s_replyTimeout = TimeSpan.FromSeconds(20);
-
     private readonly ConcurrentStack<ConnectionContext> _accepted = new(); // newest first
+    private TimeSpan _replyTimeout = TimeSpan.FromSeconds(20); // a slow machine must not look like a lost master
     private int _batchesInGrainCalls;
 
     [Fact, Trait("Category", "long")]
     public async Task Writes_take_the_connection_and_the_secondary_stays_in_sync_when_it_breaks()
     {
-        await using TestNodes nodes = await TestNodes.StartAsync(2, new NodeSettings { Name = "", ReplyTimeout = s_replyTimeout }, Configure);
+        await using TestNodes nodes = await TestNodes.StartAsync(2, new NodeSettings { Name = "", ReplyTimeout = _replyTimeout }, Configure);
         await WriteAsync(nodes);
         MasterView view = await nodes.TwoMastersAsync();
         for (int round = 0; round < 3; round++)
@@ -40,6 +39,23 @@ public sealed class MasterTransportTests
             await WriteAsync(nodes);
             Assert.Equal(view.Epoch, nodes.Named(view.Primary.Name).KnownView!.Epoch);
         }
+    }
+
+    [Fact, Trait("Category", "long")]
+    public async Task The_secondary_stays_in_sync_when_only_the_connection_goes_silent()
+    {
+        _replyTimeout = TimeSpan.FromSeconds(6);
+        await using TestNodes nodes = await TestNodes.StartAsync(2, new NodeSettings { Name = "", ReplyTimeout = _replyTimeout }, Configure);
+        await WriteAsync(nodes);
+        MasterView view = await nodes.TwoMastersAsync();
+        await Eventually.TrueAsync("a write takes the connection", async () => await GrainCallsOfWriteAsync(nodes) == 0);
+
+        Assert.True(_accepted.TryPeek(out ConnectionContext? connection));
+        connection.Features.Get<Silencer>()!.IsSilent = true;
+
+        Assert.Equal(1, await GrainCallsOfWriteAsync(nodes));
+        await WriteAsync(nodes);
+        Assert.Equal(view.Epoch, nodes.Named(view.Primary.Name).KnownView!.Epoch);
     }
 
     private static async Task WriteAsync(TestNodes nodes)
@@ -59,7 +75,7 @@ public sealed class MasterTransportTests
     private void Configure(ISiloBuilder silo)
     {
         silo.Services.AddSingleton<InlineSockets>();
-        silo.Services.Replace(ServiceDescriptor.Singleton<ITransport>(static services => new MasterTransport(services, identity: null, s_replyTimeout)));
+        silo.Services.Replace(ServiceDescriptor.Singleton<ITransport>(services => new MasterTransport(services, identity: null, _replyTimeout)));
         silo.Services.AddHostedService(services => new SiloPort(services, _accepted));
         silo.AddIncomingGrainCallFilter(context =>
         {
@@ -70,6 +86,28 @@ public sealed class MasterTransportTests
 
             return context.Invoke();
         });
+    }
+
+    // Drops what the other master writes, as a lost route does.
+    private sealed class Silencer(IDuplexPipe inner) : PipeWriter, IDuplexPipe
+    {
+        public bool IsSilent { get; set; }
+
+        public PipeReader Input => inner.Input;
+
+        public PipeWriter Output => this;
+
+        public override void Advance(int bytes) => inner.Output.Advance(IsSilent ? 0 : bytes);
+
+        public override Memory<byte> GetMemory(int sizeHint = 0) => inner.Output.GetMemory(sizeHint);
+
+        public override Span<byte> GetSpan(int sizeHint = 0) => inner.Output.GetSpan(sizeHint);
+
+        public override ValueTask<FlushResult> FlushAsync(CancellationToken cancellationToken = default) => inner.Output.FlushAsync(cancellationToken);
+
+        public override void CancelPendingFlush() => inner.Output.CancelPendingFlush();
+
+        public override void Complete(Exception? exception = null) => inner.Output.Complete(exception);
     }
 
     private sealed class SiloPort(IServiceProvider services, ConcurrentStack<ConnectionContext> accepted) : IHostedService
@@ -91,6 +129,9 @@ public sealed class MasterTransportTests
         {
             while (await listener.AcceptAsync() is { } connection)
             {
+                var silencer = new Silencer(connection.Transport);
+                connection.Transport = silencer;
+                connection.Features.Set(silencer);
                 accepted.Push(connection);
                 _ = serve(connection).ContinueWith(_ => connection.DisposeAsync().AsTask(), TaskScheduler.Default);
             }

@@ -26,7 +26,7 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     private readonly ClusterMembers _members;
     private readonly Serializer _serializer;
     private readonly TimeProvider _time;
-    private readonly TimeSpan _replyTimeout;
+    private readonly TimeSpan _patience; // for the connection; a grain call gets the rest of the caller's time
     private readonly InlineSockets _sockets;
     private readonly ConnectionDelegate _connect;
     private readonly ILogger<MasterTransport> _logger;
@@ -34,14 +34,14 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
 
     /// <param name="services">Services with a <see cref="ConnectionGuard"/>, if there is a key.</param>
     /// <param name="identity">The key of this node, or <see langword="null"/> for none.</param>
-    /// <param name="replyTimeout">After this time without a reply, the connection is replaced.</param>
+    /// <param name="replyTimeout">The time after which the caller gives up on the other master.</param>
     public MasterTransport(IServiceProvider services, PeerIdentity? identity, TimeSpan replyTimeout)
     {
         _grains = ActivatorUtilities.CreateInstance<GrainTransport>(services);
         _members = services.GetRequiredService<ClusterMembers>();
         _serializer = services.GetRequiredService<Serializer>();
         _time = services.GetRequiredService<TimeProvider>();
-        _replyTimeout = replyTimeout;
+        _patience = replyTimeout / 2;
         _sockets = services.GetRequiredService<InlineSockets>();
         _logger = services.GetRequiredService<ILogger<MasterTransport>>();
         var builder = new ConnectionBuilder(services);
@@ -127,11 +127,11 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     }
 
     // Both calls can be repeated. Whatever is wrong with the connection, the other master must not leave the in-sync set for it.
-    private static async Task<T> CallAsync<T>(Func<Task<T>> call, Func<Task<T>> callGrain)
+    private async Task<T> CallAsync<T>(Func<Task<T>> call, Func<Task<T>> callGrain)
     {
         try
         {
-            return await call();
+            return await call().WaitAsync(_patience, _time);
         }
         catch (Exception)
         {
@@ -154,7 +154,7 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
         }
 
         MasterConnection? connection = _target.Connection;
-        if (connection?.WaitingSince is { } since && _time.GetElapsedTime(since) > _replyTimeout)
+        if (connection?.WaitingSince is { } since && _time.GetElapsedTime(since) >= _patience)
         {
             connection.Abort("the other master does not answer");
         }
