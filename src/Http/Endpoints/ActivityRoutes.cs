@@ -1,4 +1,3 @@
-using System.Text.Json;
 using Microsoft.AspNetCore.Http;
 
 namespace Diststore.Http.Endpoints;
@@ -41,148 +40,72 @@ internal sealed class ActivityRoutes(IClusterActivity cluster)
         await RespondAsync(context, activity.Node, () => _processes.Get(activity));
     }
 
-    private static byte[] WriteProcesses(ClusterActivity activity) => Body(activity.Node, json =>
+    private static byte[] WriteProcesses(ClusterActivity activity) => JsonText.Of(new
     {
-        json.WriteStartArray("processes");
-        foreach (MemberActivity member in activity.Members
+        activity.Node,
+        Processes = activity.Members
             .OrderBy(static member => member.IsGateway)
-            .ThenBy(static member => member.Activity.Name, StringComparer.Ordinal))
-        {
-            Write(json, member);
-        }
-
-        json.WriteEndArray();
+            .ThenBy(static member => member.Activity.Name, StringComparer.Ordinal)
+            .Select(static member => new
+            {
+                member.Activity.Name,
+                Kind = member.IsGateway ? "gateway" : "node",
+                Reachable = member.IsReachable,
+                ReadsPerSecond = Rate(member.Activity.Rates.Reads),
+                HitsPerSecond = Rate(member.Activity.Rates.Hits),
+                WritesPerSecond = Rate(member.Activity.Rates.Writes),
+                ErrorsPerSecond = Rate(member.Activity.Rates.Errors),
+                BytesPerSecond = Rate(member.Activity.Rates.Bytes),
+                ReadP99Ms = Milliseconds(member.Activity.ReadSeconds),
+                WriteP99Ms = Milliseconds(member.Activity.WriteSeconds),
+                member.Activity.Connections,
+                Sync = member.Sync is { } sync
+                    ? new { Done = Math.Round(sync.Done, 3), SecondsLeft = sync.SecondsLeft is { } left ? Math.Ceiling(left) : (double?)null }
+                    : null,
+                Disk = member.Disk is { } disk ? new { FsyncP99Ms = Milliseconds(disk.FsyncSeconds), disk.FreeBytes, disk.SizeBytes } : null,
+            }),
     });
 
     private async Task ShowHotKeysAsync(HttpContext context, int limit)
     {
         HotKeys hot = await cluster.GetHotKeysAsync();
-        await RespondAsync(context, hot.Node, json =>
+        await RespondAsync(context, hot.Node, () => JsonText.Of(new
         {
-            json.WriteNumber("seconds", HotKeys.WindowSeconds);
-            WriteRate(json, "readsPerSecond", hot.ReadsPerSecond);
-            json.WriteStartArray("keys");
-            foreach (HotKey key in hot.Keys.Take(limit))
-            {
-                json.WriteStartObject();
-                json.WriteString("key", key.Key);
-                WriteRate(json, "readsPerSecond", key.ReadsPerSecond);
-                json.WriteStartArray("nodes");
-                Array.ForEach(key.Nodes, json.WriteStringValue);
-                json.WriteEndArray();
-                json.WriteEndObject();
-            }
-
-            json.WriteEndArray();
-            json.WriteStartArray("ranks");
-            foreach (RankHolders rank in hot.Ranks)
-            {
-                json.WriteStartObject();
-                json.WriteNumber("from", rank.From);
-                json.WriteNumber("to", rank.To);
-                json.WriteNumber("nodes", Math.Round(rank.Nodes, 2));
-                json.WriteEndObject();
-            }
-
-            json.WriteEndArray();
-        });
+            hot.Node,
+            Seconds = HotKeys.WindowSeconds,
+            ReadsPerSecond = Rate(hot.ReadsPerSecond),
+            Keys = hot.Keys.Take(limit).Select(static key => new { key.Key, ReadsPerSecond = Rate(key.ReadsPerSecond), key.Nodes }),
+            Ranks = hot.Ranks.Select(static rank => new { rank.From, rank.To, Nodes = Math.Round(rank.Nodes, 2) }),
+        }));
     }
 
     private async Task ShowClientsAsync(HttpContext context, int limit)
     {
         ClusterActivity activity = await cluster.GetActivityAsync(ActivityDetail.Clients);
-        await RespondAsync(context, activity.Node, json =>
+        await RespondAsync(context, activity.Node, () => JsonText.Of(new
         {
-            json.WriteStartArray("clients");
-            foreach ((string process, ClientActivity client) in activity.Members
-                .SelectMany(static member => member.Activity.Clients.Select(client => (member.Activity.Name, Client: client)))
+            activity.Node,
+            Clients = activity.Members
+                .SelectMany(static member => member.Activity.Clients.Select(client => (Process: member.Activity.Name, Client: client)))
                 .OrderByDescending(static row => row.Client.Rates.Requests)
-                .Take(limit))
-            {
-                json.WriteStartObject();
-                json.WriteString("token", client.Token);
-                json.WriteString("address", client.Address);
-                json.WriteString("process", process);
-                WriteRate(json, "readsPerSecond", client.Rates.Reads);
-                WriteRate(json, "writesPerSecond", client.Rates.Writes);
-                WriteRate(json, "bytesPerSecond", client.Rates.Bytes);
-                json.WriteEndObject();
-            }
-
-            json.WriteEndArray();
-        });
+                .Take(limit)
+                .Select(static row => new
+                {
+                    row.Client.Token,
+                    row.Client.Address,
+                    row.Process,
+                    ReadsPerSecond = Rate(row.Client.Rates.Reads),
+                    WritesPerSecond = Rate(row.Client.Rates.Writes),
+                    BytesPerSecond = Rate(row.Client.Rates.Bytes),
+                }),
+        }));
     }
-
-    private static Task RespondAsync(HttpContext context, string node, Action<Utf8JsonWriter> write) =>
-        RespondAsync(context, node, () => Body(node, write));
 
     private static Task RespondAsync(HttpContext context, string node, Func<byte[]> body) => node.Length == 0
         ? Problems.WriteAsync(context, NoAnswer)
         : ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, body(), node, isFree: true);
 
-    private static byte[] Body(string node, Action<Utf8JsonWriter> write) => JsonText.Object(json =>
-    {
-        json.WriteString("node", node);
-        write(json);
-    });
+    private static double Rate(double perSecond) => Math.Round(perSecond, 1);
 
-    private static void Write(Utf8JsonWriter json, MemberActivity member)
-    {
-        ProcessActivity activity = member.Activity;
-        json.WriteStartObject();
-        json.WriteString("name", activity.Name);
-        json.WriteString("kind", member.IsGateway ? "gateway" : "node");
-        json.WriteBoolean("reachable", member.IsReachable);
-        WriteRate(json, "readsPerSecond", activity.Rates.Reads);
-        WriteRate(json, "hitsPerSecond", activity.Rates.Hits);
-        WriteRate(json, "writesPerSecond", activity.Rates.Writes);
-        WriteRate(json, "errorsPerSecond", activity.Rates.Errors);
-        WriteRate(json, "bytesPerSecond", activity.Rates.Bytes);
-        WriteMilliseconds(json, "readP99Ms", activity.ReadSeconds);
-        WriteMilliseconds(json, "writeP99Ms", activity.WriteSeconds);
-        json.WriteNumber("connections", activity.Connections);
-        if (member.Sync is { } sync)
-        {
-            json.WriteStartObject("sync");
-            json.WriteNumber("done", Math.Round(sync.Done, 3));
-            WriteOrNull(json, "secondsLeft", sync.SecondsLeft is { } left ? Math.Ceiling(left) : null);
-            json.WriteEndObject();
-        }
-        else
-        {
-            json.WriteNull("sync");
-        }
-
-        if (member.Disk is { } disk)
-        {
-            json.WriteStartObject("disk");
-            WriteMilliseconds(json, "fsyncP99Ms", disk.FsyncSeconds);
-            WriteOrNull(json, "freeBytes", disk.FreeBytes);
-            WriteOrNull(json, "sizeBytes", disk.SizeBytes);
-            json.WriteEndObject();
-        }
-        else
-        {
-            json.WriteNull("disk");
-        }
-
-        json.WriteEndObject();
-    }
-
-    private static void WriteRate(Utf8JsonWriter json, string name, double perSecond) => json.WriteNumber(name, Math.Round(perSecond, 1));
-
-    private static void WriteMilliseconds(Utf8JsonWriter json, string name, double? seconds) =>
-        WriteOrNull(json, name, seconds is { } known ? Math.Round(1000 * known, 3) : null);
-
-    private static void WriteOrNull(Utf8JsonWriter json, string name, double? number)
-    {
-        if (number is { } known)
-        {
-            json.WriteNumber(name, known);
-        }
-        else
-        {
-            json.WriteNull(name);
-        }
-    }
+    private static double? Milliseconds(double? seconds) => seconds is { } known ? Math.Round(1000 * known, 3) : null;
 }

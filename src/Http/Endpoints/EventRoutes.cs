@@ -1,4 +1,3 @@
-using System.Text.Json;
 using Microsoft.AspNetCore.Http;
 
 namespace Diststore.Http.Endpoints;
@@ -7,7 +6,6 @@ namespace Diststore.Http.Endpoints;
 internal sealed class EventRoutes(IClusterEvents events)
 {
     private const int DefaultLimit = 100;
-    private const int EstimatedBytes = 256; // of an event
 
     public Task InvokeAsync(HttpContext context, RequestTarget target)
     {
@@ -27,31 +25,9 @@ internal sealed class EventRoutes(IClusterEvents events)
             : ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, Json(latest), latest.Node));
     }
 
-    private static byte[] Json(EventList latest) => JsonText.Object(
-        json =>
-        {
-            json.WriteString("node", latest.Node);
-            json.WriteStartArray("events");
-            foreach (ClusterEvent one in latest.Events)
-            {
-                json.WriteStartObject();
-                json.WriteString("id", one.Id);
-                json.WriteString("time", Rfc3339.Format(one.Time));
-                json.WriteString("node", one.Node);
-                json.WriteString("kind", one.Kind);
-                json.WriteString("level", one.Level switch
-                {
-                    EventLevel.Good => "good",
-                    EventLevel.Warning => "warning",
-                    EventLevel.Bad => "bad",
-                    _ => "info",
-                });
-                json.WriteString("text", one.Text);
-                json.WriteString("detail", one.Detail);
-                json.WriteEndObject();
-            }
-
-            json.WriteEndArray();
-        },
-        EstimatedBytes * (latest.Events.Length + 1));
+    private static byte[] Json(EventList latest) => JsonText.Of(new
+    {
+        latest.Node,
+        Events = latest.Events.Select(static one => new { one.Id, one.Time, one.Node, one.Kind, one.Level, one.Text, one.Detail }),
+    });
 }

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Text.Encodings.Web;
 using System.Text.Json;
+using System.Text.Json.Serialization;
 
 namespace Diststore.Http.Responses;
 
@@ -10,7 +11,16 @@ internal static class JsonText
     /// <summary>Escapes only what JSON requires. The responses are never part of an HTML page.</summary>
     public static readonly JsonWriterOptions Readable = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
-    /// <summary>Returns an object. <paramref name="capacity"/> is its estimated length in bytes.</summary>
+    private static readonly JsonSerializerOptions Options = new(JsonSerializerDefaults.Web)
+    {
+        Encoder = Readable.Encoder,
+        Converters = { new JsonStringEnumConverter(JsonNamingPolicy.KebabCaseLower), new TimeConverter() },
+    };
+
+    /// <summary>Returns an object's properties, with names in camelCase, enumerations in kebab-case, and times as in RFC 3339.</summary>
+    public static byte[] Of<T>(T value) => JsonSerializer.SerializeToUtf8Bytes(value, Options);
+
+    /// <summary>Writes an object directly, for reads and writes. <paramref name="capacity"/> is its estimated length in bytes.</summary>
     public static byte[] Object(Action<Utf8JsonWriter> write, int capacity = 256) => LargeObject(write, capacity).ToArray();
 
     /// <summary>Like <see cref="Object"/>, without a copy. <paramref name="capacity"/> is the maximum length.</summary>
@@ -25,5 +35,13 @@ internal static class JsonText
         }
 
         return buffer.WrittenMemory;
+    }
+
+    private sealed class TimeConverter : JsonConverter<DateTimeOffset>
+    {
+        public override DateTimeOffset Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) => reader.GetDateTimeOffset();
+
+        public override void Write(Utf8JsonWriter writer, DateTimeOffset value, JsonSerializerOptions options) =>
+            writer.WriteStringValue(Rfc3339.Format(value));
     }
 }
