@@ -30,6 +30,7 @@ internal static class CommandLine
         ("force-election", static (shared, terminal) => new ForceElectionCommand(shared, terminal)),
         ("backup", static (shared, terminal) => new BackupCommand(shared, terminal)),
         ("restore", static (shared, terminal) => new RestoreCommand(shared, terminal)),
+        ("forget", static (shared, terminal) => new ForgetCommand(shared, terminal)),
         ("voters", static (shared, terminal) => new VotersCommand(shared, terminal)),
         ("certificates", static (shared, terminal) => new CertificatesCommand(shared, terminal)),
         ("completion", static (_, terminal) => new CompletionCommand(terminal)),

@@ -72,14 +72,26 @@ public sealed record PartitionStatus(
 /// <summary>A node that keeps the membership and the masters' view.</summary>
 /// <param name="Address">Its address as a voter, <c>host:port</c>.</param>
 /// <param name="Answers">Whether it answered the last call.</param>
+/// <param name="Name">The name of its node, if it is known.</param>
 [GenerateSerializer, Immutable, Alias("diststore.voterstatus")]
-public sealed record VoterStatus([property: Id(0)] string Address, [property: Id(1)] bool Answers);
+public sealed record VoterStatus([property: Id(0)] string Address, [property: Id(1)] bool Answers, [property: Id(2)] string? Name = null)
+{
+    /// <summary>Returns the name, or else the address.</summary>
+    public override string ToString() => Name ?? Address;
+}
+
+/// <summary>A node that has ended without leaving the cluster. It counts for a day, or until it is back or an operator removes it.</summary>
+/// <param name="Name">Its name.</param>
+/// <param name="Since">When the others declared it dead.</param>
+[GenerateSerializer, Immutable, Alias("diststore.downnode")]
+public sealed record DownNode([property: Id(0)] string Name, [property: Id(1)] DateTimeOffset Since);
 
 /// <summary>The voters, as one of them sees them.</summary>
 /// <param name="Number">Counts the changes of the voters. The highest one is current.</param>
 /// <param name="Voters">The voters; none if the node is no voter.</param>
+/// <param name="Own">The address of the voter that reports.</param>
 [GenerateSerializer, Immutable, Alias("diststore.voterreport")]
-public sealed record VoterReport([property: Id(0)] long Number, [property: Id(1)] VoterStatus[] Voters)
+public sealed record VoterReport([property: Id(0)] long Number, [property: Id(1)] VoterStatus[] Voters, [property: Id(2)] string? Own = null)
 {
     /// <summary>The report of a node that is no voter.</summary>
     public static VoterReport None { get; } = new(0, []);
@@ -92,7 +104,7 @@ public sealed record VoterReport([property: Id(0)] long Number, [property: Id(1)
             .Where(report => report.Number == number)
             .SelectMany(static report => report.Voters)
             .GroupBy(static voter => voter.Address)
-            .Select(static seen => new VoterStatus(seen.Key, seen.Any(static voter => voter.Answers)))]);
+            .Select(static seen => new VoterStatus(seen.Key, seen.Any(static voter => voter.Answers), seen.Max(static voter => voter.Name)))]);
     }
 }
 
@@ -103,6 +115,7 @@ public sealed record VoterReport([property: Id(0)] long Number, [property: Id(1)
 /// <param name="Availability">Whether writes can be acknowledged now.</param>
 /// <param name="Warnings">The problems that operators should act on. Each begins with the name of a process.</param>
 /// <param name="Voters">The voters, if the cluster has any.</param>
+/// <param name="Down">The nodes that are down.</param>
 [GenerateSerializer, Immutable, Alias("diststore.clusterstatus")]
 public sealed record ClusterStatus(
     [property: Id(0)] PartitionStatus[] Partitions,
@@ -110,4 +123,5 @@ public sealed record ClusterStatus(
     [property: Id(2)] string Node,
     [property: Id(3)] Availability Availability,
     [property: Id(4)] string[]? Warnings = null,
-    [property: Id(5)] VoterStatus[]? Voters = null);
+    [property: Id(5)] VoterStatus[]? Voters = null,
+    [property: Id(6)] DownNode[]? Down = null);

@@ -40,7 +40,7 @@ internal static class StartupBanner
 
     public static string Help() =>
         $"""
-        diststored runs one node of a cluster, or an operation on its data.
+        diststored runs one node of a cluster. For an operation, add its option to the command that starts the node.
           --nodes N         runs N nodes (1 to 32) in one process, with consecutive names and ports
           --verify FILE     reads a backup completely and describes it as a line of JSON
           --restore FILE    replaces the data of the cluster with a backup
@@ -49,6 +49,7 @@ internal static class StartupBanner
           --dry-run         with --restore, --source or --empty: only checks, and says what would change
           --gateway-key NAME  prints the Security:ClusterKey of the gateway NAME
           --voters REQUEST  shows or replaces the voters: show, new, add HOST..., remove HOST..., replace HOST HOST
+          --forget NODE     stops reporting a node that is down and will not come back
           --version         prints the version
         {SettingsReader.Table.Help()}
         """;

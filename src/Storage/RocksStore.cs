@@ -63,6 +63,9 @@ public sealed partial class RocksStore : IStore, IBackupSource, IDiskMonitor, IK
     /// <inheritdoc/>
     public DiskActivity ReadDiskActivity() => _instruments.ReadDiskActivity();
 
+    /// <inheritdoc/>
+    public long? RecentFreeBytes => _instruments.RecentFreeBytes;
+
     /// <summary>Opens the store in a folder, or creates one.</summary>
     /// <exception cref="StoreOpenException">The folder was not opened, and nothing in it was changed.</exception>
     public static RocksStore Open(RocksStoreOptions options)

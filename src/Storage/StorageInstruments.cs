@@ -9,6 +9,8 @@ internal sealed class StorageInstruments : IDisposable
 
     private readonly TimeProvider _time;
     private readonly DriveInfo _disk;
+    private readonly SharedResult<long> _freeBytesReading;
+    private long _freeBytes; // -1 if unknown
     private readonly Meter _meter;
     private readonly Counter<long> _batches;
     private readonly Counter<long> _fsyncs;
@@ -28,6 +30,8 @@ internal sealed class StorageInstruments : IDisposable
     public StorageInstruments(string node, string path, TimeProvider time)
     {
         (_time, _advancedAt, _disk) = (time, time.GetTimestamp(), new DriveInfo(Path.GetFullPath(path)));
+        _freeBytes = FreeBytes ?? -1;
+        _freeBytesReading = new(() => Task.Run(() => Interlocked.Exchange(ref _freeBytes, FreeBytes ?? -1)), TimeSpan.FromSeconds(1), time);
         _node = new("node", node);
         _meter = new Meter("Diststore.Storage");
         _batches = _meter.CreateCounter<long>("diststore.storage.batches", "{batch}", "Atomic batches written.");
@@ -42,6 +46,16 @@ internal sealed class StorageInstruments : IDisposable
 
     /// <summary>Number of written batches.</summary>
     public long Batches => Volatile.Read(ref _batchCount);
+
+    /// <summary>The free bytes as last read, or <see langword="null"/>. Reads them again in the background, for a disk may hang.</summary>
+    public long? RecentFreeBytes
+    {
+        get
+        {
+            _ = _freeBytesReading.GetAsync();
+            return Volatile.Read(ref _freeBytes) is >= 0 and var free ? free : null;
+        }
+    }
 
     private long? FreeBytes => Read(static disk => disk.AvailableFreeSpace);
 

@@ -76,6 +76,7 @@ public sealed class AvailabilityTests
     [InlineData("+-+", false, null)] // the primary is on another machine, so its loss leaves two of three
     [InlineData("+-+", true, "the voter v1 does not answer, so the loss of a would leave no majority of the voters")]
     [InlineData("+--", false, "the voters v1, v2 do not answer, so the loss of a would leave no majority of the voters")]
+    [InlineData("-++", true, null)] // the primary's own voter cannot write, and counts once
     [InlineData("++-++", true, null)]
     [InlineData("+-+-+", true, "the voters v1, v3 do not answer, so the loss of a would leave no majority of the voters")]
     [InlineData("+", false, null)]
@@ -85,7 +86,7 @@ public sealed class AvailabilityTests
         ClusterObservation seen = s_healthy with
         {
             Voters = [.. voters.Select(static (answers, number) => new VoterStatus($"v{number}", answers == '+'))],
-            IsPrimaryVoter = isPrimaryVoter,
+            PrimaryVoter = isPrimaryVoter ? "v0" : null,
         };
         Availability now = Availability.Of(seen);
         Assert.Equal((true, reason), (now.IsWritable, now.NoFailoverReason));
@@ -100,10 +101,10 @@ public sealed class AvailabilityTests
             InSync = [s_b],
             Primary = null,
             Registry = RegistryState.Silent,
-            Voters = [new VoterStatus("v0", Answers: false), new VoterStatus("v1", Answers: true), new VoterStatus("v2", Answers: false)],
+            Voters = [new VoterStatus("v0", Answers: false, "a"), new VoterStatus("v1", Answers: true, "b"), new VoterStatus("v2", Answers: false)],
         };
         Assert.Equal(
-            "the primary a does not answer, and no master can take over: the voters v0, v2 do not answer, and a majority has to",
+            "the primary a does not answer, and no master can take over: the voters a, v2 do not answer, and a majority has to; start a or v2",
             Availability.Of(seen).Reason);
     }
 

@@ -177,7 +177,8 @@ public sealed class PageTests(PageTests.Machine machine) : IClassFixture<PageTes
             Assert.Matches($@"(?m)^{learner.Name} .*syncing, \d+ %", await TopAsync(primary.Http, "table"));
         }
 
-        await page.GetByRole(AriaRole.Heading, new() { Name = "Every write is on two nodes" }).WaitForAsync();
+        await page.GetByRole(AriaRole.Heading, new() { Name = $"{secondary.Name} is down, and every write is still on two nodes" }).WaitForAsync();
+        await page.GetByRole(AriaRole.Row).Filter(new() { HasText = secondary.Name }).GetByText("down").WaitForAsync();
         await page.CloseAsync();
         secondary.Start();
         await secondary.WaitUntilReadyAsync();

@@ -59,7 +59,7 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
     {
         // A lone node has no failover. Without the registry it could not even restart.
         bool isFailoverMissed = state.NoFailoverBecause is not null && (!state.IsRegistryReachable || (masters > 1 && state.Partitions.Count > 0));
-        if (isFailoverMissed && state.NoFailoverBecause != state.WritesRefusedBecause)
+        if (isFailoverMissed && state.WritesRefusedBecause?.Contains(state.NoFailoverBecause!, StringComparison.Ordinal) != true)
         {
             yield return $"no failover is possible: {state.NoFailoverBecause}";
         }

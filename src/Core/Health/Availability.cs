@@ -104,7 +104,7 @@ public sealed record Availability(
     private static string? WhyNoMajority(ClusterObservation seen)
     {
         string[] silent = seen.SilentVoters;
-        return seen.IsMajority(seen.Voters.Count - silent.Length - (seen.IsPrimaryVoter ? 1 : 0)) ? null
+        return seen.IsMajority(seen.Voters.Count(voter => voter.Answers && voter.Address != seen.PrimaryVoter)) ? null
             : silent.Length > 0 ? $"{RefusalText.OfSilent(silent)}, so the loss of {seen.View?.Primary.Name} would leave no majority of the voters"
             : $"the only voter runs on the machine of {seen.View?.Primary.Name}";
     }

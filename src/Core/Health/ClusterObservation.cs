@@ -87,11 +87,11 @@ public sealed record ClusterObservation
     /// <summary>The voters that keep the registry's view; none if it is kept elsewhere, or if no voter replied.</summary>
     public IReadOnlyCollection<VoterStatus> Voters { get; init; } = [];
 
-    /// <summary>Whether the primary's node is a voter.</summary>
-    public bool IsPrimaryVoter { get; init; }
+    /// <summary>The address of the voter on the primary's node, if it has one.</summary>
+    public string? PrimaryVoter { get; init; }
 
-    /// <summary>The addresses of the voters that do not answer.</summary>
-    internal string[] SilentVoters => [.. Voters.Where(static voter => !voter.Answers).Select(static voter => voter.Address)];
+    /// <summary>The voters that do not answer, by name if it is known.</summary>
+    internal string[] SilentVoters => [.. Voters.Where(static voter => !voter.Answers).Select(static voter => $"{voter}")];
 
     /// <summary>Whether so many voters can decide, or none are needed.</summary>
     internal bool IsMajority(int voters) => Voters.Count == 0 || voters > Voters.Count / 2;

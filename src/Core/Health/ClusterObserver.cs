@@ -99,7 +99,7 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
             OlderStore = _older,
             Primary = _primary is { } primary ? primary.Problems ?? PrimaryProblems.Changing : null,
             Voters = VoterReport.Merge(voters).Voters,
-            IsPrimaryVoter = _primary?.Voters is not null,
+            PrimaryVoter = _primary?.Voters?.Own,
         });
         _missing = FindMissing(view, stores);
         return view is null ? null : new PartitionStatus(0, view, [.. _missing.Values]);

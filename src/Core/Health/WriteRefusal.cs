@@ -111,11 +111,19 @@ internal static class RefusalText
     public static string OfSilent(string[] voters) =>
         voters.Length == 1 ? $"the voter {voters[0]} does not answer" : $"the voters {string.Join(", ", voters)} do not answer";
 
+    // Names as many silent voters as a majority lacks.
+    private static string WhichOf(string[] silent, int voters) => ((voters / 2) + 1 - (voters - silent.Length)) switch
+    {
+        1 => string.Join(" or ", silent),
+        var needed when needed == silent.Length => string.Join(" and ", silent),
+        var needed => $"{needed} of them",
+    };
+
     /// <summary>Returns the problem of the registry.</summary>
     public static string OfRegistry(ClusterObservation seen) => seen.Registry switch
     {
         RegistryState.Silent when seen.SilentVoters is var silent && !seen.IsMajority(seen.Voters.Count - silent.Length) =>
-            $"{OfSilent(silent)}, and a majority has to",
+            $"{OfSilent(silent)}, and a majority has to; start {WhichOf(silent, seen.Voters.Count)}",
         RegistryState.ReadOnly => "the registry's storage accepts no writes",
         RegistryState.Silent => "the registry does not answer: its storage is down, or the node that ran it has failed",
         _ => "see the log of the registry",

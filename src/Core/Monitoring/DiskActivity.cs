@@ -10,6 +10,9 @@ public sealed record DiskActivity([property: Id(0)] double? FsyncSeconds, [prope
 /// <summary>A store that can report on its disk.</summary>
 public interface IDiskMonitor
 {
+    /// <summary>The free bytes of the disk some seconds ago, or <see langword="null"/>. Never waits for the disk. Thread-safe.</summary>
+    long? RecentFreeBytes { get; }
+
     /// <summary>Returns the state of the disk. Thread-safe.</summary>
     DiskActivity ReadDiskActivity();
 }

@@ -260,7 +260,10 @@ public sealed partial class Node
             Kept: kept.Count > 0 ? [.. kept] : null,
             Committed: FindCommitted(state),
             VerifiedThrough: _partition.Scrubber.VerifiedThrough,
-            IsEligible: _context.Settings.IsEligible);
+            IsEligible: _context.Settings.IsEligible,
+            Clock: _context.Time.GetUtcNow(),
+            FreeBytes: _disk?.RecentFreeBytes,
+            LiveBytes: state.LiveBytes);
     }
 
     // The masters have applied what this node has applied, and all changes that its copies include.

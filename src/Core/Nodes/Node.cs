@@ -314,14 +314,22 @@ public sealed partial class Node : IDiststore, INodeAccess, IPeer
             ? new NodeStatus(name, newest?.RoleOf(name) ?? NodeRole.Copies, false, 0, default, default, 0)
             : new NodeStatus(
                 name, RoleOf(ping), true, ping.Keys, ping.Applied, ping.Last, ping.HighestEpoch, ping.Url, ping.Version, ping.RequiresToken))];
-        PartitionStatus? partition = _observer.Update([.. pings.OfType<PingReply>()]);
-        var voters = VoterReport.Merge([.. pings.Select(static ping => ping?.Voters).OfType<VoterReport>()]);
+        PingReply[] replies = [.. pings.OfType<PingReply>()];
+        PartitionStatus? partition = _observer.Update(replies);
+        VoterStatus[] voters = VoterReport.Merge([.. replies.Select(static reply => reply.Voters).OfType<VoterReport>()]).Voters;
+        DownNode[] down = [.. _context.Settings.Down().ExceptBy(members, static node => node.Name)];
+
+        // The status names these elsewhere.
+        string[] missing = [.. partition?.Missing.Select(static master => master.Name) ?? []];
+        string[] absent = [.. missing, .. down.Select(static node => node.Name), .. members.Except(replies.Select(static reply => reply.Id.Name))];
         string[] warnings =
         [
-            .. members.Zip(pings).SelectMany(static node => (node.Second?.Warnings ?? []).Select(warning => $"{node.First}: {warning}")),
-            .. voters.Voters.Where(static voter => !voter.Answers).Select(static voter => $"{voter.Address}: this voter does not answer"),
+            .. replies.SelectMany(node => (node.Warnings ?? []).Concat(NodeComparison.WarningsOf(node, replies)).Select(text => $"{node.Id.Name}: {text}")),
+            .. down.ExceptBy(missing, static node => node.Name).Select(static node =>
+                $"{node.Name}: this node is down since {node.Since.UtcDateTime:s}Z; start it, or run 'diststore forget {node.Name}'"),
+            .. voters.Where(voter => !voter.Answers && !absent.Contains(voter.Name)).Select(static voter => $"{voter}: this voter does not answer"),
         ];
-        return new ClusterStatus(partition is null ? [] : [partition], nodes, Name, Availability, warnings, voters.Voters);
+        return new ClusterStatus(partition is null ? [] : [partition], nodes, Name, Availability, warnings, voters, down);
     }
 
     // Answers for this node without a call. A busy process would otherwise report itself as unreachable.

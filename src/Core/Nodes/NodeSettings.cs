@@ -86,6 +86,9 @@ public sealed record NodeSettings
     /// <summary>Returns the voters that this node sees. Any thread.</summary>
     public Func<VoterReport> Voters { get; init; } = static () => VoterReport.None;
 
+    /// <summary>Returns the nodes that are down. Any thread.</summary>
+    public Func<IReadOnlyList<DownNode>> Down { get; init; } = static () => [];
+
     /// <summary>Whether the node's HTTP API requires a bearer token, for operators.</summary>
     public bool RequiresToken { get; init; }
 

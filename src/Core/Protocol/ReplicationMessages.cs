@@ -216,6 +216,9 @@ public sealed record LearnerReport(
 /// <param name="Kept">The stores that it has set aside; <see langword="null"/> for none.</param>
 /// <param name="VerifiedThrough">The applied position at which its last scrub found its store whole; zero for none.</param>
 /// <param name="IsEligible">Whether its settings allow it to become a master.</param>
+/// <param name="Clock">Its time of day.</param>
+/// <param name="FreeBytes">The free bytes of its disk; <see langword="null"/> if it has none, or they are unknown.</param>
+/// <param name="LiveBytes">The bytes of the keys and values in its store.</param>
 [GenerateSerializer, Immutable, Alias("diststore.pingreply")]
 public sealed record PingReply(
     [property: Id(0)] MasterId Id,
@@ -244,7 +247,10 @@ public sealed record PingReply(
     [property: Id(23)] LogPosition Committed = default,
     [property: Id(24)] KeptStore[]? Kept = null,
     [property: Id(25)] LogPosition VerifiedThrough = default,
-    [property: Id(26)] bool IsEligible = true)
+    [property: Id(26)] bool IsEligible = true,
+    [property: Id(27)] DateTimeOffset Clock = default,
+    [property: Id(28)] long? FreeBytes = null,
+    [property: Id(29)] long LiveBytes = 0)
 {
     /// <summary>Whether the node may get a master's role now.</summary>
     public bool CanTakeRole => IsEligible && !IsLeaving;

@@ -51,7 +51,7 @@ public sealed class RegisterClient(IVoterTransport transport, Func<IReadOnlyList
             }
         }
 
-        return found.Count == 0 ? throw new RegisterUnavailableException("no voter answers") : new SignsOfLife(
+        return found.Count == 0 ? throw new RegisterUnavailableException("no majority of the voters answers") : new SignsOfLife(
             found.Min(static signs => signs.Since),
             [.. found.SelectMany(static signs => signs.Latest)
                 .GroupBy(static sign => sign.Member)
@@ -65,7 +65,7 @@ public sealed class RegisterClient(IVoterTransport transport, Func<IReadOnlyList
         bool[] arrived = await Task.WhenAll(addresses().Select(ReportAsync));
         if (!arrived.Contains(true))
         {
-            throw new RegisterUnavailableException("no voter answers");
+            throw new RegisterUnavailableException("no majority of the voters answers");
         }
 
         async Task<bool> ReportAsync(string address)
@@ -101,7 +101,7 @@ public sealed class RegisterClient(IVoterTransport transport, Func<IReadOnlyList
             {
                 Exception[] failures = [.. calls.Select(static call => call.Exception?.GetBaseException()).OfType<Exception>()];
                 throw failures.FirstOrDefault(static failure => failure is RegisterUnavailableException)
-                    ?? new RegisterUnavailableException($"no voter answers: {failures.LastOrDefault()?.Message}");
+                    ?? new RegisterUnavailableException($"no majority of the voters answers: {failures.LastOrDefault()?.Message}");
             }
 
             isRepeated = true;

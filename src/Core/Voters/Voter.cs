@@ -60,8 +60,8 @@ public sealed partial class Voter : IVoter
         get
         {
             IReadOnlyList<VoterId> silent = _proposer.Silent;
-            return Known?.Voters is { } known && known.Members.Any(voter => voter.Id == Id)
-                ? new VoterReport(known.Number, [.. known.Members.Select(voter => new VoterStatus(voter.Address, !silent.Contains(voter)))])
+            return Known?.Voters is { } known && known.Members.FirstOrDefault(voter => voter.Id == Id) is { } own
+                ? new VoterReport(known.Number, [.. known.Members.Select(voter => new VoterStatus(voter.Address, !silent.Contains(voter)))], own.Address)
                 : VoterReport.None;
         }
     }

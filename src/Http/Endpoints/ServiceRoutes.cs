@@ -1,6 +1,4 @@
-using System.Buffers;
 using System.Text;
-using System.Text.Json;
 using Microsoft.AspNetCore.Http;
 
 namespace Diststore.Http.Endpoints;
@@ -50,12 +48,7 @@ internal sealed class ServiceRoutes(INodeAccess nodes, RequestDelegate metrics, 
     private static Task ShowAccessAsync(HttpContext context)
     {
         TokenPrincipal? principal = context.Features.Get<TokenPrincipal>();
-        byte[] body = JsonText.Object(json =>
-        {
-            json.WriteString("name", principal?.Name);
-            json.WriteString("role", $"{principal?.Role ?? TokenRole.Admin}".ToLowerInvariant());
-            json.WriteString("prefix", principal?.Prefix);
-        });
+        byte[] body = JsonText.Of(new { principal?.Name, Role = principal?.Role ?? TokenRole.Admin, principal?.Prefix });
         return ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, body, isFree: true);
     }
 
@@ -71,97 +64,41 @@ internal sealed class ServiceRoutes(INodeAccess nodes, RequestDelegate metrics, 
             : ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, write(status), status.Node, isFree: true));
     }
 
-    private static byte[] Json(ClusterStatus status)
+    // openapi.json describes these fields.
+    private static byte[] Json(ClusterStatus status) => JsonText.Of(new
     {
-        var buffer = new ArrayBufferWriter<byte>();
-        using (var json = new Utf8JsonWriter(buffer))
+        Partitions = status.Partitions.Select(partition => new
         {
-            json.WriteStartObject();
-            json.WriteStartArray("partitions");
-            foreach (PartitionStatus partition in status.Partitions)
-            {
-                Write(json, partition, status.Availability);
-            }
-
-            json.WriteEndArray();
-            json.WriteStartArray("nodes");
-            foreach (NodeStatus node in status.Nodes)
-            {
-                Write(json, node);
-            }
-
-            json.WriteEndArray();
-            Write(json, status.Availability);
-            json.WriteStartArray("voters");
-            foreach (VoterStatus voter in status.Voters ?? [])
-            {
-                json.WriteStartObject();
-                json.WriteString("address", voter.Address);
-                json.WriteBoolean("answers", voter.Answers);
-                json.WriteEndObject();
-            }
-
-            json.WriteEndArray();
-            json.WriteStartArray("warnings");
-            Array.ForEach(status.Warnings ?? [], json.WriteStringValue);
-            json.WriteEndArray();
-            json.WriteEndObject();
-        }
-
-        return buffer.WrittenSpan.ToArray();
-    }
-
-    private static void Write(Utf8JsonWriter json, Availability availability)
-    {
-        json.WriteString("writesRefused", availability.IsWritable ? null : JsonNamingPolicy.KebabCaseLower.ConvertName($"{availability.Refusal}"));
-        json.WriteString("writesRefusedBecause", availability.Reason);
-        json.WriteBoolean("registryReachable", availability.IsRegistryReachable);
-        json.WriteBoolean("failoverPossible", availability.NoFailoverReason is null);
-        json.WriteString("noFailoverBecause", availability.NoFailoverReason);
-    }
-
-    private static void Write(Utf8JsonWriter json, PartitionStatus partition, Availability availability)
-    {
-        MasterView view = partition.View;
-        json.WriteStartObject();
-        json.WriteNumber("number", partition.Number);
-        json.WriteNumber("epoch", view.Epoch);
-        json.WriteString("primary", view.Primary.Name);
-        json.WriteString("secondary", view.OtherInSync ? view.Other?.Name : null);
-        json.WriteString("learner", view.OtherInSync ? null : view.Other?.Name);
-        json.WriteStartArray("inSync");
-        Array.ForEach(availability.InSync, json.WriteStringValue);
-
-        json.WriteEndArray();
-        json.WriteBoolean("writable", availability.IsWritable);
-        json.WriteStartArray("missing");
-        foreach (MissingMaster missing in partition.Missing)
+            partition.Number,
+            partition.View.Epoch,
+            Primary = partition.View.Primary.Name,
+            Secondary = partition.View.OtherInSync ? partition.View.Other?.Name : null,
+            Learner = partition.View.OtherInSync ? null : partition.View.Other?.Name,
+            status.Availability.InSync,
+            Writable = status.Availability.IsWritable,
+            Missing = partition.Missing.Select(static master => new { master.Name, master.Since, Maintenance = master.IsInMaintenance }),
+        }),
+        Nodes = status.Nodes.Select(static node => new
         {
-            json.WriteStartObject();
-            json.WriteString("name", missing.Name);
-            json.WriteString("since", Rfc3339.Format(missing.Since));
-            json.WriteBoolean("maintenance", missing.IsInMaintenance);
-            json.WriteEndObject();
-        }
-
-        json.WriteEndArray();
-        json.WriteEndObject();
-    }
-
-    private static void Write(Utf8JsonWriter json, NodeStatus node)
-    {
-        json.WriteStartObject();
-        json.WriteString("name", node.Name);
-        json.WriteString("role", node.Role.ToName());
-        json.WriteBoolean("reachable", node.Reachable);
-        json.WriteNumber("keys", node.Keys);
-        json.WriteString("applied", node.Applied.ToString());
-        json.WriteString("last", node.Last.ToString());
-        json.WriteNumber("epoch", node.Epoch);
-        json.WriteString("url", node.Url);
-        json.WriteString("version", node.Version);
-        json.WriteEndObject();
-    }
+            node.Name,
+            Role = node.Role.ToName(),
+            node.Reachable,
+            node.Keys,
+            Applied = node.Applied.ToString(),
+            Last = node.Last.ToString(),
+            node.Epoch,
+            node.Url,
+            node.Version,
+        }),
+        Down = status.Down ?? [],
+        WritesRefused = status.Availability.IsWritable ? null : (WriteRefusal?)status.Availability.Refusal,
+        WritesRefusedBecause = status.Availability.Reason,
+        RegistryReachable = status.Availability.IsRegistryReachable,
+        FailoverPossible = status.Availability.NoFailoverReason is null,
+        NoFailoverBecause = status.Availability.NoFailoverReason,
+        Voters = status.Voters ?? [],
+        Warnings = status.Warnings ?? [],
+    });
 
     private static byte[] ReadOpenApi()
     {

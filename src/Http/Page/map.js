@@ -7,14 +7,14 @@ import { names, percent, rate, since } from './format.js';
 const masterRadius = 30;
 const labelRoom = 74; // pixels on the ring that a node with its name needs
 
-/** One circle for each node, also for masters that are missing. */
+/** One circle for each node, also for those that are missing or down. */
 export function ClusterMap({ cluster, activity }) {
   const [box, width] = useWidth();
   const [partition] = cluster.partitions;
   const processes = processesOf(activity);
   const masters = partition ? [partition.primary, partition.secondary ?? partition.missing[0]?.name].filter(Boolean) : [];
   const ring = [
-    ...cluster.nodes.map(node => node.name).filter(name => !masters.includes(name)),
+    ...[...cluster.nodes, ...cluster.down].map(node => node.name).filter(name => !masters.includes(name)),
     ...[...processes.keys()].filter(name => processes.get(name).kind === 'gateway'),
   ];
   const isNarrow = width < 560; // then the masters stand one above the other
@@ -85,6 +85,8 @@ function describe(name, cluster, process) {
     const label = `${missing.maintenance ? 'maintenance' : 'away'} for ${since(missing.since)}`;
     return { kind: missing.maintenance ? 'away' : 'lost', label, text: label };
   }
+  const down = cluster.down.find(down => down.name === name);
+  if (down) return { kind: 'lost', label: `down for ${since(down.since)}`, text: 'is down' };
   if (!node) return { kind: 'gateway', text: `gateway, ${reads}` };
   if (!node.reachable) return { kind: 'lost', label: 'no answer', text: 'does not answer' };
   if (node.role === 'learner') {

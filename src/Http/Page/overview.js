@@ -49,8 +49,9 @@ function Nodes({ cluster, activity }) {
   const gateways = [...processes]
     .filter(([, { kind }]) => kind === 'gateway')
     .map(([id, { name }]) => ({ id, name, role: 'gateway', reachable: true }));
-  const order = ['primary', 'secondary', 'learner', 'copies', 'gateway'];
-  const rows = [...cluster.nodes, ...gateways].sort((one, other) => order.indexOf(one.role) - order.indexOf(other.role));
+  const order = ['primary', 'secondary', 'learner', 'copies', 'down', 'gateway'];
+  const down = cluster.down.map(({ name }) => ({ name, role: 'down' }));
+  const rows = [...cluster.nodes, ...down, ...gateways].sort((one, other) => order.indexOf(one.role) - order.indexOf(other.role));
   return html`
     <section class="card wide">
       <h2>Nodes and gateways</h2>
@@ -65,7 +66,7 @@ function Nodes({ cluster, activity }) {
             return html`
               <tr key=${id}>
                 <td>${url && isSafe(url) ? html`<a href=${`${url.replace(/\/$/, '')}/ui/`}>${name}</a>` : name}</td>
-                <td>${reachable ? role : html`<b class="bad">no answer</b>`}</td>
+                <td>${reachable ? role : html`<b class="bad">${role === 'down' ? role : 'no answer'}</b>`}</td>
                 <td>${rate(process?.readsPerSecond)}</td>
                 <td>${rate(process?.writesPerSecond)}</td>
                 <td>${milliseconds(process?.readP99Ms)}</td>

@@ -31,14 +31,16 @@ export function situationOf(cluster, activity, events = []) {
   const takeover = events.find(event => event.kind === 'took-over' && secondsSince(event.time) < recentSeconds);
   const alone = `Until then, new writes are on ${primary} alone.`;
   const news = takeover ? `${takeover.text} ${since(takeover.time)} ago. ` : '';
+  const down = cluster.down.length > 0 && `${names(cluster.down.map(node => node.name))} ${cluster.down.length > 1 ? 'are' : 'is'} down`;
+  const twice = down ? `${down}, and every write is still on two nodes` : 'Every write is on two nodes';
   if (secondary && cluster.failoverPossible) {
     const others = cluster.nodes.length - 2;
     const copies = others > 0 ? ` ${others === 1 ? 'One more node keeps' : `${others} more nodes keep`} copies of the keys that clients read.` : '';
     const slow = activity?.processes.filter(process => isSlow(process) && [primary, secondary].includes(process.name)) ?? [];
     const disks = slow.map(({ name, disk }) => ` The disk of ${name} is slow: fsyncs take up to ${milliseconds(disk.fsyncP99Ms)}.`).join('');
     return {
-      level: disks ? 'warning' : 'good',
-      title: 'Every write is on two nodes',
+      level: disks || down ? 'warning' : 'good',
+      title: twice,
       why: `${news}${primary} is the primary, ${secondary} is in sync. If one of them is lost, the other goes on.${disks}${copies}`,
     };
   }
@@ -52,7 +54,7 @@ export function situationOf(cluster, activity, events = []) {
   }
 
   if (partition.inSync.length > 1) {
-    return { level: 'warning', title: 'Every write is on two nodes', why: `${news}But no failover is possible: ${cluster.noFailoverBecause}.` };
+    return { level: 'warning', title: twice, why: `${news}But no failover is possible: ${cluster.noFailoverBecause}.` };
   }
 
   const title = takeover ? `${takeover.text}, and writes go on` : null;

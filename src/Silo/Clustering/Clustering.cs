@@ -4,10 +4,13 @@ using Diststore.Voters;
 namespace Diststore.Silo;
 
 /// <summary>The register of the voters, which has the membership and the masters' view. All nodes of the process share it.</summary>
-internal abstract class Clustering(RegisterClient register) : IAsyncDisposable
+internal abstract class Clustering(RegisterClient register, string? voter = null) : IAsyncDisposable
 {
     /// <summary>The voters that this process sees; none if it runs the whole cluster. Thread-safe.</summary>
     public virtual VoterReport Voters => VoterReport.None;
+
+    /// <summary>The nodes that are down, and the names of the voters.</summary>
+    public Roster Roster { get; } = new(voter);
 
     /// <summary>The masters' view.</summary>
     protected RegisterViewStorage Views { get; } = new(register, TimeProvider.System);
@@ -31,7 +34,9 @@ internal abstract class Clustering(RegisterClient register) : IAsyncDisposable
         silo.Services.AddSingleton<IMembershipTable>(services => new RegisterMembershipTable(
             register,
             () => services.GetService<Node>()?.Id.StoreId ?? Guid.Empty,
-            services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping));
+            services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping,
+            Roster));
+        silo.Services.AddHostedService<RosterRefresh>();
         silo.Services.AddSingleton<IViewStorage>(Views);
     }
 

@@ -7,7 +7,7 @@ using Diststore.Voters;
 namespace Diststore.Silo;
 
 /// <summary>A cluster of several processes. Those of Cluster:Join are the voters.</summary>
-internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings) : Clustering(voter.Register)
+internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings) : Clustering(voter.Register, $"{settings.Voter.Endpoint}")
 {
     // What BeginWith has written, until the next start.
     private const string FirstViewName = "first-view.json";
@@ -15,7 +15,7 @@ internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings) :
     // Masters report that they are alive, and store the committed position, at least once in this time.
     private static readonly TimeSpan s_lookTime = DiststoreGrainsExtensions.AliveReportPeriod + TimeSpan.FromSeconds(2);
 
-    public override VoterReport Voters => voter.Report;
+    public override VoterReport Voters => Roster.WithNames(voter.Report);
 
     /// <summary>Starts the voter of this process.</summary>
     /// <exception cref="Settings.ConfigurationException">Its port or its folder cannot be used.</exception>

@@ -93,7 +93,8 @@ internal static class NodeHostFactory
             GuardPorts(silo.Services, settings, identity);
         }
 
-        silo.AddDiststoreGrains(settings.ToNodeSettings() with { Voters = () => clustering.Voters }, settings.MaxValueBytes);
+        NodeSettings node = settings.ToNodeSettings() with { Voters = () => clustering.Voters, Down = () => clustering.Roster.Down };
+        silo.AddDiststoreGrains(node, settings.MaxValueBytes);
         if (Telemetry.IsExported)
         {
             silo.AddRequestTracing();

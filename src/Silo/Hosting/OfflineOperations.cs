@@ -18,7 +18,8 @@ internal static class OfflineOperations
     {
         OfflineAction.Verify => Verify(request.Argument),
         OfflineAction.GatewayKey => GatewayKey(request.Argument, settings),
-        OfflineAction.Voters => await RunVotersAsync(request.Argument, settings),
+        OfflineAction.Voters => await AskVotersAsync(settings, voters => voters.RunAsync(request.Argument)),
+        OfflineAction.Forget => await AskVotersAsync(settings, voters => voters.ForgetAsync(request.Argument)),
         OfflineAction.Empty => Empty(settings, request.IsDryRun),
         _ => Begin(request, settings),
     };
@@ -29,11 +30,11 @@ internal static class OfflineOperations
             ? $"--gateway-key takes the gateway's name: {NodeNames.Format}."
             : "--gateway-key needs the cluster key. Name the node's settings with --config, or set Diststore:Security:ClusterKeyFile.");
 
-    private static async Task<string> RunVotersAsync(string request, SiloSettings settings)
+    private static async Task<string> AskVotersAsync(SiloSettings settings, Func<VoterOperator, Task<string>> ask)
     {
         using var voters = new VoterOperator(settings.Voter, settings);
         return settings.Join.Count > 0
-            ? await voters.RunAsync(request)
+            ? await ask(voters)
             : throw new ConfigurationException("Cluster:Join is not set, so the voters are unknown. Name the node's settings with --config FILE.");
     }
 
@@ -70,7 +71,8 @@ internal static class OfflineOperations
         }
 
         StoreFirstView(FirstView(settings, begun), settings);
-        return $"{done}\nOn every other node run: diststore restore --empty\nThen start all nodes. The others sync from this one.";
+        return $"{done}\nOn every other node run: diststore restore --empty\n"
+            + "Or add --empty to the command that starts that node, and run it once.\nThen start all nodes. The others sync from this one.";
     }
 
     private static string Describe(string? file, SiloSettings settings)
@@ -114,7 +116,7 @@ internal static class OfflineOperations
     {
         if (!Exists(settings))
         {
-            return $"There is no store in {settings.DataPath}, so nothing is deleted. If the node has another directory, name its settings with --config FILE.";
+            return $"There is no store in {settings.DataPath}, so nothing is deleted. If the node has another directory, name it with --data or --config.";
         }
 
         if (isDryRun)

@@ -31,6 +31,9 @@ internal enum OfflineAction
 
     /// <summary>Shows or replaces the voters.</summary>
     Voters,
+
+    /// <summary>Removes a node that is down from the membership.</summary>
+    Forget,
 }
 
 /// <summary>An operation that the process runs instead of its nodes.</summary>
@@ -51,6 +54,7 @@ internal static class SettingsReader
     [
         ("verify FILE", OfflineAction.Verify), ("restore FILE", OfflineAction.Restore), ("source NODE", OfflineAction.Source),
         ("empty", OfflineAction.Empty), ("gateway-key NAME", OfflineAction.GatewayKey), ("voters REQUEST", OfflineAction.Voters),
+        ("forget NODE", OfflineAction.Forget),
     ];
 
     /// <summary>The settings of a node.</summary>

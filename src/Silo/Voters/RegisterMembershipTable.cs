@@ -1,4 +1,6 @@
 using System.Text.Json;
+using System.Text.Json.Serialization;
+using Diststore.Silo;
 
 namespace Diststore.Voters;
 
@@ -9,7 +11,8 @@ namespace Diststore.Voters;
 /// <param name="register">The register.</param>
 /// <param name="storeId">Returns the id of this node's store.</param>
 /// <param name="stopping">Cancelled when this silo begins to stop.</param>
-public sealed class RegisterMembershipTable(RegisterClient register, Func<Guid> storeId, CancellationToken stopping) : IMembershipTable
+/// <param name="roster">Receives each table that is read.</param>
+public sealed class RegisterMembershipTable(RegisterClient register, Func<Guid> storeId, CancellationToken stopping, Roster? roster = null) : IMembershipTable
 {
     // The last nodes of a cluster stop without a majority. Orleans would try to sign off until the time for the stop is over.
     private static readonly TimeSpan s_signOffTimeout = TimeSpan.FromSeconds(1);
@@ -27,9 +30,23 @@ public sealed class RegisterMembershipTable(RegisterClient register, Func<Guid> 
     /// <inheritdoc/>
     public Task CleanupDefunctSiloEntries(DateTimeOffset beforeDate) => ReplaceAsync(document =>
     {
-        MembershipRow[] kept = [.. document.Rows.Where(row => row.Status != SiloStatus.Dead || row.LastAlive >= beforeDate.UtcDateTime)];
+        MembershipRow[] down = [.. document.FindDown(DateTime.UtcNow)];
+        MembershipRow[] kept = [.. document.Rows.Where(row => row.Status != SiloStatus.Dead || row.LastAlive >= beforeDate.UtcDateTime || down.Contains(row))];
         return kept.Length < document.Rows.Length ? document with { Rows = kept } : null;
     });
+
+    /// <summary>Removes the rows of a node that is down. Returns false if there is no such node.</summary>
+    public async Task<bool> ForgetAsync(string node)
+    {
+        bool wasDown = false;
+        await ReplaceAsync(document =>
+        {
+            bool isDown = document.FindDown(DateTime.UtcNow).Any(row => row.Name == node);
+            wasDown |= isDown;
+            return isDown ? document with { Rows = [.. document.Rows.Where(row => row.Name != node)] } : null;
+        });
+        return wasDown;
+    }
 
     /// <inheritdoc/>
     public async Task<MembershipTableData> ReadRow(SiloAddress key) => await ReadAsync(row => row.Silo == key.ToParsableString());
@@ -79,6 +96,7 @@ public sealed class RegisterMembershipTable(RegisterClient register, Func<Guid> 
     {
         RegisterDocument stored = (await register.GetAsync()).Membership;
         MembershipDocument document = Parse(stored);
+        roster?.OnRead(document);
         SignsOfLife signs = await register.GetSignsAsync();
         Dictionary<string, DateTime> alive = signs.Latest.ToDictionary(static sign => sign.Member, static sign => sign.Time);
         string tag = $"{stored.Tag:N}";
@@ -95,6 +113,7 @@ public sealed class RegisterMembershipTable(RegisterClient register, Func<Guid> 
         RegisterDocument stored = (await register.GetAsync()).Membership;
         MembershipDocument document = Parse(stored);
         var row = MembershipRow.Of(entry);
+        row = isNew && roster?.Voter is { } voter ? row with { Role = voter } : row; // a silo inserts only its own row
         MembershipRow[] others = [.. document.Rows.Where(other => other.Silo != row.Silo)];
         return $"{stored.Tag:N}" == version.VersionEtag
             && others.Length == document.Rows.Length == isNew
@@ -120,14 +139,28 @@ public sealed class RegisterMembershipTable(RegisterClient register, Func<Guid> 
 }
 
 /// <summary>The content of the membership document.</summary>
-internal sealed record MembershipDocument(int Version, MembershipRow[] Rows);
+internal sealed record MembershipDocument(int Version, MembershipRow[] Rows)
+{
+    private static readonly TimeSpan s_maxDownTime = TimeSpan.FromDays(1);
 
-/// <summary>The row of a silo.</summary>
+    /// <summary>Returns the last row of each node that others declared dead within a day. A silo that leaves votes for its own death.</summary>
+    public IEnumerable<MembershipRow> FindDown(DateTime now) => Rows
+        .GroupBy(static row => row.Name)
+        .Where(static rows => rows.All(static row => row.Status == SiloStatus.Dead))
+        .Select(static rows => rows.MaxBy(static row => row.Start)!)
+        .Where(row => row.Votes.Length > 0 && row.Votes.All(vote => vote.Silo != row.Silo) && now - row.DeadSince < s_maxDownTime);
+}
+
+/// <summary>The row of a silo. <c>Role</c> has the address of its voter.</summary>
 internal sealed record MembershipRow(
     string Silo, SiloStatus Status, string Name, string Host, string? Role, int ProxyPort, int UpdateZone, int FaultZone, DateTime Start, DateTime Alive,
     SuspectVote[] Votes)
 {
     public DateTime LastAlive => Alive > Start ? Alive : Start;
+
+    /// <summary>The time of the last vote for the silo's death.</summary>
+    [JsonIgnore]
+    public DateTime DeadSince => DateTime.SpecifyKind(Votes.Max(static vote => vote.Time), DateTimeKind.Utc);
 
     public static MembershipRow Of(MembershipEntry entry) => new(
         entry.SiloAddress.ToParsableString(), entry.Status, entry.SiloName, entry.HostName, entry.RoleName, entry.ProxyPort, entry.UpdateZone,

@@ -65,6 +65,23 @@ public sealed class VoterOperator : IDisposable
         }
     }
 
+    /// <summary>Removes a node that is down from the membership, and returns a sentence for the operator.</summary>
+    /// <exception cref="ConfigurationException">The node is not down, or the voters cannot do it now.</exception>
+    public async Task<string> ForgetAsync(string node)
+    {
+        var register = new RegisterClient(_connections, () => _options.Join, TimeProvider.System);
+        try
+        {
+            return await new RegisterMembershipTable(register, static () => Guid.Empty, CancellationToken.None).ForgetAsync(node)
+                ? $"{node} is forgotten. The nodes learn that within 10 seconds. If it was a voter, replace it with 'diststore voters'."
+                : throw new ConfigurationException($"Nothing was changed: no node '{node}' is down.");
+        }
+        catch (RegisterUnavailableException exception)
+        {
+            throw new ConfigurationException($"The voters cannot do this now: {exception.Message}.");
+        }
+    }
+
     /// <inheritdoc/>
     public void Dispose()
     {

@@ -1,0 +1,27 @@
+using System.CommandLine;
+
+namespace Diststore.Cli;
+
+/// <summary>Removes a node that is down from the membership. Runs <c>diststored</c>, because only it has the cluster key.</summary>
+internal sealed class ForgetCommand : ExampleCommand
+{
+    private readonly SharedOptions _shared;
+    private readonly Argument<string> _node = new("node") { Description = "The name of the node.", HelpName = "NODE" };
+    private readonly Option<string?> _config = Daemon.NewConfigOption();
+
+    public ForgetCommand(SharedOptions shared, Terminal terminal)
+        : base("forget", "Stop reporting a node that is down and will not come back. Run it on another node.", terminal, "diststore forget c")
+    {
+        _shared = shared;
+        AddParameters(_node, _config);
+    }
+
+    /// <inheritdoc/>
+    protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellation)
+    {
+        string done = await new Daemon(Terminal).AskAsync(["--forget", parsed.GetValue(_node)!, .. Daemon.SettingsOf(parsed.GetValue(_config))], cancellation);
+        await Terminal.Text.WriteLineAsync(
+            _shared.OutputOf(parsed, Terminal) == OutputKind.Json ? EntryJson.Line(json => json.WriteString("done", done)) : done);
+        return ExitCode.Success;
+    }
+}

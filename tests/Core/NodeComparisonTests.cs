@@ -1,0 +1,44 @@
+namespace Diststore.Core.Tests;
+
+/// <summary>Wrong clocks and small disks.</summary>
+public sealed class NodeComparisonTests
+{
+    private const long Plenty = 1L << 40;
+
+    [Theory]
+    [InlineData(new[] { 0, 4, -4 }, "")]
+    [InlineData(new[] { 0, 3600, 1 }, "n1: its clock is 3,599 s ahead of that of n2")]
+    [InlineData(new[] { -10, 0, 0 }, "n0: its clock is 10 s behind that of n1")]
+    [InlineData(new[] { 60, 0 }, "n0: its clock is 60 s ahead of that of n1")]
+    public void A_clock_that_differs_from_most_is_named(int[] seconds, string expected) =>
+        Assert.Equal(expected, Warnings([.. seconds.Select(static (offset, number) => Node(number, offset))]).Split(", so")[0]);
+
+    [Theory]
+    [InlineData(0, 0, true, "n1: its disk is full")]
+    [InlineData(1 << 25, 0, true, "n1: its disk has less room than the masters' data takes")]
+    [InlineData(1 << 25, 1 << 30, true, "")] // it has the data already
+    [InlineData(1 << 25, 0, false, "")]
+    public void A_node_without_a_role_needs_room_for_one(long free, long own, bool isEligible, string expected) => Assert.Equal(
+        expected,
+        Warnings([
+            Node(0) with { Role = NodeRole.Primary, LiveBytes = 1 << 30 },
+            Node(1) with { FreeBytes = free, LiveBytes = own, IsEligible = isEligible },
+            Node(2) with { FreeBytes = null }]).Split(", so")[0]);
+
+    [Fact]
+    public void Of_equally_long_logs_the_one_with_the_right_clock_wins()
+    {
+        PingReply[] all = [Node(0, seconds: 3600), Node(1), Node(2)];
+        Assert.Same(all[1], Election.LongestLog(all[..2], all));
+
+        all[0] = all[0] with { Last = new LogPosition(1, 1) };
+        Assert.Same(all[0], Election.LongestLog(all[..2], all));
+    }
+
+    private static string Warnings(PingReply[] all) =>
+        string.Join('\n', all.SelectMany(node => NodeComparison.WarningsOf(node, all).Select(warning => $"{node.Id.Name}: {warning}")));
+
+    private static PingReply Node(int number, int seconds = 0) => new(
+        new MasterId($"n{number}", Guid.NewGuid(), Guid.NewGuid(), Durable: true), null, 0, default, default, 0, false, null, NodeRole.Copies,
+        Clock: DateTimeOffset.UnixEpoch.AddSeconds(seconds), FreeBytes: Plenty);
+}
