@@ -60,7 +60,7 @@ public sealed partial class Node
     public Task StopAsync()
     {
         _isStopping = true;
-        _notReadyReason = "the node is stopping";
+        ReportStopping();
         return OnSchedulerAsync(async () =>
         {
             await LeaveMastersWithTimeoutAsync(isServing: false);
@@ -70,6 +70,9 @@ public sealed partial class Node
             return true;
         });
     }
+
+    /// <summary>Reports the node as not ready from now on, while it still serves requests. Thread-safe.</summary>
+    public void ReportStopping() => _notReadyReason = "the node is stopping";
 
     private async Task<RoleResult> CallRegistryAsync(Func<IRegistry, Task<OperatorReply>> request)
     {

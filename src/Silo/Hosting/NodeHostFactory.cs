@@ -44,8 +44,9 @@ internal static class NodeHostFactory
             throw;
         }
 
-        IServiceProvider services = app.Services;
-        app.RunDiststore(services.GetRequiredService<Node>(), services.GetRequiredService<HostedNodeAccess>());
+        var node = app.Services.GetRequiredService<Node>();
+        app.Lifetime.ApplicationStopping.Register(node.ReportStopping); // HTTP stops before the node does
+        app.RunDiststore(node, node);
         return app;
     }
 
@@ -130,7 +131,6 @@ internal static class NodeHostFactory
         services.AddSingleton(settings.ToHostedSettings());
         services.AddSingleton<DatagramSockets>();
         services.AddSingleton<DuplicateNodeCheck>();
-        services.AddSingleton<HostedNodeAccess>();
         services.AddSingleton<IDatagrams>(static provider => provider.GetRequiredService<DatagramSockets>());
         services.AddHostedService<NodeService>();
         services.AddHostedService<MulticastResponder>();

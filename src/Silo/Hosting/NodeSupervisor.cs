@@ -28,7 +28,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     private SiloFault _fault = new();
     private bool _hasJoined;
     private WebApplication? _app;
-    private volatile HostedNodeAccess? _access; // null unless the host runs
+    private volatile Node? _node; // null unless the host runs
     private volatile string _notRunningReason;
 
     public NodeSupervisor(
@@ -42,15 +42,15 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     }
 
     /// <summary>The reason why the node is not ready, or <see langword="null"/>. Thread-safe.</summary>
-    public string? NotReadyBecause => _access is { } access ? access.NotReadyBecause : _notRunningReason;
+    public string? NotReadyBecause => _node is { } node ? node.NotReadyBecause : _notRunningReason;
 
     /// <summary>The reason why the node refuses writes, or <see langword="null"/>. Thread-safe.</summary>
-    public string? NotWritableBecause => _access?.Availability.Reason;
+    public string? NotWritableBecause => _node?.Availability.Reason;
 
     /// <summary>Returns after the node's scheduler has run a task, or at once without a host. Thread-safe.</summary>
     public async Task PingAsync()
     {
-        if (_access is { Node: var node })
+        if (_node is { } node)
         {
             // A failed ping also proves that the scheduler runs.
             await ((Task)node.PingAsync(write: false)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -173,7 +173,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         try
         {
             await LogSlowStartAsync(_app.StartAsync(stop).WaitAsync(stop));
-            _access = _app.Services.GetRequiredService<HostedNodeAccess>();
+            _node = _app.Services.GetRequiredService<Node>();
         }
         catch (JoinRefusedException)
         {
@@ -217,7 +217,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
             return;
         }
 
-        _access = null;
+        _node = null;
         try
         {
             // With a cancelled token the host skips the steps of an orderly stop, which need the cluster.
