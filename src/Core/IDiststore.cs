@@ -145,6 +145,9 @@ public enum WriteOutcome
 
     /// <summary>The idempotency key was used for another request. Nothing was done.</summary>
     IdempotencyKeyReused = 13,
+
+    /// <summary>Only between nodes: the node is not the primary of that epoch. Nothing was done, and the sender tries another one.</summary>
+    NotPrimary = 14,
 }
 
 /// <summary>The result of a write.</summary>

@@ -44,13 +44,13 @@ public sealed class BatchBuilderTests
 
         if (problem is not null)
         {
-            Assert.Equal(WriteStatus.Conflict, evaluation.Status);
+            Assert.Equal(WriteOutcome.Conflict, evaluation.Status);
             Assert.Contains(problem, evaluation.Detail, StringComparison.Ordinal);
             Assert.Null(batch);
             return;
         }
 
-        Assert.Equal(held is null ? WriteStatus.Created : WriteStatus.Replaced, evaluation.Status);
+        Assert.Equal(held is null ? WriteOutcome.Created : WriteOutcome.Replaced, evaluation.Status);
         Assert.Equal(sum, $"{Assert.Single(evaluation.Results!).Number}");
         Entry entry = Assert.Single(batch!.Entries);
         Assert.Equal(sum, Encoding.ASCII.GetString(entry.Value!));
@@ -65,14 +65,14 @@ public sealed class BatchBuilderTests
 
         (WriteEvaluation evaluation, Batch? batch) = Evaluate(Transaction.Of(Touch("k", TimeSpan.FromMinutes(5))));
         Entry entry = Assert.Single(batch!.Entries);
-        Assert.Equal(WriteStatus.Replaced, evaluation.Status);
+        Assert.Equal(WriteOutcome.Replaced, evaluation.Status);
         Assert.Equal(("value", "text/x", new LogPosition(Epoch, 11)), (Encoding.ASCII.GetString(entry.Value!), entry.ContentType, entry.Version));
         Assert.Equal(Now.AddMinutes(5), entry.ExpiresAt);
 
         Assert.Null(Evaluate(Transaction.Of(Touch("k", null))).Batch!.Entries[0].ExpiresAt);
         DateTimeOffset moment = Now.AddDays(3);
         Assert.Equal(moment, Evaluate(Transaction.Of(Touch("k", null) with { ExpiresAt = moment })).Batch!.Entries[0].ExpiresAt);
-        Assert.Equal(WriteStatus.NotFound, Evaluate(Transaction.Of(Touch("none", null))).Evaluation.Status);
+        Assert.Equal(WriteOutcome.NotFound, Evaluate(Transaction.Of(Touch("none", null))).Evaluation.Status);
     }
 
     [Fact]
@@ -86,7 +86,7 @@ public sealed class BatchBuilderTests
             [new KeyCondition("a", Condition.Is(new LogPosition(1, 1))),
                 new KeyCondition("nothing", Condition.Absent), new KeyCondition("t", Condition.Exists)]));
 
-        Assert.Equal(WriteStatus.Done, evaluation.Status);
+        Assert.Equal(WriteOutcome.Done, evaluation.Status);
         Assert.Equal(["new", "gone", "a", "t"], batch!.Entries.Select(static entry => entry.Key));
         Assert.Equal([11, 12, 13, 14], batch.Entries.Select(static entry => entry.Version.Sequence));
         Assert.Equal([11, 12, 0, 13, 14], evaluation.Results!.Select(static result => result.Version.Sequence));
@@ -101,12 +101,12 @@ public sealed class BatchBuilderTests
     public void A_transaction_with_an_impossible_operation_does_nothing()
     {
         Hold("text", "no number");
-        Refused(WriteStatus.Conflict, new Transaction([new Write("a", [1]), Add("text", 1)], []), "operation 1 ('text'): the value is no whole number");
-        Refused(WriteStatus.Conflict, new Transaction([new Write("a", [1]), Touch("none", null)], []), "operation 1 ('none'): there is no such key");
-        Refused(WriteStatus.TooLarge, new Transaction([new Write("a", new byte[6]), Touch("text", null)], [], MaxBytes: 14), "15 bytes");
+        Refused(WriteOutcome.Conflict, new Transaction([new Write("a", [1]), Add("text", 1)], []), "operation 1 ('text'): the value is no whole number");
+        Refused(WriteOutcome.Conflict, new Transaction([new Write("a", [1]), Touch("none", null)], []), "operation 1 ('none'): there is no such key");
+        Refused(WriteOutcome.TooLarge, new Transaction([new Write("a", new byte[6]), Touch("text", null)], [], MaxBytes: 14), "15 bytes");
 
         WriteEvaluation failed = Refused(
-            WriteStatus.ConditionFailed,
+            WriteOutcome.ConditionFailed,
             new Transaction(
                 [new Write("a", [1])],
                 [
@@ -117,8 +117,8 @@ public sealed class BatchBuilderTests
         Assert.Equal([1, 2], failed.Failed!);
 
         _limits = new WriteLimits(IsFull: true, default, default);
-        Refused(WriteStatus.OverQuota, new Transaction([new Write("text", null), new Write("a", [1])], []));
-        Assert.Equal(WriteStatus.Done, Evaluate(new Transaction([new Write("text", null)], [])).Evaluation.Status);
+        Refused(WriteOutcome.OverQuota, new Transaction([new Write("text", null), new Write("a", [1])], []));
+        Assert.Equal(WriteOutcome.Done, Evaluate(new Transaction([new Write("text", null)], [])).Evaluation.Status);
     }
 
     [Fact]
@@ -127,14 +127,14 @@ public sealed class BatchBuilderTests
         Hold("lease", "node-1");
         var guarded = new Transaction([new Write("job", [1])], [KeyCondition.HasValue("lease", "node-1"u8.ToArray())]);
 
-        Assert.Equal(WriteStatus.Done, Evaluate(guarded).Evaluation.Status);
+        Assert.Equal(WriteOutcome.Done, Evaluate(guarded).Evaluation.Status);
         Evaluate(Transaction.Of(Touch("lease", TimeSpan.FromMinutes(5))));
-        Assert.Equal(WriteStatus.Done, Evaluate(guarded).Evaluation.Status);
+        Assert.Equal(WriteOutcome.Done, Evaluate(guarded).Evaluation.Status);
         Hold("lease", "node-2");
-        Assert.Equal([0], Refused(WriteStatus.ConditionFailed, guarded).Failed!);
+        Assert.Equal([0], Refused(WriteOutcome.ConditionFailed, guarded).Failed!);
         Hold("lease", "node-1", expiresAt: Now);
-        Assert.Equal(WriteStatus.ConditionFailed, Evaluate(guarded).Evaluation.Status);
-        Refused(WriteStatus.ConditionFailed, new Transaction([new Write("job", [1])], [KeyCondition.HasValue("none", [])]));
+        Assert.Equal(WriteOutcome.ConditionFailed, Evaluate(guarded).Evaluation.Status);
+        Refused(WriteOutcome.ConditionFailed, new Transaction([new Write("job", [1])], [KeyCondition.HasValue("none", [])]));
     }
 
     [Fact]
@@ -148,15 +148,15 @@ public sealed class BatchBuilderTests
         Assert.Equal(["a"], BatchPlanner.KeysOfValues([new WaitingWrite(request, Instruments)], _newest));
         Transaction met = request with { Conditions = request.Conditions[..1] };
         Assert.Equal(met.SizeBytes + 1, (met with { Conditions = [KeyCondition.HasValue("a", new byte[6])] }).SizeBytes);
-        Assert.Equal(WriteStatus.Done, Evaluate(met).Evaluation.Status);
-        Refused(WriteStatus.TooLarge, met with { MaxBytes = 7 }, "8 bytes");
+        Assert.Equal(WriteOutcome.Done, Evaluate(met).Evaluation.Status);
+        Refused(WriteOutcome.TooLarge, met with { MaxBytes = 7 }, "8 bytes");
     }
 
     [Fact]
     public void A_transaction_without_operations_returns_the_end_of_the_log()
     {
         (WriteEvaluation evaluation, Batch? batch) = Evaluate(new Transaction([], [new KeyCondition("k", Condition.Absent)]));
-        Assert.Equal((WriteStatus.Done, Before, false), (evaluation.Status, evaluation.Version, evaluation.Wrote));
+        Assert.Equal((WriteOutcome.Done, Before, false), (evaluation.Status, evaluation.Version, evaluation.Wrote));
         Assert.Null(batch);
     }
 
@@ -184,7 +184,7 @@ public sealed class BatchBuilderTests
     {
         Hold("old", "5", expiresAt: Now);
         (WriteEvaluation evaluation, Batch? batch) = Evaluate(new Transaction([Add("old", 1)], [new KeyCondition("old", Condition.Absent)]));
-        Assert.Equal(WriteStatus.Done, evaluation.Status);
+        Assert.Equal(WriteOutcome.Done, evaluation.Status);
         Assert.Equal([true, false], batch!.Entries.Select(static entry => entry.IsTombstone));
         Assert.Equal("1", Encoding.ASCII.GetString(batch.Entries[1].Value!));
     }
@@ -207,7 +207,7 @@ public sealed class BatchBuilderTests
         Assert.Equal(first.Results!, again.Results!);
 
         Transaction other = request with { IdempotencyToken = token with { Fingerprint = new byte[32] } };
-        Assert.Equal(WriteStatus.IdempotencyKeyReused, Evaluate(other).Evaluation.Status);
+        Assert.Equal(WriteOutcome.IdempotencyKeyReused, Evaluate(other).Evaluation.Status);
     }
 
     [Fact]
@@ -217,25 +217,25 @@ public sealed class BatchBuilderTests
         Evaluate(request);
         _limits = new WriteLimits(IsFull: false, new(IsFull: false, ExpiredThrough: 12), default);
         WriteEvaluation again = Evaluate(request).Evaluation;
-        Assert.Equal((WriteStatus.Replaced, 10L, false), (again.Status, again.Results![0].Number, again.IsReplay));
+        Assert.Equal((WriteOutcome.Replaced, 10L, false), (again.Status, again.Results![0].Number, again.IsReplay));
 
         Transaction refused = Transaction.Of(new Write("k", [1], Condition: Condition.Exists), Token(2));
-        Assert.Equal(WriteStatus.ConditionFailed, Evaluate(refused).Evaluation.Status);
+        Assert.Equal(WriteOutcome.ConditionFailed, Evaluate(refused).Evaluation.Status);
         Hold("k", "1");
-        Assert.Equal(WriteStatus.Replaced, Evaluate(refused).Evaluation.Status);
+        Assert.Equal(WriteOutcome.Replaced, Evaluate(refused).Evaluation.Status);
     }
 
     [Fact]
     public void At_the_limit_of_idempotency_records_only_requests_with_a_key_are_refused()
     {
         _limits = new WriteLimits(IsFull: false, new(IsFull: true, ExpiredThrough: 0), default);
-        Assert.Equal(WriteStatus.Busy, Evaluate(Transaction.Of(Add("n", 5), Token(1))).Evaluation.Status);
-        Assert.Equal(WriteStatus.Created, Evaluate(Transaction.Of(Add("n", 5))).Evaluation.Status);
-        Assert.Equal(WriteStatus.Replaced, Evaluate(Transaction.Of(Add("n", 5), ShortToken(2))).Evaluation.Status);
+        Assert.Equal(WriteOutcome.Busy, Evaluate(Transaction.Of(Add("n", 5), Token(1))).Evaluation.Status);
+        Assert.Equal(WriteOutcome.Created, Evaluate(Transaction.Of(Add("n", 5))).Evaluation.Status);
+        Assert.Equal(WriteOutcome.Replaced, Evaluate(Transaction.Of(Add("n", 5), ShortToken(2))).Evaluation.Status);
 
         _limits = new WriteLimits(IsFull: false, default, new(IsFull: true, ExpiredThrough: 0));
-        Assert.Equal(WriteStatus.Busy, Evaluate(Transaction.Of(Add("n", 5), ShortToken(3))).Evaluation.Status);
-        Assert.Equal(WriteStatus.Replaced, Evaluate(Transaction.Of(Add("n", 5), Token(1))).Evaluation.Status);
+        Assert.Equal(WriteOutcome.Busy, Evaluate(Transaction.Of(Add("n", 5), ShortToken(3))).Evaluation.Status);
+        Assert.Equal(WriteOutcome.Replaced, Evaluate(Transaction.Of(Add("n", 5), Token(1))).Evaluation.Status);
     }
 
     [Fact]
@@ -248,7 +248,7 @@ public sealed class BatchBuilderTests
         _limits = new WriteLimits(IsFull: false, new(IsFull: false, ExpiredThrough: 99), new(IsFull: false, ExpiredThrough: 11));
         Assert.True(Evaluate(request).Evaluation.IsReplay);
         Transaction other = request with { IdempotencyToken = ShortToken(1) with { Fingerprint = new byte[32] } };
-        Assert.Equal(WriteStatus.IdempotencyKeyReused, Evaluate(other).Evaluation.Status);
+        Assert.Equal(WriteOutcome.IdempotencyKeyReused, Evaluate(other).Evaluation.Status);
 
         _limits = new WriteLimits(IsFull: false, default, new(IsFull: false, ExpiredThrough: 12));
         Assert.Equal(10, Evaluate(request).Evaluation.Results![0].Number);
@@ -262,11 +262,11 @@ public sealed class BatchBuilderTests
     }
 
     [Theory]
-    [InlineData(WriteStatus.Created, 1, false)]
-    [InlineData(WriteStatus.Done, 64, false)]
-    [InlineData(WriteStatus.Done, 64, true)]
-    [InlineData(WriteStatus.Deleted, -1, true)]
-    public void An_idempotency_record_keeps_the_outcome(WriteStatus status, int results, bool isShort)
+    [InlineData(WriteOutcome.Created, 1, false)]
+    [InlineData(WriteOutcome.Done, 64, false)]
+    [InlineData(WriteOutcome.Done, 64, true)]
+    [InlineData(WriteOutcome.Deleted, -1, true)]
+    public void An_idempotency_record_keeps_the_outcome(WriteOutcome status, int results, bool isShort)
     {
         OperationResult[]? many = results < 0 ? null
             : [.. Enumerable.Range(0, results).Select(static i =>
@@ -284,7 +284,7 @@ public sealed class BatchBuilderTests
     public void An_idempotency_record_of_an_unknown_format_is_refused() =>
         Assert.All(
             (byte[][])[[9, .. new byte[100]], [1, .. new byte[30]], []],
-            static record => Assert.Equal(WriteStatus.Unavailable, IdempotencyRecord.Replay(record, Token(1).Fingerprint).Status));
+            static record => Assert.Equal(WriteOutcome.Unavailable, IdempotencyRecord.Replay(record, Token(1).Fingerprint).Status));
 
     [Fact]
     public void A_batch_ends_before_the_request_whose_touched_values_exceed_its_bytes()
@@ -311,7 +311,7 @@ public sealed class BatchBuilderTests
         var request = new Transaction([Touch("long", null)], [], IdempotencyToken: Token(1), MaxBytes: 800_000);
         var pending = new WaitingWrite(request, Instruments);
         Assert.Equal([Token(1).Key], BatchPlanner.KeysOfValues([pending], _newest));
-        Assert.Equal(WriteStatus.TooLarge, Evaluate(request).Evaluation.Status);
+        Assert.Equal(WriteOutcome.TooLarge, Evaluate(request).Evaluation.Status);
 
         // An earlier request of the batch may write a shorter value.
         Assert.Equal(["long", Token(1).Key, "long", Token(1).Key], BatchPlanner.KeysOfValues([pending, pending], _newest));
@@ -365,7 +365,7 @@ public sealed class BatchBuilderTests
         return (builder.Evaluate(pending), builder.ToBatch());
     }
 
-    private WriteEvaluation Refused(WriteStatus status, Transaction transaction, string detail = "")
+    private WriteEvaluation Refused(WriteOutcome status, Transaction transaction, string detail = "")
     {
         (WriteEvaluation evaluation, Batch? batch) = Evaluate(transaction);
         Assert.Equal(status, evaluation.Status);

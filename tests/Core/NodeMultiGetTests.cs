@@ -187,7 +187,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         Put("q", 1);
         Assert.True((await _node.GetAsync("p/1")).IsStored);
         Assert.True((await _node.GetAsync("q")).IsStored);
-        _pair.OnDelete = _ => new PrefixDeleteReply(WriteStatus.Done, 1, null, _pair.View, DeletedThrough: Point(1), Last: Point(2));
+        _pair.OnDelete = _ => new PrefixDeleteReply(WriteOutcome.Done, 1, null, _pair.View, DeletedThrough: Point(1), Last: Point(2));
         PrefixDeleteResult result = await _node.DeleteAsync(new PrefixDelete("p/", 10)).AsTask().WaitAsync(Deadline);
         Assert.Equal((WriteOutcome.Done, 1L, false, Point(2)), (result.Outcome, result.Deleted, result.HasMore, result.Last));
 
@@ -208,7 +208,7 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
             // Another client has just deleted the key.
             _pair.OnFollow = _ => new InvalidationReply(_pair.View, new InvalidationPage(
                 History, [new ChangedKey("p/1", Point(2))], Point(2), IsComplete: true, RequiresReset: false, TimeSpan.Zero));
-            return new PrefixDeleteReply(WriteStatus.Done, 0, null, _pair.View, DeletedThrough: Point(2), Last: Point(2));
+            return new PrefixDeleteReply(WriteOutcome.Done, 0, null, _pair.View, DeletedThrough: Point(2), Last: Point(2));
         };
         Assert.Equal(0, (await _node.DeleteAsync(new PrefixDelete("p/", 10)).AsTask().WaitAsync(Deadline)).Deleted);
         _there.Remove("p/1");
@@ -224,10 +224,10 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         var limits = new List<int>();
         var replies = new Queue<PrefixDeleteReply>(
         [
-            new PrefixDeleteReply(WriteStatus.Done, 200, "p/2", _pair.View, DeletedThrough: Point(5), Last: Point(205)),
-            new PrefixDeleteReply(WriteStatus.NotPrimary, 3, "p/2", _pair.View),
-            new PrefixDeleteReply(WriteStatus.Done, 100, "p/3", _pair.View, DeletedThrough: Point(300), Last: Point(400)),
-            new PrefixDeleteReply(WriteStatus.Busy, 0, "p/3", _pair.View, "too many"),
+            new PrefixDeleteReply(WriteOutcome.Done, 200, "p/2", _pair.View, DeletedThrough: Point(5), Last: Point(205)),
+            new PrefixDeleteReply(WriteOutcome.NotPrimary, 3, "p/2", _pair.View),
+            new PrefixDeleteReply(WriteOutcome.Done, 100, "p/3", _pair.View, DeletedThrough: Point(300), Last: Point(400)),
+            new PrefixDeleteReply(WriteOutcome.Busy, 0, "p/3", _pair.View, "too many"),
         ]);
         _pair.OnDelete = request =>
         {
@@ -248,11 +248,11 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         {
             if (request.After is null)
             {
-                return new PrefixDeleteReply(WriteStatus.Done, 5, "p/5", _pair.View, DeletedThrough: Point(5), Last: Point(10));
+                return new PrefixDeleteReply(WriteOutcome.Done, 5, "p/5", _pair.View, DeletedThrough: Point(5), Last: Point(10));
             }
 
             isOnItsWay.TrySetResult();
-            return new PrefixDeleteReply(WriteStatus.NotPrimary, 0, "p/5", _pair.View);
+            return new PrefixDeleteReply(WriteOutcome.NotPrimary, 0, "p/5", _pair.View);
         };
         Task<PrefixDeleteResult> deleting = _node.DeleteAsync(new PrefixDelete("p/", 10)).AsTask();
         await isOnItsWay.Task.WaitAsync(Deadline);

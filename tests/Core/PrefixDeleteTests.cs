@@ -89,7 +89,7 @@ public sealed class PrefixDeleteTests : IAsyncLifetime
     {
         await PutAsync(["p/1"]);
         PrefixDeleteReply reply = await _node.DeletePrefixPageAsync(new PrefixDeleteRequest(_node.KnownView!.Epoch + 1, "p/", null, 10));
-        Assert.Equal((WriteStatus.NotPrimary, 0), (reply.Status, reply.Deleted));
+        Assert.Equal((WriteOutcome.NotPrimary, 0), (reply.Status, reply.Deleted));
         Assert.Equal(1, _store.State.Entries);
     }
 

@@ -35,7 +35,7 @@ public sealed class SecondaryWriteTests : IAsyncLifetime
         _batch = new Batch(start, [.. keys.Select((key, i) => new Entry(key, [1], null, new LogPosition(2, 2 + i)))], DateTimeOffset.UnixEpoch);
         ReplicateReply reply = await _node.ReplicateAsync(new ReplicateRequest(view, _node.Id, _batch, start));
         Assert.Equal(ReplicateStatus.Persisted, reply.Status);
-        _pair.OnWrite = _ => new WriteReply(WriteStatus.Created, _batch.Last, view);
+        _pair.OnWrite = _ => new WriteReply(WriteOutcome.Created, _batch.Last, view);
     }
 
     public async Task DisposeAsync()
@@ -53,7 +53,7 @@ public sealed class SecondaryWriteTests : IAsyncLifetime
     public async Task A_client_reads_what_it_has_written(int index, bool isReplay)
     {
         Entry written = _batch.Entries[index];
-        _pair.OnWrite = _ => new WriteReply(WriteStatus.Created, written.Version, _pair.View, IsReplay: isReplay);
+        _pair.OnWrite = _ => new WriteReply(WriteOutcome.Created, written.Version, _pair.View, IsReplay: isReplay);
         Assert.Null((await _node.GetLocalAsync(written.Key)).Entry);
 
         Assert.Equal(WriteOutcome.Created, (await WriteAsync()).Outcome);

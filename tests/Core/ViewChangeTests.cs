@@ -104,6 +104,6 @@ public sealed class ViewChangeTests : IAsyncLifetime
         second.SetResult();
 
         WriteReply[] replies = await Task.WhenAll(touches).WaitAsync(TimeSpan.FromSeconds(20));
-        Assert.All(replies, static reply => Assert.Equal(WriteStatus.NotPrimary, reply.Status));
+        Assert.All(replies, static reply => Assert.Equal(WriteOutcome.NotPrimary, reply.Status));
     }
 }

@@ -49,17 +49,17 @@ internal static class IdempotencyRecord
         int fingerprintBytes = record is [byte formatVersion, ..] ? FingerprintBytesOf(formatVersion) : 0;
         if (fingerprintBytes == 0 || record.Length < HeaderBytes + fingerprintBytes)
         {
-            return new WriteEvaluation(WriteStatus.Unavailable, Detail: "this release cannot read the record of this Idempotency-Key; upgrade the node");
+            return new WriteEvaluation(WriteOutcome.Unavailable, Detail: "this release cannot read the record of this Idempotency-Key; upgrade the node");
         }
 
         ReadOnlySpan<byte> rest = record.AsSpan(1);
         if (!rest[..fingerprintBytes].SequenceEqual(fingerprint.AsSpan(0, fingerprintBytes)))
         {
-            return new WriteEvaluation(WriteStatus.IdempotencyKeyReused);
+            return new WriteEvaluation(WriteOutcome.IdempotencyKeyReused);
         }
 
         rest = rest[fingerprintBytes..];
-        var status = (WriteStatus)Take(ref rest);
+        var status = (WriteOutcome)Take(ref rest);
         LogPosition version = TakePosition(ref rest);
         int count = BinaryPrimitives.ReadInt16LittleEndian(rest);
         rest = rest[2..];

@@ -52,12 +52,12 @@ public sealed partial class Node
     public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request) =>
         OnSchedulerAsync(() => _partition.Primary is { } primary
             ? primary.WriteAsync(request)
-            : Task.FromResult(new WriteReply(WriteStatus.NotPrimary, default, _partition.Views.Newest)));
+            : Task.FromResult(new WriteReply(WriteOutcome.NotPrimary, default, _partition.Views.Newest)));
 
     /// <inheritdoc/>
     public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) =>
         AsPrimaryAsync(
-            primary => primary.Deletes.DeleteAsync(request), newest => new PrefixDeleteReply(WriteStatus.NotPrimary, 0, request.After, newest));
+            primary => primary.Deletes.DeleteAsync(request), newest => new PrefixDeleteReply(WriteOutcome.NotPrimary, 0, request.After, newest));
 
     /// <inheritdoc/>
     public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) => OnSchedulerAsync(() => _partition.Replication.ReplicateAsync(request));

@@ -99,12 +99,12 @@ internal sealed class NodeInstruments
     public void BatchOrdered() => _batches?.Add(1, _node);
 
     /// <summary>Counts the reply to a write, as the primary.</summary>
-    public void WriteAnswered(WriteStatus status) => _writes?.Add(1, _node, status switch
+    public void WriteAnswered(WriteOutcome status) => _writes?.Add(1, _node, status switch
     {
-        WriteStatus.Created or WriteStatus.Replaced or WriteStatus.Deleted or WriteStatus.Done => Acknowledged,
-        WriteStatus.NotFound or WriteStatus.ConditionFailed or WriteStatus.OverQuota or WriteStatus.Conflict or WriteStatus.TooLarge
-            or WriteStatus.IdempotencyKeyReused => Refused,
-        WriteStatus.NotPrimary or WriteStatus.Busy or WriteStatus.Unavailable => NotTaken,
+        WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done => Acknowledged,
+        WriteOutcome.NotFound or WriteOutcome.ConditionFailed or WriteOutcome.OverQuota or WriteOutcome.Conflict or WriteOutcome.TooLarge
+            or WriteOutcome.IdempotencyKeyReused => Refused,
+        WriteOutcome.NotPrimary or WriteOutcome.Busy or WriteOutcome.Unavailable => NotTaken,
         _ => Unknown,
     });
 

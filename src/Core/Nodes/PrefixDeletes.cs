@@ -22,13 +22,13 @@ internal sealed class PrefixDeletes(
         while (true)
         {
             PrefixDeleteReply? reply = await DeletePageAsync();
-            if (reply is { Status: WriteStatus.Busy } && deleted > 0 && progress is { } previous)
+            if (reply is { Status: WriteOutcome.Busy } && deleted > 0 && progress is { } previous)
             {
                 // The earlier pages are done and nothing of this one was started: report success, with more keys.
                 return await FinishAsync(new DeletedKeys(request.Prefix, after, previous.Began), deleted, previous.Last);
             }
 
-            if (reply is not { Status: WriteStatus.Done })
+            if (reply is not { Status: WriteOutcome.Done })
             {
                 return Failed(reply, deleted);
             }
@@ -65,11 +65,11 @@ internal sealed class PrefixDeletes(
             if (reply is null)
             {
                 locator.OnPrimaryFailed(view, null);
-                return new PrefixDeleteReply(WriteStatus.Unknown, 0, after, null, observer.Now.NoAnswerReason);
+                return new PrefixDeleteReply(WriteOutcome.Unknown, 0, after, null, observer.Now.NoAnswerReason);
             }
 
-            deleted += reply.Status == WriteStatus.Done ? 0 : reply.Deleted;
-            return reply.Status == WriteStatus.NotPrimary ? PrimaryAttempt<PrefixDeleteReply>.Failed(reply.View) : reply;
+            deleted += reply.Status == WriteOutcome.Done ? 0 : reply.Deleted;
+            return reply.Status == WriteOutcome.NotPrimary ? PrimaryAttempt<PrefixDeleteReply>.Failed(reply.View) : reply;
         }
     }
 
@@ -87,8 +87,8 @@ internal sealed class PrefixDeletes(
         WriteOutcome outcome = reply?.Status switch
         {
             // After a successful page, "nothing was done" would be wrong.
-            null or WriteStatus.Unavailable or WriteStatus.NotPrimary => deleted > 0 ? WriteOutcome.Unknown : WriteOutcome.Unavailable,
-            WriteStatus.Busy => deleted > 0 ? WriteOutcome.Unknown : WriteOutcome.Busy,
+            null or WriteOutcome.Unavailable or WriteOutcome.NotPrimary => deleted > 0 ? WriteOutcome.Unknown : WriteOutcome.Unavailable,
+            WriteOutcome.Busy => deleted > 0 ? WriteOutcome.Unknown : WriteOutcome.Busy,
             _ => WriteOutcome.Unknown,
         };
         string reason = reply?.Detail ?? observer.Now.NoAnswerReason;

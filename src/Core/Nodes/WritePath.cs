@@ -48,10 +48,10 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
             {
                 // The write may have been done. Report the primary, and do not retry.
                 locator.OnPrimaryFailed(view, null);
-                return new WriteReply(WriteStatus.Unknown, default, null, observer.Now.NoAnswerReason);
+                return new WriteReply(WriteOutcome.Unknown, default, null, observer.Now.NoAnswerReason);
             }
 
-            return reply.Status == WriteStatus.NotPrimary ? PrimaryAttempt<WriteReply>.Failed(reply.View) : reply;
+            return reply.Status == WriteOutcome.NotPrimary ? PrimaryAttempt<WriteReply>.Failed(reply.View) : reply;
         }
     }
 
@@ -66,7 +66,7 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
         int bytes = request.Transaction.SizeBytes;
         if (!await _limiter.AcquireAsync(bytes))
         {
-            return new WriteReply(WriteStatus.Busy, default, view, WriteForwardingLimiter.RejectionMessage);
+            return new WriteReply(WriteOutcome.Busy, default, view, WriteForwardingLimiter.RejectionMessage);
         }
 
         try
@@ -88,7 +88,7 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
         catch (NodeNotFoundException)
         {
             // The request was not sent.
-            return new WriteReply(WriteStatus.NotPrimary, default, null);
+            return new WriteReply(WriteOutcome.NotPrimary, default, null);
         }
         catch (Exception e)
         {
@@ -103,7 +103,7 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
         await partition.Views.AdoptAndWaitAsync(view);
         return partition.Primary is { } primary
             ? await primary.WriteAsync(request)
-            : new WriteReply(WriteStatus.NotPrimary, default, partition.Views.Newest);
+            : new WriteReply(WriteOutcome.NotPrimary, default, partition.Views.Newest);
     }
 
     // The next read of this client must see the write, also on this node. Whatever happens to this node's store meanwhile, the write is
@@ -123,25 +123,6 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
     }
 
     /// <summary>Converts the primary's reply to the result for the user.</summary>
-    public static WriteResult ToResult(WriteReply reply, string node)
-    {
-        WriteOutcome outcome = reply.Status switch
-        {
-            WriteStatus.Created => WriteOutcome.Created,
-            WriteStatus.Replaced => WriteOutcome.Replaced,
-            WriteStatus.Deleted => WriteOutcome.Deleted,
-            WriteStatus.NotFound => WriteOutcome.NotFound,
-            WriteStatus.Busy => WriteOutcome.Busy,
-            WriteStatus.Unavailable => WriteOutcome.Unavailable,
-            WriteStatus.ConditionFailed => WriteOutcome.ConditionFailed,
-            WriteStatus.OverQuota => WriteOutcome.OverQuota,
-            WriteStatus.Done => WriteOutcome.Done,
-            WriteStatus.Conflict => WriteOutcome.Conflict,
-            WriteStatus.TooLarge => WriteOutcome.TooLarge,
-            WriteStatus.IdempotencyKeyReused => WriteOutcome.IdempotencyKeyReused,
-            _ => WriteOutcome.Unknown,
-        };
-        return new WriteResult(
-            outcome, reply.Version, node, reply.Detail, reply.View?.History ?? Guid.Empty, reply.Results, reply.Failed, reply.IsReplay);
-    }
+    public static WriteResult ToResult(WriteReply reply, string node) =>
+        new(reply.Status, reply.Version, node, reply.Detail, reply.View?.History ?? Guid.Empty, reply.Results, reply.Failed, reply.IsReplay);
 }

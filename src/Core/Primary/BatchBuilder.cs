@@ -49,15 +49,15 @@ internal sealed class BatchBuilder(Dictionary<string, KeyState> states, LogPosit
     }
 
     private WriteEvaluation Expire(string key, LogPosition version) => states[key].Head is { } head && head.Version == version && head.HasExpired(now)
-        ? new WriteEvaluation(WriteStatus.Deleted, Add(key, null, null, null), Wrote: true)
-        : new WriteEvaluation(WriteStatus.NotFound);
+        ? new WriteEvaluation(WriteOutcome.Deleted, Add(key, null, null, null), Wrote: true)
+        : new WriteEvaluation(WriteOutcome.NotFound);
 
     // Returns the reason to refuse the request, or null.
     private WriteEvaluation? Refusal(Transaction request)
     {
         if (FailedConditions(request) is { } failed)
         {
-            return new WriteEvaluation(WriteStatus.ConditionFailed, Failed: failed);
+            return new WriteEvaluation(WriteOutcome.ConditionFailed, Failed: failed);
         }
 
         bool storesMore = false;
@@ -66,8 +66,8 @@ internal sealed class BatchBuilder(Dictionary<string, KeyState> states, LogPosit
             Write operation = request.Operations[i];
             if (GetProblem(operation) is { } problem)
             {
-                return !request.IsSingleKey ? new WriteEvaluation(WriteStatus.Conflict, Detail: $"operation {i} ('{operation.Key}'): {problem}")
-                    : new WriteEvaluation(operation.Kind == WriteKind.Add ? WriteStatus.Conflict : WriteStatus.NotFound, Detail: problem);
+                return !request.IsSingleKey ? new WriteEvaluation(WriteOutcome.Conflict, Detail: $"operation {i} ('{operation.Key}'): {problem}")
+                    : new WriteEvaluation(operation.Kind == WriteKind.Add ? WriteOutcome.Conflict : WriteOutcome.NotFound, Detail: problem);
             }
 
             storesMore |= operation is { Kind: WriteKind.Add } or { Kind: WriteKind.PutOrDelete, Value: not null } && !InternalKeys.Is(operation.Key);
@@ -75,11 +75,11 @@ internal sealed class BatchBuilder(Dictionary<string, KeyState> states, LogPosit
 
         long bytes = BatchPlanner.ValueBytes(request, states);
         return bytes > request.MaxBytes
-                ? new WriteEvaluation(WriteStatus.TooLarge, Detail: $"its values come to {bytes} bytes, more than the limit of {request.MaxBytes}")
+                ? new WriteEvaluation(WriteOutcome.TooLarge, Detail: $"its values come to {bytes} bytes, more than the limit of {request.MaxBytes}")
             : limits.IsFull && storesMore
-                ? new WriteEvaluation(WriteStatus.OverQuota, Detail: RefusalText.QuotaReached)
+                ? new WriteEvaluation(WriteOutcome.OverQuota, Detail: RefusalText.QuotaReached)
             : request.IdempotencyToken is { } token && limits.Of(token).IsFull
-                ? new WriteEvaluation(WriteStatus.Busy, Detail: RefusalText.IdempotencyFull)
+                ? new WriteEvaluation(WriteOutcome.Busy, Detail: RefusalText.IdempotencyFull)
             : null;
     }
 
@@ -133,8 +133,8 @@ internal sealed class BatchBuilder(Dictionary<string, KeyState> states, LogPosit
         bool wrote = _entries.Count > first;
         LogPosition last = wrote || !request.IsSingleKey ? Last : default;
         WriteEvaluation evaluation = request.IsSingleKey
-            ? new WriteEvaluation(StatusOf(results[0].Outcome), last, wrote, results[0].Number is null ? null : results)
-            : new WriteEvaluation(WriteStatus.Done, last, wrote, results);
+            ? new WriteEvaluation(results[0].Outcome, last, wrote, results[0].Number is null ? null : results)
+            : new WriteEvaluation(WriteOutcome.Done, last, wrote, results);
         if (wrote && request.IdempotencyToken is { } token)
         {
             Add(recordKey!, IdempotencyRecord.Of(evaluation, token.Fingerprint, token.IsShortLived), null, null);
@@ -142,14 +142,6 @@ internal sealed class BatchBuilder(Dictionary<string, KeyState> states, LogPosit
 
         return evaluation;
     }
-
-    private static WriteStatus StatusOf(WriteOutcome outcome) => outcome switch
-    {
-        WriteOutcome.Created => WriteStatus.Created,
-        WriteOutcome.Replaced => WriteStatus.Replaced,
-        WriteOutcome.Deleted => WriteStatus.Deleted,
-        _ => WriteStatus.NotFound,
-    };
 
     private OperationResult Apply(Write operation)
     {

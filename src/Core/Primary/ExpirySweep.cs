@@ -36,6 +36,6 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryStatus status, Wri
 
         WriteReply[] replies = await Task.WhenAll(expired.Select(entry =>
             writes.EnqueueAsync(new WaitingWrite(Transaction.Of(new Write(entry.Key, null)), context.Instruments, entry.Version))));
-        return replies.All(static reply => reply.Status is WriteStatus.Deleted or WriteStatus.NotFound);
+        return replies.All(static reply => reply.Status is WriteOutcome.Deleted or WriteOutcome.NotFound);
     }
 }

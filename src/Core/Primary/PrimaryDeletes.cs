@@ -19,18 +19,18 @@ internal sealed class PrimaryDeletes(NodeContext context, PrimaryStatus status, 
     {
         if (status.HasEnded || request.Epoch != status.View.Epoch)
         {
-            return new PrefixDeleteReply(WriteStatus.NotPrimary, 0, request.After, status.Newest);
+            return new PrefixDeleteReply(WriteOutcome.NotPrimary, 0, request.After, status.Newest);
         }
 
         if (status.WriteRefusal is { } reason)
         {
-            return new PrefixDeleteReply(WriteStatus.Unavailable, 0, request.After, status.View, reason);
+            return new PrefixDeleteReply(WriteOutcome.Unavailable, 0, request.After, status.View, reason);
         }
 
         if (_activePages >= MaxPages)
         {
             return new PrefixDeleteReply(
-                WriteStatus.Busy, 0, request.After, status.View, $"the primary is already deleting {MaxPages} pages of keys; try again later");
+                WriteOutcome.Busy, 0, request.After, status.View, $"the primary is already deleting {MaxPages} pages of keys; try again later");
         }
 
         _activePages++;
@@ -50,11 +50,11 @@ internal sealed class PrimaryDeletes(NodeContext context, PrimaryStatus status, 
         HeadPage page = await context.Store.ScanHeadsAsync(scan);
         WriteReply[] replies = await Task.WhenAll(page.Heads.Select(head =>
             writes.EnqueueAsync(new WaitingWrite(Transaction.Of(new Write(head.Key, null)), context.Instruments))));
-        int deleted = replies.Count(static reply => reply.Status == WriteStatus.Deleted);
-        WriteReply? failure = Array.Find(replies, static reply => reply.Status is not (WriteStatus.Deleted or WriteStatus.NotFound));
+        int deleted = replies.Count(static reply => reply.Status == WriteOutcome.Deleted);
+        WriteReply? failure = Array.Find(replies, static reply => reply.Status is not (WriteOutcome.Deleted or WriteOutcome.NotFound));
         LogPosition last = replies.Select(static reply => reply.Version).Append(page.Applied).Max();
         return failure is null
-            ? new PrefixDeleteReply(WriteStatus.Done, deleted, page.Next, status.View, DeletedThrough: page.Applied, Last: last)
+            ? new PrefixDeleteReply(WriteOutcome.Done, deleted, page.Next, status.View, DeletedThrough: page.Applied, Last: last)
             : new PrefixDeleteReply(failure.Status, deleted, request.After, failure.View, failure.Detail);
     }
 }

@@ -151,7 +151,7 @@ internal sealed class PrimaryRole
     public void End()
     {
         _status.End();
-        _writes.FailAll("the primary changed before the write was acknowledged", WriteStatus.NotPrimary);
+        _writes.FailAll("the primary changed before the write was acknowledged", WriteOutcome.NotPrimary);
         Watchers.Wake();
         OtherMaster.End();
     }
@@ -175,7 +175,7 @@ internal sealed class PrimaryRole
             OtherMaster.AbandonLearner();
         }
 
-        _writes.FailAll(_status.FailureReason!, WriteStatus.Unavailable);
+        _writes.FailAll(_status.FailureReason!, WriteOutcome.Unavailable);
         return true;
     }
 

@@ -69,7 +69,7 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
     }
 
     /// <summary>Replies that the write is not acknowledged, unless a reply was sent.</summary>
-    public void Answer(WriteStatus status, MasterView? view, string? detail = null) => Answer(new WriteReply(status, default, view, detail));
+    public void Answer(WriteOutcome status, MasterView? view, string? detail = null) => Answer(new WriteReply(status, default, view, detail));
 
     private void Answer(WriteReply reply)
     {
@@ -82,7 +82,7 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
         {
             instruments.WriteAnswered(reply.Status);
         }
-        else if (reply.Status == WriteStatus.Deleted)
+        else if (reply.Status == WriteOutcome.Deleted)
         {
             instruments.EntryExpired();
         }
@@ -100,7 +100,7 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
 /// <param name="Detail">A text for the caller.</param>
 /// <param name="IsReplay">Whether this is the stored outcome of an earlier request.</param>
 internal sealed record WriteEvaluation(
-    WriteStatus Status,
+    WriteOutcome Status,
     LogPosition Version = default,
     bool Wrote = false,
     OperationResult[]? Results = null,
@@ -108,7 +108,7 @@ internal sealed record WriteEvaluation(
     string? Detail = null,
     bool IsReplay = false)
 {
-    public bool IsAcknowledged => Status is WriteStatus.Created or WriteStatus.Replaced or WriteStatus.Deleted or WriteStatus.Done;
+    public bool IsAcknowledged => Status is WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done;
 }
 
 /// <summary>Writes that were evaluated together. They are answered when a sequence is applied.</summary>

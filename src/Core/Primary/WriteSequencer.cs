@@ -79,7 +79,7 @@ internal sealed class WriteSequencer
             return EnqueueAsync(write);
         }
 
-        write.Answer(WriteStatus.NotPrimary, _status.Newest);
+        write.Answer(WriteOutcome.NotPrimary, _status.Newest);
         return write.Reply;
     }
 
@@ -88,11 +88,11 @@ internal sealed class WriteSequencer
     {
         if (_status.HasEnded)
         {
-            write.Answer(WriteStatus.NotPrimary, _status.Newest);
+            write.Answer(WriteOutcome.NotPrimary, _status.Newest);
         }
         else if (_status.WriteRefusal is { } reason)
         {
-            write.Answer(WriteStatus.Unavailable, _status.View, reason);
+            write.Answer(WriteOutcome.Unavailable, _status.View, reason);
         }
         else if (_queue.TryAdd(write))
         {
@@ -100,7 +100,7 @@ internal sealed class WriteSequencer
         }
         else
         {
-            write.Answer(WriteStatus.Busy, _status.View, "too many writes are waiting");
+            write.Answer(WriteOutcome.Busy, _status.View, "too many writes are waiting");
         }
 
         return write.Reply;
@@ -163,7 +163,7 @@ internal sealed class WriteSequencer
     /// Answers all writes when the primary can do no more. Writes that added nothing to the log get
     /// <paramref name="status"/>. The outcome of the others is unknown.
     /// </summary>
-    public void FailAll(string reason, WriteStatus status)
+    public void FailAll(string reason, WriteOutcome status)
     {
         foreach (WaitingWrite write in _queue.TakeAll())
         {
@@ -172,7 +172,7 @@ internal sealed class WriteSequencer
 
         foreach (WaitingWrite write in _inFlight.SelectMany(static inFlight => inFlight.Writes))
         {
-            write.Answer(write.Evaluation!.Wrote ? WriteStatus.Unknown : status, _status.Newest, reason);
+            write.Answer(write.Evaluation!.Wrote ? WriteOutcome.Unknown : status, _status.Newest, reason);
         }
 
         _inFlight.Clear();
@@ -195,19 +195,19 @@ internal sealed class WriteSequencer
         catch (StoreFailedException)
         {
             // These writes were not ordered, so it is certain that they were not done.
-            writes.ForEach(write => write.Answer(WriteStatus.NotPrimary, _status.Newest, "the primary's store has failed"));
+            writes.ForEach(write => write.Answer(WriteOutcome.NotPrimary, _status.Newest, "the primary's store has failed"));
             throw;
         }
 
         if (!_status.MayOrder)
         {
-            writes.ForEach(write => write.Answer(WriteStatus.NotPrimary, _status.Newest));
+            writes.ForEach(write => write.Answer(WriteOutcome.NotPrimary, _status.Newest));
             return;
         }
 
         if (_status.AcknowledgementRefusal is { } reason)
         {
-            writes.ForEach(write => write.Answer(WriteStatus.Unavailable, _status.View, reason));
+            writes.ForEach(write => write.Answer(WriteOutcome.Unavailable, _status.View, reason));
             return;
         }
 
@@ -254,7 +254,7 @@ internal sealed class WriteSequencer
 
         foreach (WaitingWrite write in inFlight.Writes)
         {
-            WriteStatus status = write.Evaluation!.Wrote ? WriteStatus.Unknown : WriteStatus.NotPrimary;
+            WriteOutcome status = write.Evaluation!.Wrote ? WriteOutcome.Unknown : WriteOutcome.NotPrimary;
             write.Answer(status, _status.Newest, "whether this node is still the primary could not be verified");
         }
     }
@@ -270,7 +270,7 @@ internal sealed class WriteSequencer
             }
             else
             {
-                write.Answer(write.Evaluation!.Wrote ? WriteStatus.Unknown : WriteStatus.Unavailable, _status.View, refusal);
+                write.Answer(write.Evaluation!.Wrote ? WriteOutcome.Unknown : WriteOutcome.Unavailable, _status.View, refusal);
             }
         }
     }

@@ -6,52 +6,6 @@ namespace Diststore.Core.Protocol;
 [GenerateSerializer, Immutable, Alias("diststore.writerequest")]
 public sealed record WriteRequest([property: Id(0)] long Epoch, [property: Id(1)] Transaction Transaction);
 
-/// <summary>The outcome of a write on the primary.</summary>
-public enum WriteStatus
-{
-    /// <summary>Acknowledged. The key did not exist before.</summary>
-    Created = 0,
-
-    /// <summary>Acknowledged. The key existed before.</summary>
-    Replaced = 1,
-
-    /// <summary>Acknowledged. The key is deleted.</summary>
-    Deleted = 2,
-
-    /// <summary>The key to delete or touch does not exist. Nothing was done.</summary>
-    NotFound = 3,
-
-    /// <summary>The node is not the primary of that epoch. Nothing was done.</summary>
-    NotPrimary = 4,
-
-    /// <summary>Too many writes are waiting. Nothing was done.</summary>
-    Busy = 5,
-
-    /// <summary>The write may have been ordered. Its outcome is unknown.</summary>
-    Unknown = 6,
-
-    /// <summary>A condition does not hold. Nothing was done.</summary>
-    ConditionFailed = 7,
-
-    /// <summary>The stored data has reached its quota. Nothing was done.</summary>
-    OverQuota = 8,
-
-    /// <summary>The primary cannot acknowledge writes now. Nothing was done.</summary>
-    Unavailable = 9,
-
-    /// <summary>Acknowledged: all operations of a transaction.</summary>
-    Done = 10,
-
-    /// <summary>An operation is impossible with the key's value. Nothing was done.</summary>
-    Conflict = 11,
-
-    /// <summary>The new values exceed the request's limit. Nothing was done.</summary>
-    TooLarge = 12,
-
-    /// <summary>The idempotency key was used for another request. Nothing was done.</summary>
-    IdempotencyKeyReused = 13,
-}
-
 /// <summary>The reply to a <see cref="WriteRequest"/>.</summary>
 /// <param name="Status">The outcome.</param>
 /// <param name="Version">The last version that the write created, if it is acknowledged.</param>
@@ -62,7 +16,7 @@ public enum WriteStatus
 /// <param name="IsReplay">Whether this is the stored outcome of an earlier request.</param>
 [GenerateSerializer, Immutable, Alias("diststore.writereply")]
 public sealed record WriteReply(
-    [property: Id(0)] WriteStatus Status,
+    [property: Id(0)] WriteOutcome Status,
     [property: Id(1)] LogPosition Version,
     [property: Id(2)] MasterView? View,
     [property: Id(3)] string? Detail = null,
@@ -76,7 +30,7 @@ public sealed record PrefixDeleteRequest(
     [property: Id(0)] long Epoch, [property: Id(1)] string Prefix, [property: Id(2)] string? After, [property: Id(3)] int Limit);
 
 /// <summary>The reply to a <see cref="PrefixDeleteRequest"/>.</summary>
-/// <param name="Status"><see cref="WriteStatus.Done"/>, or the outcome of the first delete that failed.</param>
+/// <param name="Status"><see cref="WriteOutcome.Done"/>, or the outcome of the first delete that failed.</param>
 /// <param name="Deleted">The number of deleted keys.</param>
 /// <param name="Next">The key to continue after; <see langword="null"/> if no keys follow.</param>
 /// <param name="View">The newest view that the node knows.</param>
@@ -85,7 +39,7 @@ public sealed record PrefixDeleteRequest(
 /// <param name="Last">A state that includes this position shows all deletes.</param>
 [GenerateSerializer, Immutable, Alias("diststore.prefixdeletereply")]
 public sealed record PrefixDeleteReply(
-    [property: Id(0)] WriteStatus Status,
+    [property: Id(0)] WriteOutcome Status,
     [property: Id(1)] int Deleted,
     [property: Id(2)] string? Next,
     [property: Id(3)] MasterView? View,
