@@ -148,7 +148,7 @@ public sealed class AvailabilityTests
         if (now.NoFailoverReason is { } reason && reason != now.Reason && seen.View is not null)
         {
             Assert.Contains($"No failover is possible: {reason}.", shown.Output, StringComparison.Ordinal);
-            Assert.Contains($"no failover is possible: {reason}", check.Output, StringComparison.Ordinal);
+            Assert.Single(Regex.Matches(check.Output, Regex.Escape(reason)));
         }
     }
 

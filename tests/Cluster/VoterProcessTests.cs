@@ -297,7 +297,7 @@ public sealed class VoterProcessTests
     public async Task Without_a_list_of_voters_the_operator_is_asked_for_the_settings()
     {
         var missing = await Assert.ThrowsAsync<ConfigurationException>(
-            () => OfflineOperations.RunAsync(new OfflineRequest(OfflineAction.Voters, "show"), new SiloSettings()));
+            () => OfflineOperations.RunAsync(new OfflineRequest(OfflineAction.Voters, "show"), new SiloSettings().Nodes(null)[0]));
         Assert.Contains("--config FILE", missing.Message, StringComparison.Ordinal);
     }
 

@@ -111,7 +111,7 @@ internal sealed partial class CallRunner : IDisposable
                     operation.Retried(failure);
                     long elapsed = (long)clock.Elapsed.TotalMilliseconds;
                     LogRetry(call.Operation, (long)delay.TotalMilliseconds, attempt, _endpoints[current], elapsed, failure.Text);
-                    await Task.Delay(delay, Time, cancellation).ConfigureAwait(false);
+                    await Task.Delay(delay, Time, CancellationToken.None).WaitAsync(cancellation).ConfigureAwait(false); // ends on the canceling thread
                     remaining = timeout - clock.Elapsed;
 
                     // If all addresses are slow, the cause can be a slow network or a large value.

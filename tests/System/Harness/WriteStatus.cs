@@ -38,7 +38,8 @@ internal sealed record WriteStatus(string? Refused, bool IsRegistryReachable, in
             && metrics == $"{(status.Refused is null ? 1 : 0)} {(status.IsRegistryReachable ? 1 : 0)} {status.InSync}"
             && (because is null ? code < 2 && shown.StartsWith("Writes are taken", StringComparison.Ordinal)
                 : code == 2 && check.Contains(because, StringComparison.Ordinal) && shown.Contains(because, StringComparison.Ordinal))
-            && (status.IsRegistryReachable || (code > 0 && check.Contains("no failover is possible", StringComparison.Ordinal)));
+            && (status.IsRegistryReachable
+                || (code > 0 && check.Contains(root.GetProperty("noFailoverBecause").GetString()!, StringComparison.Ordinal)));
         return agree ? (status, null) : (null, $"{http.Url}: {status}, {because}; {ready}; {metrics}; {code} {check}; {shown}");
     }
 
