@@ -2,17 +2,17 @@ using System.Reflection;
 
 namespace Diststore.Settings;
 
-/// <summary>A setting of a program: a property with its <see cref="SettingAttribute"/>.</summary>
+/// <summary>A setting of a program: a property with its <see cref="SettingDeclarationAttribute"/>.</summary>
 /// <typeparam name="T">The program's settings.</typeparam>
 public sealed class Setting<T>
     where T : new()
 {
     private readonly PropertyInfo _property;
 
-    internal Setting(PropertyInfo property, SettingAttribute declared) => (_property, Declared) = (property, declared);
+    internal Setting(PropertyInfo property, SettingDeclarationAttribute declared) => (_property, Declared) = (property, declared);
 
     /// <summary>The declaration.</summary>
-    public SettingAttribute Declared { get; }
+    public SettingDeclarationAttribute Declared { get; }
 
     /// <summary>The name below "Diststore:".</summary>
     public string Name => Declared.Name;

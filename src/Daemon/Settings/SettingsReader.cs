@@ -16,7 +16,8 @@ public sealed class SettingsReader<T>
     public IReadOnlyList<Setting<T>> All { get; } =
     [
         .. typeof(T).GetProperties()
-            .SelectMany(static property => property.GetCustomAttributes<SettingAttribute>(inherit: false).Select(one => new Setting<T>(property, one)))
+            .SelectMany(static property => property.GetCustomAttributes<SettingDeclarationAttribute>(inherit: false)
+                .Select(one => new Setting<T>(property, one)))
             .GroupBy(static setting => setting.Name.Split(':')[0])
             .SelectMany(static section => section),
     ];

@@ -5,12 +5,12 @@ namespace Diststore.Settings;
 
 /// <summary>
 /// Declares a property as a setting. Its initial value is the default. The help, the example file and docs/settings.md are made from
-/// these declarations. This attribute takes true or false, a name of an enumeration, or a text; derived ones take ranges.
+/// these declarations.
 /// </summary>
 /// <param name="name">The name below "Diststore:", such as <c>Http:Port</c>.</param>
 /// <param name="text">The purpose, in sentences.</param>
 [AttributeUsage(AttributeTargets.Property, AllowMultiple = true, Inherited = false)]
-public class SettingAttribute(string name, string text) : Attribute
+public abstract class SettingDeclarationAttribute(string name, string text) : Attribute
 {
     /// <summary>The name below "Diststore:".</summary>
     public string Name => name;
@@ -69,8 +69,11 @@ public class SettingAttribute(string name, string text) : Attribute
         long.TryParse(value, NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : null;
 }
 
+/// <summary>Declares a setting that takes true or false, a name of an enumeration, a text, or what its parser accepts.</summary>
+public sealed class SettingAttribute(string name, string text) : SettingDeclarationAttribute(name, text);
+
 /// <summary>Declares a setting that takes a whole number.</summary>
-public class NumberSettingAttribute : SettingAttribute
+public sealed class NumberSettingAttribute : SettingDeclarationAttribute
 {
     /// <summary>Declares the setting with its range, both ends included.</summary>
     public NumberSettingAttribute(string name, int min, int max, string text)
@@ -78,15 +81,15 @@ public class NumberSettingAttribute : SettingAttribute
 }
 
 /// <summary>Declares a setting that takes a port.</summary>
-public sealed class PortSettingAttribute : NumberSettingAttribute
+public sealed class PortSettingAttribute : SettingDeclarationAttribute
 {
     /// <summary>Declares the setting.</summary>
     public PortSettingAttribute(string name, string text)
-        : base(name, 1, ushort.MaxValue, text) => Takes = $"a port from {Takes}";
+        : base(name, text) => (Bounds, Takes) = (["1", "65535"], "a port from 1 to 65535");
 }
 
 /// <summary>Declares a setting that takes a size in bytes.</summary>
-public sealed class SizeSettingAttribute : SettingAttribute
+public sealed class SizeSettingAttribute : SettingDeclarationAttribute
 {
     private static readonly (string Name, int Shift)[] s_units = [("GiB", 30), ("MiB", 20), ("KiB", 10)];
 
@@ -109,7 +112,7 @@ public sealed class SizeSettingAttribute : SettingAttribute
 }
 
 /// <summary>Declares a setting that takes a duration.</summary>
-public sealed class TimeSettingAttribute : SettingAttribute
+public sealed class TimeSettingAttribute : SettingDeclarationAttribute
 {
     /// <summary>Declares the setting with its range, both ends included.</summary>
     public TimeSettingAttribute(string name, string min, string max, string text)
