@@ -1,3 +1,5 @@
+using System.IO.Pipelines;
+
 namespace Diststore.Client.Tests;
 
 /// <content>Timeouts of calls.</content>
@@ -52,22 +54,40 @@ public sealed partial class RetryTests
     }
 
     [Fact]
-    public async Task Attempts_get_more_time_if_all_addresses_are_slow()
+    public async Task Attempts_get_more_time_after_a_timeout()
     {
         using DiststoreClient client = new Script().Hangs().Hangs().Hangs().Client(options =>
         {
             options.TimeProvider = _time;
-            options.Timeout = TimeSpan.FromSeconds(10);
+            options.Timeout = TimeSpan.FromSeconds(16);
             options.FirstRetryDelay = options.MaxRetryDelay = TimeSpan.FromSeconds(2);
         });
 
         Task<DiststoreEntry?> get = client.GetAsync("k");
-        foreach (int seconds in new[] { 2, 1, 2, 1, 4 })
+        foreach (int seconds in new[] { 2, 1, 4, 1, 8 })
         {
             await _time.FireAsync(TimeSpan.FromSeconds(seconds));
         }
 
         Assert.Equal(3, (await Assert.ThrowsAsync<DiststoreUnavailableException>(() => get)).Attempts);
+    }
+
+    [Fact]
+    public async Task A_response_that_has_begun_may_take_the_rest_of_the_call()
+    {
+        var body = new Pipe();
+        using DiststoreClient client = new Script().Client(options =>
+        {
+            options.TimeProvider = _time;
+            options.CreateHandler = () => new SlowBody(body.Reader.AsStream());
+        });
+
+        Task<DiststoreEntry?> get = client.GetAsync("k");
+        _time.AdvanceSeconds(29);
+        await body.Writer.WriteAsync("value"u8.ToArray());
+        await body.Writer.CompleteAsync();
+
+        Assert.Equal("value", (await get.WaitAsync(Eventually.Timeout))!.GetText());
     }
 
     [Fact]
@@ -221,6 +241,12 @@ public sealed partial class RetryTests
 
         public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
             System.CreateTimer(callback, state, dueTime == Wait ? TimeSpan.Zero : Timeout.InfiniteTimeSpan, period);
+    }
+
+    private sealed class SlowBody(Stream body) : HttpMessageHandler
+    {
+        protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken) =>
+            Task.FromResult(new HttpResponseMessage { Content = new StreamContent(body) });
     }
 
     // Waits for a connection, so that the body is never read.

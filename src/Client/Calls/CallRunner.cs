@@ -86,13 +86,12 @@ internal sealed partial class CallRunner : IDisposable
             var token = new CallToken();
             TimeSpan remaining = timeout;
             TimeSpan attemptTime = GetAttemptTime(call, timeout);
-            int timeouts = 0;
             for (int attempt = 1; ; attempt++)
             {
                 int current = address;
                 TimeSpan limit = remaining < attemptTime ? remaining : attemptTime;
                 (ParsedResponse<T> result, Failure? failure, int status) =
-                    await TryAsync(call, token, current, limit, parse, cancellation).ConfigureAwait(false);
+                    await TryAsync(call, token, current, limit, parse, cancellation, remaining - limit).ConfigureAwait(false);
                 if (failure is null)
                 {
                     _endpoints.Succeeded(current);
@@ -114,8 +113,8 @@ internal sealed partial class CallRunner : IDisposable
                     await Task.Delay(delay, Time, CancellationToken.None).WaitAsync(cancellation).ConfigureAwait(false); // ends on the canceling thread
                     remaining = timeout - clock.Elapsed;
 
-                    // If all addresses are slow, the cause can be a slow network or a large value.
-                    attemptTime *= failure.IsLate && ++timeouts % _endpoints.Count == 0 ? 2 : 1;
+                    // The request may be slow at every address.
+                    attemptTime *= failure.IsLate ? 2 : 1;
 
                     // A shorter attempt would time out at once, and the outcome of a write would be unknown.
                     if (remaining >= Backoff.Min)
@@ -148,17 +147,19 @@ internal sealed partial class CallRunner : IDisposable
         }
     }
 
-    /// <summary>Sends a call once, to one address.</summary>
+    /// <summary>Sends a call once, to one address. Once the response has begun, <c>bodyTime</c> is added to the limit.</summary>
     public async Task<Attempt<T>> TryAsync<T>(
         Call call,
         CallToken token,
         int address,
         TimeSpan limit,
         Func<ServerResponse, Problem?, CancellationToken, ValueTask<ParsedResponse<T>>> parse,
-        CancellationToken cancellation)
+        CancellationToken cancellation,
+        TimeSpan bodyTime = default)
     {
         ObjectDisposedException.ThrowIf(_isDisposed, typeof(DiststoreClient));
         cancellation.ThrowIfCancellationRequested();
+        long began = Time.GetTimestamp();
         using var deadline = new CancellationTokenSource(limit, Time);
         using var linked = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellation);
         bool isSent = false;
@@ -168,6 +169,11 @@ internal sealed partial class CallRunner : IDisposable
             using HttpRequestMessage request = await CreateRequestAsync(call, token, address, linked.Token).ConfigureAwait(false);
             (isSent, body) = (true, request.Content as SendTrackingContent);
             HttpResponseMessage message = await _http.SendAsync(request, linked.Token).ConfigureAwait(false);
+            if (bodyTime > TimeSpan.Zero && limit + bodyTime - Time.GetElapsedTime(began) is { Ticks: > 0 } left)
+            {
+                deadline.CancelAfter(left);
+            }
+
             var response = new ServerResponse(message, _options.MaxResponseBytes);
             try
             {

@@ -28,7 +28,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         long lastReceived = runner.Time.GetTimestamp();
         for (int attempt = 1; ; attempt++)
         {
-            (Connection? opened, Failure? failure) = await ConnectAsync(query, since, address, cancellation).ConfigureAwait(false);
+            (Connection? opened, Failure? failure) = await ConnectAsync(query, since, address, attempt, cancellation).ConfigureAwait(false);
             if (opened is { } connection)
             {
                 await using var _ = connection.ConfigureAwait(false);
@@ -201,14 +201,16 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
     }
 
     private async Task<(Connection? Connection, Failure? Failure)> ConnectAsync(
-        string query, string? since, int address, CancellationToken cancellation)
+        string query, string? since, int address, int attempt, CancellationToken cancellation)
     {
+        // The server may be slow for a reason that all addresses share.
+        TimeSpan limit = TimeSpan.FromTicks(Math.Min(options.Timeout.Ticks, options.AttemptTimeout.Ticks * Math.Clamp(attempt, 1, 1000)));
         string parameters = (since is null ? "" : $"&since={Keys.Escape(since)}") + query;
         Call call = new Call("watch", HttpMethod.Get, parameters.Length == 0 ? Path : $"{Path}?{parameters[1..]}", RetryCondition.Always)
             .WithHeader("Accept", MediaTypes.JsonLines);
         ClientInstruments.Operation operation = runner.Start(call);
         (ParsedResponse<Connection> result, Failure? failure, int status) = await runner
-            .TryAsync<Connection>(call, new CallToken(), address, options.AttemptTimeout, ParseAsync, cancellation).ConfigureAwait(false);
+            .TryAsync<Connection>(call, new CallToken(), address, limit, ParseAsync, cancellation).ConfigureAwait(false);
         operation.Ended(runner.Endpoints[address], status == 0 ? null : status, failure?.ErrorType, failure?.Text);
         return failure?.Kind is FailureKind.NotEvaluated or FailureKind.RejectedByPrimary
             ? throw new DiststoreRequestException($"The watch at {runner.Endpoints[address]} was rejected: {failure.Text}", failure.Cause)
