@@ -315,7 +315,8 @@ left=$((${primary#n} % 10 + 1))
 until_ok 30 "a write after the kill" at "$left" put greeting again 2>"$work/second.log"
 echo "writes go on $((SECONDS - began)) s after $primary, the primary, was killed"
 [[ $(at $((left % 10 + 1)) get --strong greeting) == again ]] || fail "a write after the kill cannot be read"
-until_ok 60 "two masters among nine" all_are_there "$left" 9
+has_two_masters() { at "$1" cluster -o plain >"$work/check" && [[ $(grep -cP '\t(primary|secondary)\tup\t' "$work/check") == 2 ]]; }
+until_ok 60 "two masters among nine" has_two_masters "$left"
 cat "$work/check"
 
 echo "package: passed after $SECONDS s${left_out:+, without $left_out}"

@@ -64,7 +64,7 @@ public static class ExampleFile
         where T : new()
     {
         // Some defaults are descriptions, such as "host name", and not values.
-        string value = given ?? (setting.Declared.Default is null && setting.Default != Unset ? setting.Default : "");
+        string value = given ?? (setting.Default != Unset && setting.TryTake(new T(), setting.Default) ? setting.Default : "");
         string json = JsonSerializer.Serialize(value, s_plain);
         return $"""
                   // {setting.Declared.Text}

@@ -4,7 +4,7 @@ using Diststore.Voters;
 namespace Diststore.Silo;
 
 /// <summary>The register of the voters, which has the membership and the masters' view. All nodes of the process share it.</summary>
-internal abstract class Clustering(RegisterClient register, string? voter = null) : IAsyncDisposable
+internal abstract class Clustering(RegisterClient register, Func<string?>? voter = null) : IAsyncDisposable
 {
     /// <summary>The voters that this process sees; none if it runs the whole cluster. Thread-safe.</summary>
     public virtual VoterReport Voters => VoterReport.None;

@@ -7,7 +7,8 @@ using Diststore.Voters;
 namespace Diststore.Silo;
 
 /// <summary>A cluster of several processes. Those of Cluster:Join are the voters.</summary>
-internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings) : Clustering(voter.Register, $"{settings.Voter.Endpoint}")
+internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings)
+    : Clustering(voter.Register, () => voter.Report.Own ?? $"{settings.Voter.Endpoint}")
 {
     // What BeginWith has written, until the next start.
     private const string FirstViewName = "first-view.json";

@@ -129,13 +129,17 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     // Both calls can be repeated. Whatever is wrong with the connection, the other master must not leave the in-sync set for it.
     private async Task<T> CallAsync<T>(Func<Task<T>> call, Func<Task<T>> callGrain)
     {
+        Task<T>? direct = null;
         try
         {
-            return await call().WaitAsync(_patience, _time);
+            direct = call();
+            return await direct.WaitAsync(_patience, _time);
         }
         catch (Exception)
         {
-            return await callGrain(); // reports what is wrong with the request or the node
+            // Reports what is wrong with the request or the node. A late reply on the connection still counts.
+            Task<T> grain = callGrain();
+            return await (await Task.WhenAny(direct ?? grain, grain) is { IsCompletedSuccessfully: true } first ? first : grain);
         }
     }
 

@@ -3,13 +3,13 @@ using Diststore.Voters;
 namespace Diststore.Silo;
 
 /// <summary>What the membership table says beyond the live nodes: those that are down, and the names of voters. Thread-safe.</summary>
-/// <param name="voter">The address at which this process answers other voters, if it does.</param>
-public sealed class Roster(string? voter = null)
+/// <param name="voter">Returns the address of this process as a voter, if it is one.</param>
+public sealed class Roster(Func<string?>? voter = null)
 {
     private volatile MembershipDocument _table = new(0, []);
 
-    /// <summary>The address at which this process answers other voters. Its row in the table has it.</summary>
-    public string? Voter => voter;
+    /// <summary>The address of this process as a voter. Its row in the table has it.</summary>
+    public string? Voter => voter?.Invoke();
 
     /// <summary>The nodes that are down.</summary>
     public IReadOnlyList<DownNode> Down => [.. _table.FindDown(DateTime.UtcNow).Select(static row => new DownNode(row.Name, row.DeadSince))];
@@ -21,7 +21,7 @@ public sealed class Roster(string? voter = null)
         MembershipRow[] rows = _table.Rows;
         return report with
         {
-            Voters = [.. report.Voters.Select(one => one with { Name = rows.Where(row => row.Role == one.Address).MaxBy(static row => row.Start)?.Name })],
+            Voters = [.. report.Voters.Select(one => one with { Name = rows.LastOrDefault(row => row.Role == one.Address)?.Name })],
         };
     }
 

@@ -113,6 +113,7 @@ public sealed class RegisterMembershipTable(RegisterClient register, Func<Guid> 
         RegisterDocument stored = (await register.GetAsync()).Membership;
         MembershipDocument document = Parse(stored);
         var row = MembershipRow.Of(entry);
+        row = row with { HasFailed = row.Status == SiloStatus.Stopping || document.Rows.Any(former => former.Silo == row.Silo && former.HasFailed) };
         row = isNew && roster?.Voter is { } voter ? row with { Role = voter } : row; // a silo inserts only its own row
         MembershipRow[] others = [.. document.Rows.Where(other => other.Silo != row.Silo)];
         return $"{stored.Tag:N}" == version.VersionEtag
@@ -143,12 +144,14 @@ internal sealed record MembershipDocument(int Version, MembershipRow[] Rows)
 {
     private static readonly TimeSpan s_maxDownTime = TimeSpan.FromDays(1);
 
-    /// <summary>Returns the last row of each node that others declared dead within a day. A silo that leaves votes for its own death.</summary>
+    /// <summary>Returns the last row of each node that failed or was declared dead within a day. A silo that leaves votes for its own death.</summary>
     public IEnumerable<MembershipRow> FindDown(DateTime now) => Rows
+        .Where(static row => row.Status != SiloStatus.Joining) // such a row stays for ever if its process is killed
         .GroupBy(static row => row.Name)
         .Where(static rows => rows.All(static row => row.Status == SiloStatus.Dead))
-        .Select(static rows => rows.MaxBy(static row => row.Start)!)
-        .Where(row => row.Votes.Length > 0 && row.Votes.All(vote => vote.Silo != row.Silo) && now - row.DeadSince < s_maxDownTime);
+        .Select(static rows => rows.Last()) // the one that was written last; its clock may be wrong
+        .Where(row => row.Votes.Length > 0 && now - row.DeadSince < s_maxDownTime)
+        .Where(static row => row.HasFailed || row.Votes.All(vote => vote.Silo != row.Silo));
 }
 
 /// <summary>The row of a silo. <c>Role</c> has the address of its voter.</summary>
@@ -157,6 +160,9 @@ internal sealed record MembershipRow(
     SuspectVote[] Votes)
 {
     public DateTime LastAlive => Alive > Start ? Alive : Start;
+
+    /// <summary>Whether the silo has ended itself without an orderly shutdown.</summary>
+    public bool HasFailed { get; init; }
 
     /// <summary>The time of the last vote for the silo's death.</summary>
     [JsonIgnore]
