@@ -246,7 +246,7 @@ public sealed partial class RetryTests
     private sealed class SlowBody(Stream body) : HttpMessageHandler
     {
         protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken) =>
-            Task.FromResult(new HttpResponseMessage { Content = new StreamContent(body) });
+            Task.FromResult(new HttpResponseMessage { Headers = { { "Diststore-Node", "a" }, { "ETag", "\"1-1\"" } }, Content = new StreamContent(body) });
     }
 
     // Waits for a connection, so that the body is never read.

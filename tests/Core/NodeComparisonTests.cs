@@ -25,16 +25,6 @@ public sealed class NodeComparisonTests
             Node(1) with { FreeBytes = free, LiveBytes = own, IsEligible = isEligible },
             Node(2) with { FreeBytes = null }]).Split(", so")[0]);
 
-    [Fact]
-    public void Of_equally_long_logs_the_one_with_the_right_clock_wins()
-    {
-        PingReply[] all = [Node(0, seconds: 3600), Node(1), Node(2)];
-        Assert.Same(all[1], Election.LongestLog(all[..2], all));
-
-        all[0] = all[0] with { Last = new LogPosition(1, 1) };
-        Assert.Same(all[0], Election.LongestLog(all[..2], all));
-    }
-
     private static string Warnings(PingReply[] all) =>
         string.Join('\n', all.SelectMany(node => NodeComparison.WarningsOf(node, all).Select(warning => $"{node.Id.Name}: {warning}")));
 

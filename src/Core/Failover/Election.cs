@@ -37,13 +37,10 @@ internal static class Election
     }
 
     /// <summary>Returns the member of the in-sync set with the longest log, even if it is no longer eligible: it may have the only copy of a write.</summary>
-    /// <param name="members">The replies of the members.</param>
-    /// <param name="all">The replies of all nodes, those of the members included. They show which clock is wrong.</param>
-    public static PingReply LongestLog(IEnumerable<PingReply> members, IEnumerable<PingReply> all) =>
+    public static PingReply LongestLog(IEnumerable<PingReply> members) =>
         members
             .OrderByDescending(static node => node.Last)
             .ThenByDescending(static node => node.IsEligible)
-            .ThenBy(node => NodeComparison.HasWrongClock(node, all))
             .ThenBy(static node => node.Id.Name, StringComparer.Ordinal)
             .First();
 

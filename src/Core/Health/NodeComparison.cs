@@ -6,21 +6,18 @@ namespace Diststore.Core.Health;
 internal static class NodeComparison
 {
     /// <summary>The free bytes below which a disk counts as full.</summary>
-    public const long MinFreeBytes = 16 << 20;
+    private const long MinFreeBytes = 16 << 20;
 
     /// <summary>The largest difference of clocks that is accepted. It exceeds the time that a round of pings can take.</summary>
-    public static readonly TimeSpan MaxClockOffset = TimeSpan.FromSeconds(5);
-
-    /// <summary>Returns whether a node's clock differs from that of most nodes.</summary>
-    public static bool HasWrongClock(PingReply node, IEnumerable<PingReply> all) => (node.Clock - MedianOf(all).Clock).Duration() > MaxClockOffset;
+    private static readonly TimeSpan MaxClockOffset = TimeSpan.FromSeconds(5);
 
     /// <summary>Returns the warnings about a node, without its name.</summary>
     public static IEnumerable<string> WarningsOf(PingReply node, IReadOnlyCollection<PingReply> all)
     {
-        if (HasWrongClock(node, all))
+        PingReply usual = MedianOf(all);
+        TimeSpan offset = node.Clock - usual.Clock;
+        if (offset.Duration() > MaxClockOffset)
         {
-            PingReply usual = MedianOf(all);
-            TimeSpan offset = node.Clock - usual.Clock;
             yield return string.Create(
                 CultureInfo.InvariantCulture,
                 $"its clock is {offset.Duration().TotalSeconds:N0} s {(offset > TimeSpan.Zero ? "ahead of" : "behind")} that of {usual.Id.Name}, ")
