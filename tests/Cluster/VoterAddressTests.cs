@@ -48,7 +48,8 @@ public sealed class VoterAddressTests
         voters.Host = "localhost";
         string[] names = [.. voters.SettingsOf(0).Join];
         using var operate = new VoterOperator(settings.Voter, settings) { StartTimeout = TimeSpan.Zero };
-        string before = await operate.RunAsync("show");
+        string before = ""; // on a busy machine, the first connections take too long
+        await Eventually.TrueAsync(async () => !(before = await operate.RunAsync("show")).Contains("false", StringComparison.Ordinal));
         string refused = await FailAsync($"replace {settings.Join[0]} {names[0]}");
         Assert.Contains($"{settings.Join[0]} and {names[0]} are the same voter", refused, StringComparison.Ordinal);
         Assert.Contains("are the same voter", await FailAsync($"replace {names[0]} {settings.Join[0]}"), StringComparison.Ordinal);
