@@ -154,6 +154,19 @@ public sealed class ConfigurationTests : IDisposable
     }
 
     [Fact]
+    public async Task Json_with_invalid_UTF8_is_refused()
+    {
+        await using DiststoreTestNode node = await DiststoreTestNode.StartAsync();
+        using DiststoreClient client = node.CreateClient();
+        await client.PutAsync("c/a", Encoding.Latin1.GetBytes("""{"name":"Müller"}"""), new PutOptions { ContentType = "application/json" });
+
+        var refused = Assert.Throws<InvalidOperationException>(
+            () => new ConfigurationBuilder().AddDiststore("c/", options => options.Client.Addresses.Add(node.Address)).Build());
+
+        Assert.IsType<FormatException>(refused.InnerException);
+    }
+
+    [Fact]
     public async Task A_new_expiry_is_no_change_and_a_typing_error_is_logged_by_default()
     {
         await using DiststoreTestNode node = await DiststoreTestNode.StartAsync();

@@ -1,4 +1,5 @@
 using System.Net.Http.Headers;
+using System.Text;
 using System.Text.Json;
 using Diststore.Client;
 using Microsoft.Extensions.Configuration;
@@ -18,16 +19,16 @@ internal static class ConfigurationValues
             string key = entry.Key[prefix.Length..].Replace("/", ConfigurationPath.KeyDelimiter, StringComparison.Ordinal);
 
             // Editors on Windows begin a file with a byte order mark.
-            string text = entry.GetText().TrimStart('\uFEFF');
+            ReadOnlyMemory<byte> value = entry.Value.Span.StartsWith(Encoding.UTF8.Preamble) ? entry.Value[Encoding.UTF8.Preamble.Length..] : entry.Value;
             if (!IsJson(entry.ContentType))
             {
-                values[key] = text;
+                values[key] = Encoding.UTF8.GetString(value.Span);
                 continue;
             }
 
             try
             {
-                using JsonDocument json = JsonDocument.Parse(text, new JsonDocumentOptions
+                using JsonDocument json = JsonDocument.Parse(value, new JsonDocumentOptions
                 {
                     AllowTrailingCommas = true,
                     CommentHandling = JsonCommentHandling.Skip,
