@@ -25,8 +25,7 @@ public sealed class NodeComparisonTests
             Node(1) with { FreeBytes = free, LiveBytes = own, IsEligible = isEligible },
             Node(2) with { FreeBytes = null }]).Split(", so")[0]);
 
-    private static string Warnings(PingReply[] all) =>
-        string.Join('\n', all.SelectMany(node => NodeComparison.WarningsOf(node, all).Select(warning => $"{node.Id.Name}: {warning}")));
+    private static string Warnings(PingReply[] all) => string.Join('\n', NodeComparison.WarningsOf(all));
 
     private static PingReply Node(int number, int seconds = 0) => new(
         new MasterId($"n{number}", Guid.NewGuid(), Guid.NewGuid(), Durable: true), null, 0, default, default, 0, false, null, NodeRole.Copies,

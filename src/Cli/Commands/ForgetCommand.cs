@@ -20,8 +20,7 @@ internal sealed class ForgetCommand : ExampleCommand
     protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellation)
     {
         string done = await new Daemon(Terminal).AskAsync(["--forget", parsed.GetValue(_node)!, .. Daemon.SettingsOf(parsed.GetValue(_config))], cancellation);
-        await Terminal.Text.WriteLineAsync(
-            _shared.OutputOf(parsed, Terminal) == OutputKind.Json ? EntryJson.Line(json => json.WriteString("done", done)) : done);
+        await _shared.WriteDoneAsync(parsed, Terminal, done);
         return ExitCode.Success;
     }
 }

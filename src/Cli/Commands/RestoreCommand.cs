@@ -52,8 +52,7 @@ internal sealed class RestoreCommand : ExampleCommand
         }
 
         string done = await daemon.AskAsync(arguments, cancellation);
-        await Terminal.Text.WriteLineAsync(
-            _shared.OutputOf(parsed, Terminal) == OutputKind.Json ? EntryJson.Line(json => json.WriteString("done", done)) : done);
+        await _shared.WriteDoneAsync(parsed, Terminal, done);
         return ExitCode.Success;
     }
 }

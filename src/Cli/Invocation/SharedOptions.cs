@@ -80,6 +80,10 @@ internal sealed class SharedOptions
         root.Options.Add(_timeout);
     }
 
+    /// <summary>Prints the daemon's report of an operation, as text or as the field <c>done</c>.</summary>
+    public Task WriteDoneAsync(ParseResult parsed, Terminal terminal, string done) =>
+        terminal.Text.WriteLineAsync(OutputOf(parsed, terminal) == OutputKind.Json ? EntryJson.Line(json => json.WriteString("done", done)) : done);
+
     /// <summary>Returns the output format.</summary>
     public OutputKind OutputOf(ParseResult parsed, Terminal terminal) => parsed.GetValue(_output) switch
     {

@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace Diststore.Core.Health;
 
-/// <summary>Finds the problems of a node that show only beside the others. Pure functions of one round of pings.</summary>
+/// <summary>Compares the clocks and the disks of the nodes. Pure functions of one round of pings.</summary>
 internal static class NodeComparison
 {
     /// <summary>The free bytes below which a disk counts as full.</summary>
@@ -11,10 +11,17 @@ internal static class NodeComparison
     /// <summary>The largest difference of clocks that is accepted. It exceeds the time that a round of pings can take.</summary>
     private static readonly TimeSpan MaxClockOffset = TimeSpan.FromSeconds(5);
 
-    /// <summary>Returns the warnings about a node, without its name.</summary>
-    public static IEnumerable<string> WarningsOf(PingReply node, IReadOnlyCollection<PingReply> all)
+    /// <summary>Returns the own warnings of all nodes, and those of the comparison. Each begins with the name of its node.</summary>
+    public static IEnumerable<string> WarningsOf(IReadOnlyCollection<PingReply> all)
     {
-        PingReply usual = MedianOf(all);
+        // The median. Of two clocks, the earlier one counts: a primary whose clock is ahead deletes keys too early.
+        PingReply? usual = all.OrderBy(static node => node.Clock).ElementAtOrDefault((all.Count - 1) / 2);
+        long needed = all.FirstOrDefault(static node => node.Role == NodeRole.Primary)?.LiveBytes ?? 0;
+        return all.SelectMany(node => (node.Warnings ?? []).Concat(Compare(node, usual!, needed)).Select(text => $"{node.Id.Name}: {text}"));
+    }
+
+    private static IEnumerable<string> Compare(PingReply node, PingReply usual, long neededBytes)
+    {
         TimeSpan offset = node.Clock - usual.Clock;
         if (offset.Duration() > MaxClockOffset)
         {
@@ -24,21 +31,13 @@ internal static class NodeComparison
                 + "so keys expire at the wrong time if the primary changes; synchronize the clocks";
         }
 
-        long needed = all.Where(static other => other.Role == NodeRole.Primary).Select(static primary => primary.LiveBytes).FirstOrDefault();
         if (node.FreeBytes < MinFreeBytes)
         {
             yield return "its disk is full, so it cannot work as a master; free space";
         }
-        else if (node is { IsEligible: true, Role: NodeRole.Copies } && node.FreeBytes + node.LiveBytes < needed)
+        else if (node is { IsEligible: true, Role: NodeRole.Copies } && node.FreeBytes + node.LiveBytes < neededBytes)
         {
             yield return "its disk has less room than the masters' data takes, so it may fail as a master; free space, or set Masters:Eligible=false";
         }
-    }
-
-    // Of two clocks, the earlier one counts: a primary whose clock is ahead deletes keys too early.
-    private static PingReply MedianOf(IEnumerable<PingReply> all)
-    {
-        PingReply[] sorted = [.. all.OrderBy(static node => node.Clock)];
-        return sorted[(sorted.Length - 1) / 2];
     }
 }

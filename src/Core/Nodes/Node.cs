@@ -324,7 +324,7 @@ public sealed partial class Node : IDiststore, INodeAccess, IPeer
         string[] absent = [.. missing, .. down.Select(static node => node.Name), .. members.Except(replies.Select(static reply => reply.Id.Name))];
         string[] warnings =
         [
-            .. replies.SelectMany(node => (node.Warnings ?? []).Concat(NodeComparison.WarningsOf(node, replies)).Select(text => $"{node.Id.Name}: {text}")),
+            .. NodeComparison.WarningsOf(replies),
             .. down.ExceptBy(missing, static node => node.Name).Select(static node =>
                 $"{node.Name}: this node is down since {node.Since.UtcDateTime:s}Z; start it, or run 'diststore forget {node.Name}'"),
             .. voters.Where(voter => !voter.Answers && !absent.Contains(voter.Name)).Select(static voter => $"{voter}: this voter does not answer"),

@@ -139,7 +139,8 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
         {
             // Reports what is wrong with the request or the node. A late reply on the connection still counts.
             Task<T> grain = callGrain();
-            return await (await Task.WhenAny(direct ?? grain, grain) is { IsCompletedSuccessfully: true } first ? first : grain);
+            Task<T> first = await Task.WhenAny(direct ?? grain, grain);
+            return await (first.IsCompletedSuccessfully ? first : grain);
         }
     }
 

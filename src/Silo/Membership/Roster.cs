@@ -2,7 +2,7 @@ using Diststore.Voters;
 
 namespace Diststore.Silo;
 
-/// <summary>What the membership table says beyond the live nodes: those that are down, and the names of voters. Thread-safe.</summary>
+/// <summary>The nodes that are down and the names of the voters, from the last read of the membership table. Thread-safe.</summary>
 /// <param name="voter">Returns the address of this process as a voter, if it is one.</param>
 public sealed class Roster(Func<string?>? voter = null)
 {

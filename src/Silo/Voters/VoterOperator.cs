@@ -46,7 +46,7 @@ public sealed class VoterOperator : IDisposable
         ArgumentNullException.ThrowIfNull(request);
         string[] words = request.Split(' ', StringSplitOptions.RemoveEmptyEntries);
         string[] hosts = [.. words.Skip(1).Select(_options.WithPort).Distinct()];
-        try
+        return await ExplainFailureAsync(async () =>
         {
             await (words switch
             {
@@ -58,29 +58,15 @@ public sealed class VoterOperator : IDisposable
                 _ => throw new ConfigurationException($"--voters takes {Usage}, not '{request}'."),
             });
             return await ShowAsync();
-        }
-        catch (RegisterUnavailableException exception)
-        {
-            throw new ConfigurationException($"The voters cannot do this now: {exception.Message}.");
-        }
+        });
     }
 
     /// <summary>Removes a node that is down from the membership, and returns a sentence for the operator.</summary>
     /// <exception cref="ConfigurationException">The node is not down, or the voters cannot do it now.</exception>
-    public async Task<string> ForgetAsync(string node)
-    {
-        var register = new RegisterClient(_connections, () => _options.Join, TimeProvider.System);
-        try
-        {
-            return await new RegisterMembershipTable(register, static () => Guid.Empty, CancellationToken.None).ForgetAsync(node)
-                ? $"{node} is forgotten. The nodes learn that within 10 seconds. If it was a voter, replace it with 'diststore voters'."
-                : throw new ConfigurationException($"Nothing was changed: no node '{node}' is down.");
-        }
-        catch (RegisterUnavailableException exception)
-        {
-            throw new ConfigurationException($"The voters cannot do this now: {exception.Message}.");
-        }
-    }
+    public Task<string> ForgetAsync(string node) => ExplainFailureAsync(async () =>
+        await new RegisterMembershipTable(OpenRegister(), static () => Guid.Empty, CancellationToken.None).ForgetAsync(node)
+            ? $"{node} is forgotten. The nodes learn that within 10 seconds. If it was a voter, replace it with 'diststore voters'."
+            : throw new ConfigurationException($"Nothing was changed: no node '{node}' is down."));
 
     /// <inheritdoc/>
     public void Dispose()
@@ -88,6 +74,20 @@ public sealed class VoterOperator : IDisposable
         _connections.Dispose();
         _services.Dispose();
     }
+
+    private static async Task<string> ExplainFailureAsync(Func<Task<string>> request)
+    {
+        try
+        {
+            return await request();
+        }
+        catch (RegisterUnavailableException exception)
+        {
+            throw new ConfigurationException($"The voters cannot do this now: {exception.Message}.");
+        }
+    }
+
+    private RegisterClient OpenRegister() => new(_connections, () => _options.Join, TimeProvider.System);
 
     private async Task<string> ShowAsync()
     {
@@ -134,7 +134,7 @@ public sealed class VoterOperator : IDisposable
 
         long next = found.Values.Max(static info => info!.Generation) + 1;
         await Task.WhenAll(_options.Join.Select(address => _connections.At(address).BeginAnewAsync(next)));
-        await new RegisterClient(_connections, () => _options.Join, TimeProvider.System).GetAsync();
+        await OpenRegister().GetAsync();
     }
 
     private async Task<bool> HasMajorityAsync(VoterSet voters)
@@ -145,7 +145,7 @@ public sealed class VoterOperator : IDisposable
 
     private async Task ReplaceAsync(string[] removed, string[] added)
     {
-        var register = new RegisterClient(_connections, () => _options.Join, TimeProvider.System);
+        RegisterClient register = OpenRegister();
         RegisterValue value = await register.GetAsync();
         VoterSet present = value.Voters;
         VoterId[] leaving = [.. (await DescribeAsync(removed)).Select(one => Find(present.Members, one.Key, one.Value)
