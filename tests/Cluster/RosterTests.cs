@@ -54,11 +54,25 @@ public sealed class RosterTests
         Assert.Equal(["c", "db-4:12111"], report.Voters.Select(static voter => $"{voter}"));
     }
 
+    [Fact]
+    public async Task Only_the_latest_down_nodes_stay_in_the_table()
+    {
+        for (int number = 0; number <= MembershipDocument.MaxDownNodes; number++)
+        {
+            await RunAsync("killed", $"n{number}");
+        }
+
+        await _table.CleanupDefunctSiloEntries(DateTimeOffset.MaxValue);
+
+        Assert.Equal(MembershipDocument.MaxDownNodes, (await _table.ReadAll()).Members.Count);
+        Assert.Equal("n1", _roster.Down[0].Name);
+    }
+
     // Each run has an earlier clock than the one before.
-    private async Task RunAsync(string end)
+    private async Task RunAsync(string end, string name = "c")
     {
         var silo = SiloAddress.New(IPAddress.Loopback, 1, ++_generation);
-        var entry = new MembershipEntry { SiloAddress = silo, SiloName = "c", HostName = "", StartTime = DateTime.UtcNow.AddYears(-_generation) };
+        var entry = new MembershipEntry { SiloAddress = silo, SiloName = name, HostName = "", StartTime = DateTime.UtcNow.AddYears(-_generation) };
         entry.Status = end == "joins" ? SiloStatus.Joining : SiloStatus.Active;
         Assert.True(await _table.InsertRow(entry, (await _table.ReadAll()).Version.Next()));
         SiloStatus[] statuses = end switch

@@ -142,6 +142,9 @@ public sealed class RegisterMembershipTable(RegisterClient register, Func<Guid> 
 /// <summary>The content of the membership document.</summary>
 internal sealed record MembershipDocument(int Version, MembershipRow[] Rows)
 {
+    /// <summary>The most nodes that count as down. Their rows stay in the table, whose size is limited.</summary>
+    public const int MaxDownNodes = 200;
+
     private static readonly TimeSpan s_maxDownTime = TimeSpan.FromDays(1);
 
     /// <summary>Returns the last row of each node that failed or was declared dead within a day. A silo that leaves votes for its own death.</summary>
@@ -151,7 +154,9 @@ internal sealed record MembershipDocument(int Version, MembershipRow[] Rows)
         .Where(static rows => rows.All(static row => row.Status == SiloStatus.Dead))
         .Select(static rows => rows.Last()) // the one that was written last; its clock may be wrong
         .Where(row => row.Votes.Length > 0 && now - row.DeadSince < s_maxDownTime)
-        .Where(static row => row.HasFailed || row.Votes.All(vote => vote.Silo != row.Silo));
+        .Where(static row => row.HasFailed || row.Votes.All(vote => vote.Silo != row.Silo))
+        .OrderBy(static row => row.DeadSince)
+        .TakeLast(MaxDownNodes);
 }
 
 /// <summary>The row of a silo. <c>Role</c> has the address of its voter.</summary>
