@@ -111,8 +111,6 @@ internal sealed class NodeGrain(
 
     public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) => Node.ReplicateAsync(request);
 
-    public Task<MasterReply> CommitAsync(CommitRequest request) => Node.CommitAsync(request);
-
     public Task<ReplicateReply> AlignAsync(AlignRequest request) => Node.AlignAsync(request);
 
     public Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request) => Node.ConfirmEpochAsync(request);

@@ -34,7 +34,7 @@ public sealed class SecondaryWriteTests : IAsyncLifetime
         string[] keys = ["first", "second", "third"];
         _batch = new Batch(start, [.. keys.Select((key, i) => new Entry(key, [1], null, new LogPosition(2, 2 + i)))], DateTimeOffset.UnixEpoch);
         ReplicateReply reply = await _node.ReplicateAsync(new ReplicateRequest(view, _node.Id, _batch, start));
-        Assert.Equal(ReplicateStatus.Persisted, reply.Status);
+        Assert.Equal(_batch.Last, reply.Persisted);
         _pair.OnWrite = _ => new WriteReply(WriteOutcome.Created, _batch.Last, view);
     }
 

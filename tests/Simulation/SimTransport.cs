@@ -59,8 +59,6 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node) : I
 
     public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) => CallAsync(p => p.ReplicateAsync(request));
 
-    public Task<MasterReply> CommitAsync(CommitRequest request) => CallAsync(p => p.CommitAsync(request));
-
     public Task<ReplicateReply> AlignAsync(AlignRequest request) => CallAsync(p => p.AlignAsync(request));
 
     public Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request) => CallAsync(p => p.ConfirmEpochAsync(request));

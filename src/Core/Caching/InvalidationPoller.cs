@@ -67,7 +67,7 @@ internal sealed class InvalidationPoller
         {
             // From now on this primary names its own node to others, if the node has local-only entries.
             LocalEntriesReport own = _partition.LocalEntries.CreateReport(default);
-            bool isCurrent = primary.IsReady && await primary.ConfirmAsync();
+            bool isCurrent = primary.IsReady && await primary.Verifier.VerifyAsync();
             if (isCurrent)
             {
                 _partition.LocalEntries.OnAcknowledged(own);

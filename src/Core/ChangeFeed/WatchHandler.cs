@@ -5,7 +5,7 @@ namespace Diststore.Core.ChangeFeed;
 /// There may be many watchers, with different positions and filters; <see cref="ChangeReader"/> lets them share reads.
 /// A scan without matches does not end a request that may still wait. The next scan continues where it ended.
 /// </remarks>
-internal sealed class WatchHandler
+internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
 {
     /// <summary>
     /// The pause after a scan that found nothing. All watchers that wait for it scan again together. Their cost
@@ -13,20 +13,9 @@ internal sealed class WatchHandler
     /// </summary>
     public static readonly TimeSpan ScanPause = TimeSpan.FromMilliseconds(50);
 
-    private readonly NodeContext _context;
-    private readonly PrimaryStatus _status;
-    private readonly PrimaryLog _log;
-    private readonly ChangeReader _reads;
+    private readonly ChangeReader _reads = new(context);
     private readonly AsyncCondition _change = new();
     private Task _pause = Task.CompletedTask; // the current pause
-
-    public WatchHandler(NodeContext context, PrimaryStatus status, PrimaryLog log)
-    {
-        _context = context;
-        _status = status;
-        _log = log;
-        _reads = new ChangeReader(context);
-    }
 
     /// <summary>
     /// Returns applied changes after a position, each key's latest, that match the filter. Committed changes are never
@@ -35,19 +24,19 @@ internal sealed class WatchHandler
     public async Task<WatchReply> WatchAsync(ChangesQuery query)
     {
         LogPosition historyBound = query.Since.HistoryBound;
-        if (!_status.IsReady || (historyBound.Epoch > _status.View.Epoch && !await _status.IsStoredAsync()))
+        if (!primary.IsReady || (historyBound.Epoch > primary.View.Epoch && !await primary.IsStoredAsync()))
         {
             return NotPrimary();
         }
 
-        if (historyBound.Epoch > _status.View.Epoch)
+        if (historyBound.Epoch > primary.View.Epoch)
         {
             // No primary had that epoch. The token belongs to a lost history or to another cluster.
             return Gone;
         }
 
         TimeSpan wait = query.Wait < ChangesQuery.MaxWait ? query.Wait : ChangesQuery.MaxWait;
-        long started = _context.Time.GetTimestamp();
+        long started = context.Time.GetTimestamp();
         ResumeToken token = query.Since; // everything up to here was scanned without a match
         while (true)
         {
@@ -69,11 +58,11 @@ internal sealed class WatchHandler
             }
         }
 
-        TimeSpan GetRemaining() => wait - _context.Time.GetElapsedTime(started);
+        TimeSpan GetRemaining() => wait - context.Time.GetElapsedTime(started);
     }
 
     /// <summary>Waits until more is applied or the role ends. Returns false after the timeout.</summary>
-    public Task<bool> WaitForChangeAsync(TimeSpan wait) => _change.WaitAsync(wait, _context.Time, _context.Stopping);
+    public Task<bool> WaitForChangeAsync(TimeSpan wait) => _change.WaitAsync(wait, context.Time, context.Stopping);
 
     /// <summary>Wakes all waiting requests, because more is applied or the role has ended.</summary>
     public void Wake() => _change.NotifyAll();
@@ -82,12 +71,12 @@ internal sealed class WatchHandler
 
     private async Task<WatchReply> ScanAsync(ResumeToken since, ChangeFilter filter, Func<TimeSpan> getRemaining)
     {
-        while (!_status.HasEnded && _log.Applied <= since.Position.Sequence && await WaitForChangeAsync(getRemaining()))
+        while (!primary.HasEnded && context.Store.State.Applied.Sequence <= since.Position.Sequence && await WaitForChangeAsync(getRemaining()))
         {
         }
 
-        StoreState state = _context.Store.State;
-        if (_status.HasEnded)
+        StoreState state = context.Store.State;
+        if (primary.HasEnded)
         {
             return NotPrimary();
         }
@@ -104,7 +93,7 @@ internal sealed class WatchHandler
 
         // The role may end during the scan, and another history may begin.
         ChangeScan? scan = await _reads.ScanAsync(since.Position.Sequence, filter);
-        return _status.HasEnded ? NotPrimary()
+        return primary.HasEnded ? NotPrimary()
             : scan is null ? new WatchReply(null, false, null, IsBusy: true)
             : !since.IsStart && since.CompactionBound.Sequence < scan.CompactedThrough ? Gone
             : Page(ResultOf(scan, since));
@@ -115,7 +104,7 @@ internal sealed class WatchHandler
     private bool IsGone(ResumeToken since, StoreState state)
     {
         bool isAhead = since.HistoryBound.Sequence > state.Applied.Sequence;
-        bool isOver = isAhead && since.HistoryBound.Epoch < _status.View.Epoch;
+        bool isOver = isAhead && since.HistoryBound.Epoch < primary.View.Epoch;
         bool isForeign = since.Position != since.HistoryBound
             && state.Epochs.PositionAt(since.Position.Sequence) is { } position && position != since.Position;
         bool isKnown = since.CompactionBound.Sequence >= state.CompactedThrough && state.Epochs.Contains(since.HistoryBound, state.Applied);
@@ -123,19 +112,19 @@ internal sealed class WatchHandler
     }
 
     // Starts a common pause, or joins the current one.
-    private Task PauseAsync() => _pause = _pause.IsCompleted ? Task.Delay(ScanPause, _context.Time, _context.Stopping) : _pause;
+    private Task PauseAsync() => _pause = _pause.IsCompleted ? Task.Delay(ScanPause, context.Time, context.Stopping) : _pause;
 
-    private WatchReply NotPrimary() => new(null, false, _status.Newest);
+    private WatchReply NotPrimary() => new(null, false, primary.Newest);
 
     private static WatchReply Page(ChangesResult page) => new(page, false, null);
 
     private ChangesResult EmptyPage(ResumeToken scanned) => new(
-        ChangesOutcome.Page, [], _context.Settings.Name, Through: scanned.Position, SnapshotThrough: scanned.SnapshotThrough, ReadAt: scanned.ReadAt);
+        ChangesOutcome.Page, [], context.Settings.Name, Through: scanned.Position, SnapshotThrough: scanned.SnapshotThrough, ReadAt: scanned.ReadAt);
 
     private ChangesResult ResultOf(ChangeScan scan, ResumeToken since) => new(
         ChangesOutcome.Page,
         scan.Entries,
-        _context.Settings.Name,
+        context.Settings.Name,
         Through: scan.ThroughPosition(since.Position),
         SnapshotThrough: since.IsStart ? scan.Applied : since.SnapshotThrough,
         ReadAt: scan.ReadAt,

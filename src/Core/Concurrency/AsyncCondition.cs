@@ -13,6 +13,9 @@ internal sealed class AsyncCondition
         next?.SetResult();
     }
 
+    /// <summary>Waits for the next <see cref="NotifyAll"/>.</summary>
+    public Task WaitAsync() => (_next ??= new TaskCompletionSource()).Task;
+
     /// <summary>Waits for the next <see cref="NotifyAll"/>. Returns false after <paramref name="timeout"/>.</summary>
     public async Task<bool> WaitAsync(TimeSpan timeout, TimeProvider time, CancellationToken stopping)
     {
@@ -21,15 +24,10 @@ internal sealed class AsyncCondition
             return false;
         }
 
-        _next ??= new TaskCompletionSource();
-        try
-        {
-            await _next.Task.WaitAsync(timeout, time, stopping);
-            return true;
-        }
-        catch (TimeoutException)
-        {
-            return false;
-        }
+        // Timeouts are common, and an exception for each would cost more than the work that follows.
+        Task notified = WaitAsync().WaitAsync(timeout, time, stopping);
+        await notified.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        stopping.ThrowIfCancellationRequested();
+        return notified.IsCompletedSuccessfully;
     }
 }

@@ -86,7 +86,7 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
 
             if (silent.Count > 0)
             {
-                await context.Delay(PrimaryLocator.RetryPause);
+                await context.Delay(NodeContext.RetryPause);
             }
         }
 

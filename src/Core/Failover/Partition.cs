@@ -228,8 +228,10 @@ internal sealed class Partition
             Primary = new PrimaryRole(_context, this, view, _onApplied);
             Primary.Start();
         }
-
-        Primary.Enter(view);
+        else
+        {
+            Primary.Enter(view);
+        }
     }
 
     // Without a clock the former estimate is dropped: it was valid only in the view that it was received in.

@@ -1,17 +1,17 @@
 namespace Diststore.Core.Idempotency;
 
 /// <summary>Expires idempotency records at the primary. Node scheduler only.</summary>
-internal sealed class IdempotencyExpiry(NodeContext context, PrimaryStatus status, PrimaryLog log, WriteSequencer writes)
+internal sealed class IdempotencyExpiry(NodeContext context, PrimaryRole primary)
 {
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
 
-    private readonly IdempotencyRangeExpiry _records = new(context, status, log, writes, isShort: false);
-    private readonly IdempotencyRangeExpiry _shortRecords = new(context, status, log, writes, isShort: true);
+    private readonly IdempotencyRangeExpiry _records = new(context, primary, isShort: false);
+    private readonly IdempotencyRangeExpiry _shortRecords = new(context, primary, isShort: true);
 
     /// <summary>Runs until the role ends.</summary>
     public async Task RunAsync()
     {
-        while (!status.HasEnded)
+        while (!primary.HasEnded)
         {
             await ExpireAsync();
             await context.Delay(Period);

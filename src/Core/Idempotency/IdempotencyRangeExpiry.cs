@@ -10,11 +10,9 @@ namespace Diststore.Core.Idempotency;
 /// for longer. Node scheduler only.
 /// </summary>
 /// <param name="context">The node's services.</param>
-/// <param name="status">The primary's status.</param>
-/// <param name="log">The log whose applied position is noted.</param>
-/// <param name="writes">Writes the internal row.</param>
+/// <param name="primary">The role, which writes the internal row.</param>
 /// <param name="isShort">Whether this is the range of short-lived records.</param>
-internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryStatus status, PrimaryLog log, WriteSequencer writes, bool isShort)
+internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryRole primary, bool isShort)
 {
     // Positions noted in one retention time. Records expire late by one such interval at most, and never early.
     private const int MaxNotes = 1000;
@@ -46,7 +44,7 @@ internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryStatus 
         // If the primary cannot write now, a later call writes the row.
         IdempotencyRange records = Records;
         _expiredThrough = records.Count == 0 ? 0 : Math.Max(_expiredThrough, through);
-        if (_expiredThrough > records.ExpiredThrough && status.CanAcknowledgeWrites)
+        if (_expiredThrough > records.ExpiredThrough && primary.CanAcknowledgeWrites)
         {
             await WriteExpiredThroughAsync(_expiredThrough);
         }
@@ -55,11 +53,11 @@ internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryStatus 
     private void NoteApplied()
     {
         bool isDue = _notedAt is not { } last || context.Time.GetElapsedTime(last) >= Retention / MaxNotes;
-        if (status.IsReady && isDue && _hasNewRecords && Records.Count > 0)
+        if (primary.IsReady && isDue && _hasNewRecords && Records.Count > 0)
         {
             _hasNewRecords = false;
             _notedAt = context.Time.GetTimestamp();
-            _applied.Enqueue((log.Applied, _notedAt.Value));
+            _applied.Enqueue((context.Store.State.Applied.Sequence, _notedAt.Value));
         }
     }
 
@@ -67,6 +65,6 @@ internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryStatus 
     {
         string row = isShort ? InternalKeys.ShortIdempotencyExpiredThrough : InternalKeys.IdempotencyExpiredThrough;
         byte[] value = Encoding.ASCII.GetBytes(through.ToString(CultureInfo.InvariantCulture));
-        return writes.EnqueueAsync(new WaitingWrite(Transaction.Of(new Write(row, value)), _noMetrics));
+        return primary.Writes.EnqueueAsync(new WaitingWrite(Transaction.Of(new Write(row, value)), _noMetrics));
     }
 }

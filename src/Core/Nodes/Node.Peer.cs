@@ -51,7 +51,7 @@ public sealed partial class Node
     /// <inheritdoc/>
     public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request) =>
         OnSchedulerAsync(() => _partition.Primary is { } primary
-            ? primary.WriteAsync(request)
+            ? primary.Writes.WriteAsync(request)
             : Task.FromResult(new WriteReply(WriteOutcome.NotPrimary, default, _partition.Views.Newest)));
 
     /// <inheritdoc/>
@@ -79,9 +79,6 @@ public sealed partial class Node
             reply(await _partition.Replication.ConfirmAsync(request));
             return true;
         });
-
-    /// <inheritdoc/>
-    public Task<MasterReply> CommitAsync(CommitRequest request) => OnSchedulerAsync(() => _partition.Replication.CommitAsync(request));
 
     /// <inheritdoc/>
     public Task<ReplicateReply> AlignAsync(AlignRequest request) => OnSchedulerAsync(() => _partition.Replication.AlignAsync(request));

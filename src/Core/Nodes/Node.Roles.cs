@@ -11,8 +11,6 @@ public sealed partial class Node
 
     private const string Stopped = "this node has stopped serving; try another node";
 
-    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
-
     /// <summary>Whether the node is leaving or stopping. Gateways then call another one. Any thread.</summary>
     public bool IsStopping => _isStopping;
 
@@ -161,7 +159,7 @@ public sealed partial class Node
                 await primary.HandOverAsync();
             }
 
-            await _context.Delay(RetryPause);
+            await _context.Delay(NodeContext.RetryPause);
         }
     }
 
@@ -178,7 +176,7 @@ public sealed partial class Node
         long started = _context.Time.GetTimestamp();
         while (Volatile.Read(ref _activeRequests) > 0 && _context.Time.GetElapsedTime(started) < _writes.AnswerTimeout)
         {
-            await Task.Delay(RetryPause, _context.Time);
+            await Task.Delay(NodeContext.RetryPause, _context.Time);
         }
     }
 

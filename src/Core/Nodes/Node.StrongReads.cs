@@ -47,7 +47,7 @@ public sealed partial class Node
         {
             await _verifying.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
             Volatile.Write(ref _nextVerification, null); // later callers need a later one
-            Task<bool> verified = _partition.Primary is { IsReady: true } primary ? primary.ConfirmAsync() : Task.FromResult(false);
+            Task<bool> verified = _partition.Primary is { IsReady: true } primary ? primary.Verifier.VerifyAsync() : Task.FromResult(false);
             _verifying = verified;
             await ((Task)verified).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
             created.SetResult(verified is { IsCompletedSuccessfully: true, Result: true });

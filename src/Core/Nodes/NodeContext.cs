@@ -16,6 +16,9 @@ internal sealed class NodeContext
     private readonly HashSet<string> _seen = new(StringComparer.Ordinal);
     private IReadOnlyList<string>? _lastMembers;
 
+    /// <summary>The pause between two attempts to reach another node or the registry.</summary>
+    public static TimeSpan RetryPause { get; } = TimeSpan.FromMilliseconds(50);
+
     public required NodeSettings Settings { get; init; }
 
     /// <summary>The node's store. It reports failures to the node.</summary>

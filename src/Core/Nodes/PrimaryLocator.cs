@@ -3,9 +3,6 @@ namespace Diststore.Core.Nodes;
 /// <summary>Finds the primary, and reports it to the registry if it fails. Node scheduler only.</summary>
 internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
 {
-    /// <summary>The pause between two attempts to reach a primary.</summary>
-    public static TimeSpan RetryPause { get; } = TimeSpan.FromMilliseconds(50);
-
     // One report makes the registry check the primary at once. Further ones within this time are not sent, unless it fails.
     private static readonly TimeSpan ReportPeriod = TimeSpan.FromMilliseconds(250);
 
@@ -67,7 +64,7 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
                 }
             }
 
-            await context.Delay(RetryPause);
+            await context.Delay(NodeContext.RetryPause);
         }
         while (context.Time.GetElapsedTime(started) < Timeout && !cancellation.IsCancellationRequested);
         return null;
@@ -98,7 +95,7 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
         else
         {
             // The registry may have been lost too. The next report starts it on another node.
-            _reported = (view.Epoch, context.Time.GetTimestamp(), RetryPause);
+            _reported = (view.Epoch, context.Time.GetTimestamp(), NodeContext.RetryPause);
         }
     }
 }

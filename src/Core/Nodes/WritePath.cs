@@ -6,11 +6,10 @@ namespace Diststore.Core.Nodes;
 /// <list type="number">
 /// <item>This class finds the primary and sends the transaction to it.</item>
 /// <item>The primary adds it to its <see cref="WriteQueue"/>.</item>
-/// <item><see cref="WriteSequencer"/> takes a batch from the queue and reads the state of its keys.</item>
+/// <item><see cref="WriteLoop"/> takes a batch from the queue, and <see cref="BatchPlanner"/> reads the state of its keys.</item>
 /// <item><see cref="BatchBuilder"/> evaluates each write against that state and assigns versions.</item>
-/// <item><see cref="PrimaryLog"/> persists the batch, and <see cref="PeerLink"/> sends it to the other master.</item>
-/// <item>When all required masters have persisted it, <see cref="PrimaryLog.Commit"/> commits and applies the batch.</item>
-/// <item><see cref="WriteSequencer.AnswerApplied"/> acknowledges the write.</item>
+/// <item>The loop persists the batch, while <see cref="PeerLink"/> sends it to the other master.</item>
+/// <item>When all required masters have persisted it, the loop applies the batch and acknowledges the write.</item>
 /// </list>
 /// </remarks>
 internal sealed class WritePath(NodeContext context, Partition partition, PrimaryLocator locator, ClusterObserver observer)
@@ -102,7 +101,7 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
     {
         await partition.Views.AdoptAndWaitAsync(view);
         return partition.Primary is { } primary
-            ? await primary.WriteAsync(request)
+            ? await primary.Writes.WriteAsync(request)
             : new WriteReply(WriteOutcome.NotPrimary, default, partition.Views.Newest);
     }
 

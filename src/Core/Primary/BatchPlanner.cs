@@ -9,6 +9,35 @@ internal static class BatchPlanner
     /// <summary>Entries of one batch, tombstones included. Only its first request may exceed this.</summary>
     public const int MaxEntries = 1024;
 
+    /// <summary>Reads what the evaluation needs. Returns the state of the keys, and how many requests fit into the batch.</summary>
+    /// <exception cref="StoreFailedException">The store cannot be read.</exception>
+    public static async ValueTask<(Dictionary<string, KeyState> States, int Fitting)> ReadAsync(IStore store, List<WaitingWrite> writes, DateTimeOffset now)
+    {
+        var states = new Dictionary<string, KeyState>(StringComparer.Ordinal);
+        string[] keys = [.. writes.SelectMany(static write => write.Keys).Where(key => states.TryAdd(key, default))];
+        IReadOnlyList<EntryHead?> heads = await store.ReadHeadsAsync(keys);
+        for (int i = 0; i < keys.Length; i++)
+        {
+            states[keys[i]] = new KeyState(heads[i], null);
+        }
+
+        int fitting = CountFitting(writes, states, now);
+        keys = [.. KeysOfValues(writes[..fitting], states).Where(key => states[key].Live is not null).Distinct(StringComparer.Ordinal)];
+        for (int index = 0; index < keys.Length;)
+        {
+            ManyEntries read = await store.ReadManyAsync(keys[index..], WriteQueue.MaxBatchBytes);
+            index += read.Entries.Count;
+
+            // An expired idempotency record may have been purged since its head was read.
+            foreach (Entry entry in read.Entries.OfType<Entry>())
+            {
+                states[entry.Key] = KeyState.Of(entry);
+            }
+        }
+
+        return (states, fitting);
+    }
+
     /// <summary>Returns how many requests, from the first one on, fit into one batch.</summary>
     public static int CountFitting(IReadOnlyList<WaitingWrite> writes, Dictionary<string, KeyState> states, DateTimeOffset now)
     {

@@ -21,13 +21,11 @@ internal sealed class BatchTrace
     public static BatchTrace? Start(NodeContext context, IEnumerable<WaitingWrite> writes) =>
         writes.Any(static write => write.Trace is not null) ? new BatchTrace(context, writes) : null;
 
-    /// <summary>Records which masters have persisted the batch.</summary>
-    public void OnProgress(bool isPersisted, bool isPersistedByOther)
-    {
-        DateTimeOffset now = _context.Time.GetUtcNow();
-        _persistedAt ??= isPersisted ? now : null;
-        _persistedByOtherAt ??= isPersistedByOther ? now : null;
-    }
+    /// <summary>Records that this master has persisted the batch.</summary>
+    public void OnPersisted() => _persistedAt = _context.Time.GetUtcNow();
+
+    /// <summary>Records that the other master has persisted the batch.</summary>
+    public void OnPersistedByOther() => _persistedByOtherAt ??= _context.Time.GetUtcNow();
 
     /// <summary>Adds the steps to the traces, after the batch was applied.</summary>
     /// <param name="other">The other master; <see langword="null"/> if it was not required.</param>

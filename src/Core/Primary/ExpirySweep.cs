@@ -1,7 +1,7 @@
 namespace Diststore.Core.Primary;
 
 /// <summary>Replaces expired entries by tombstones. Only the primary's clock counts. Node scheduler only.</summary>
-internal sealed class ExpirySweep(NodeContext context, PrimaryStatus status, WriteSequencer writes)
+internal sealed class ExpirySweep(NodeContext context, PrimaryRole primary)
 {
     /// <summary>Entries that one round replaces.</summary>
     private const int MaxEntriesPerRound = 1024;
@@ -11,9 +11,9 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryStatus status, Wri
     /// <summary>Runs until the role ends. The cost depends only on the number of expired entries.</summary>
     public async Task RunAsync()
     {
-        while (!status.HasEnded)
+        while (!primary.HasEnded)
         {
-            IReadOnlyList<EntryHead> expired = status.MayOrder
+            IReadOnlyList<EntryHead> expired = primary.MayOrder
                 ? await context.Store.ReadExpiredAsync(context.Time.GetUtcNow(), MaxEntriesPerRound)
                 : [];
 
@@ -29,13 +29,13 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryStatus status, Wri
     /// <summary>Writes tombstones for expired entries. Returns false if they could not be written.</summary>
     public async Task<bool> ExpireAsync(IReadOnlyList<EntryHead> expired)
     {
-        if (!status.MayOrder)
+        if (!primary.MayOrder)
         {
             return false;
         }
 
         WriteReply[] replies = await Task.WhenAll(expired.Select(entry =>
-            writes.EnqueueAsync(new WaitingWrite(Transaction.Of(new Write(entry.Key, null)), context.Instruments, entry.Version))));
+            primary.Writes.EnqueueAsync(new WaitingWrite(Transaction.Of(new Write(entry.Key, null)), context.Instruments, entry.Version))));
         return replies.All(static reply => reply.Status is WriteOutcome.Deleted or WriteOutcome.NotFound);
     }
 }

@@ -4,34 +4,19 @@ namespace Diststore.Core.Primary;
 /// Serves invalidations to the nodes that poll this primary. Their requests also report whether they hold
 /// local-only entries. Node scheduler only.
 /// </summary>
-internal sealed class InvalidationSource
+internal sealed class InvalidationSource(NodeContext context, Partition partition, PrimaryRole primary)
 {
     // Bytes of older changes that are read from the store. A node that needs more must drop all copies.
     private const int MaxReadBytes = 64 << 10;
 
-    private readonly NodeContext _context;
-    private readonly Partition _partition;
-    private readonly PrimaryStatus _status;
-    private readonly PrimaryLog _log;
-    private readonly PrimaryVerifier _verifier;
-    private LocalEntriesDirectory _localHolders; // of this view; another primary may have received newer reports since
-
-    public InvalidationSource(NodeContext context, Partition partition, PrimaryStatus status, PrimaryLog log, PrimaryVerifier verifier)
-    {
-        _context = context;
-        _partition = partition;
-        _status = status;
-        _log = log;
-        _verifier = verifier;
-        _localHolders = CreateDirectory();
-    }
+    private LocalEntriesDirectory _localHolders = CreateDirectory(context); // of this view; another primary may have received newer reports since
 
     /// <summary>Enters a new view of this primary.</summary>
-    public void Enter() => _localHolders = CreateDirectory();
+    public void Enter() => _localHolders = CreateDirectory(context);
 
     /// <summary>Returns the nodes that may hold local-only entries; <see langword="null"/> if too many.</summary>
     public string[]? NameLocalHolders() =>
-        _localHolders.GetPossibleHolders(_context.Transport.Members, _context.Settings.Name, _partition.LocalEntries.CreateReport(default).HasAny);
+        _localHolders.GetPossibleHolders(context.Transport.Members, context.Settings.Name, partition.LocalEntries.CreateReport(default).HasAny);
 
     /// <summary>Returns the changes since a node's last poll, and their freshness.</summary>
     public async Task<InvalidationReply> HandleAsync(InvalidationRequest request)
@@ -46,20 +31,20 @@ internal sealed class InvalidationSource
 
     private async Task<InvalidationReply> ReadChangesAsync(InvalidationRequest request)
     {
-        if (!IsAddressed() || !await _verifier.IsCurrentAsync(_context.Settings.MaxStaleness / 3) || !IsAddressed())
+        if (!IsAddressed() || !await primary.Verifier.IsCurrentAsync(context.Settings.MaxStaleness / 3) || !IsAddressed())
         {
             return Refused();
         }
 
         // The secondary needs only the committed position.
-        LogPosition end = _partition.Changes.End;
+        LogPosition end = partition.Changes.End;
         LogPosition? since = request.IsMaster ? end
-            : request.History == _status.View.History && request.Since is { } known && _log.Epochs.Contains(known, end) ? known
+            : request.History == primary.View.History && request.Since is { } known && primary.Log.Epochs.Contains(known, end) ? known
             : null;
-        InvalidationPage page = _partition.Changes.PageAfter(since, _partition.ReadSource.Age(_context.Time));
+        InvalidationPage page = partition.Changes.PageAfter(since, partition.ReadSource.Age(context.Time));
         if (page.RequiresReset && since is { } old)
         {
-            ChangePage stored = await _context.Store.ReadChangesAsync(old.Sequence, MaxReadBytes);
+            ChangePage stored = await context.Store.ReadChangesAsync(old.Sequence, MaxReadBytes);
             if (stored.IsComplete && old.Sequence >= stored.CompactedThrough)
             {
                 IEnumerable<Entry> entries = stored.Entries.Where(static entry => !InternalKeys.Is(entry.Key));
@@ -72,13 +57,13 @@ internal sealed class InvalidationSource
             }
         }
 
-        return _status.HasEnded ? Refused() : new InvalidationReply(_status.View, page, PrimaryClock: _context.Time.GetUtcNow());
+        return primary.HasEnded ? Refused() : new InvalidationReply(primary.View, page, PrimaryClock: context.Time.GetUtcNow());
 
         // The committed position is valid only within one view.
-        bool IsAddressed() => !request.IsMaster || request.Epoch == _status.View.Epoch;
+        bool IsAddressed() => !request.IsMaster || request.Epoch == primary.View.Epoch;
     }
 
-    private InvalidationReply Refused() => new(_status.Newest);
+    private InvalidationReply Refused() => new(primary.Newest);
 
     private void OnReport(LocalEntriesReport? report)
     {
@@ -88,6 +73,6 @@ internal sealed class InvalidationSource
         }
     }
 
-    private LocalEntriesDirectory CreateDirectory() =>
-        new(_context.Random.NextInt64(1, long.MaxValue), _context.Time, _context.Settings.LocalOnlyBound);
+    private static LocalEntriesDirectory CreateDirectory(NodeContext context) =>
+        new(context.Random.NextInt64(1, long.MaxValue), context.Time, context.Settings.LocalOnlyBound);
 }

@@ -12,7 +12,18 @@ internal sealed class LogTail
     private readonly LinkedList<Batch> _batches = new();
     private long _bytes;
 
-    public LogTail(LogPosition start) => Start = start;
+    /// <summary>Begins with the uncommitted batches of a store. A new primary keeps all of them.</summary>
+    public LogTail(StoreState state)
+    {
+        (Start, Epochs) = (state.Applied, state.Epochs);
+        state.Pending.ForEach(Add);
+    }
+
+    /// <summary>The epochs of the whole log.</summary>
+    public EpochHistory Epochs { get; private set; }
+
+    /// <summary>The last ordered position.</summary>
+    public LogPosition Last => _batches.Last?.Value.Last ?? Start;
 
     /// <summary>The position before the oldest batch.</summary>
     public LogPosition Start { get; private set; }
@@ -21,6 +32,7 @@ internal sealed class LogTail
     {
         _batches.AddLast(batch);
         _bytes += Size(batch);
+        Epochs = Epochs.With(batch.First.Epoch, batch.First.Sequence);
     }
 
     /// <summary>Removes the oldest committed batches while the size limit is exceeded.</summary>
@@ -49,20 +61,6 @@ internal sealed class LogTail
 
     /// <summary>Whether all batches after <paramref name="sequence"/> are here.</summary>
     public bool Covers(long sequence) => sequence >= Start.Sequence;
-
-    /// <summary>Returns the end of the last batch that ends at or before <paramref name="sequence"/>.</summary>
-    public LogPosition EndAtOrBefore(long sequence)
-    {
-        for (LinkedListNode<Batch>? node = _batches.Last; node is not null; node = node.Previous)
-        {
-            if (node.Value.Last.Sequence <= sequence)
-            {
-                return node.Value.Last;
-            }
-        }
-
-        return Start;
-    }
 
     private static long Size(Batch batch)
     {

@@ -1,7 +1,7 @@
 namespace Diststore.Core.Primary;
 
 /// <summary>Lists keys on the primary. Node scheduler only.</summary>
-internal sealed class PrimaryListings(NodeContext context, PrimaryStatus status, PrimaryVerifier verifier)
+internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
 {
     /// <summary>
     /// Pages in progress. Further requests are rejected. A page with values may have one of the largest size, so it
@@ -29,7 +29,7 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryStatus status,
         _activePages += weight;
         try
         {
-            if (query.IsStrong ? !status.IsReady || !await verifier.VerifyAsync() : !await verifier.IsCurrentAsync(context.Settings.MaxStaleness))
+            if (query.IsStrong ? !primary.IsReady || !await primary.Verifier.VerifyAsync() : !await primary.Verifier.IsCurrentAsync(context.Settings.MaxStaleness))
             {
                 return null;
             }
@@ -40,7 +40,7 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryStatus status,
                 ListFields.Count => CountAsync(query),
                 _ => ListKeysAsync(query),
             });
-            return status.HasEnded ? null : page;
+            return primary.HasEnded ? null : page;
         }
         finally
         {

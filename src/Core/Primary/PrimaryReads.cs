@@ -1,14 +1,7 @@
 namespace Diststore.Core.Primary;
 
 /// <summary>Reads that only the primary can answer. Node scheduler only.</summary>
-internal sealed class PrimaryReads(
-    NodeContext context,
-    Partition partition,
-    PrimaryStatus status,
-    PrimaryLog log,
-    PrimaryVerifier verifier,
-    ExpirySweep expiry,
-    InvalidationSource invalidations)
+internal sealed class PrimaryReads(NodeContext context, Partition partition, PrimaryRole primary)
 {
     // Attempts of one read. It repeats if it finds expired entries.
     internal const int MaxFetchRounds = 3;
@@ -21,14 +14,14 @@ internal sealed class PrimaryReads(
     {
         for (int round = 0; round < MaxFetchRounds; round++)
         {
-            bool isCurrent = requests.Any(request => request.IsStrong || log.Applied < request.MinSequence)
-                ? status.IsReady && await verifier.VerifyAsync()
-                : await verifier.IsCurrentAsync(requests.Min(static request => request.MaxAge));
+            bool isCurrent = requests.Any(request => request.IsStrong || context.Store.State.Applied.Sequence < request.MinSequence)
+                ? primary.IsReady && await primary.Verifier.VerifyAsync()
+                : await primary.Verifier.IsCurrentAsync(requests.Min(static request => request.MaxAge));
             ReadSource source = partition.ReadSource;
-            Guid history = status.View.History;
+            Guid history = primary.View.History;
             LogPosition applied = context.Store.State.Applied;
             IReadOnlyList<Entry?> entries = isCurrent ? await ReadAsync(requests) : [];
-            if (!isCurrent || status.HasEnded)
+            if (!isCurrent || primary.HasEnded)
             {
                 break;
             }
@@ -44,10 +37,10 @@ internal sealed class PrimaryReads(
             }
 
             // Write tombstones first. A later primary with a slower clock would otherwise see these entries as live.
-            await expiry.ExpireAsync(expired);
+            await primary.Expiry.ExpireAsync(expired);
         }
 
-        return [.. requests.Select(_ => new FetchReply(FetchStatus.Unknown, View: status.Newest))];
+        return [.. requests.Select(_ => new FetchReply(FetchStatus.Unknown, View: primary.Newest))];
     }
 
     /// <summary>
@@ -59,16 +52,16 @@ internal sealed class PrimaryReads(
         string name = context.Settings.Name;
         for (int round = 0; round < MaxFetchRounds; round++)
         {
-            if (!status.IsReady || !await verifier.VerifyAsync() || status.HasEnded)
+            if (!primary.IsReady || !await primary.Verifier.VerifyAsync() || primary.HasEnded)
             {
-                return SnapshotReply.Without(SnapshotStatus.Unknown, name, status.Newest);
+                return SnapshotReply.Without(SnapshotStatus.Unknown, name, primary.Newest);
             }
 
             ReadSource source = partition.ReadSource;
             ManyEntries read = await context.Store.ReadSnapshotAsync(query.Keys, query.EntryBytes(MultiGetRequest.MaxValueBytes));
-            if (status.HasEnded)
+            if (primary.HasEnded)
             {
-                return SnapshotReply.Without(SnapshotStatus.Unknown, name, status.Newest);
+                return SnapshotReply.Without(SnapshotStatus.Unknown, name, primary.Newest);
             }
 
             DateTimeOffset now = context.Time.GetUtcNow();
@@ -81,7 +74,7 @@ internal sealed class PrimaryReads(
                 return new SnapshotReply(SnapshotStatus.Read, shown, shown.Length, name, Age: source.Age(context.Time));
             }
 
-            await expiry.ExpireAsync(expired);
+            await primary.Expiry.ExpireAsync(expired);
         }
 
         return SnapshotReply.Without(SnapshotStatus.WritesPending, name);
@@ -97,7 +90,7 @@ internal sealed class PrimaryReads(
             FetchStatus.NotFound,
             CompleteThrough: shown.Applied,
             Age: shown.Age,
-            LocalHolders: request.IncludesLocalHolders ? invalidations.NameLocalHolders() : null);
+            LocalHolders: request.IncludesLocalHolders ? primary.Invalidations.NameLocalHolders() : null);
 
     // The state from which all entries of one reply come.
     private readonly record struct ReadState(Guid History, LogPosition Applied, TimeSpan Age, DateTimeOffset Now)

@@ -9,11 +9,7 @@ internal sealed class PrimaryRole
     private readonly NodeContext _context;
     private readonly Partition _partition;
     private readonly Action<Batch> _onApplied;
-    private readonly PrimaryStatus _status;
-    private readonly PrimaryLog _log;
-    private readonly PrimaryVerifier _verifier;
-    private readonly WriteSequencer _writes;
-    private readonly ExpirySweep _expiry;
+    private bool _isHandingOver; // orders nothing more in this view
 
     /// <param name="context">The node's services.</param>
     /// <param name="partition">The partition that this node is the primary of.</param>
@@ -21,25 +17,34 @@ internal sealed class PrimaryRole
     /// <param name="onApplied">Called with each batch that was applied.</param>
     public PrimaryRole(NodeContext context, Partition partition, MasterView view, Action<Batch> onApplied)
     {
-        _context = context;
-        _partition = partition;
-        _onApplied = onApplied;
-        _status = new PrimaryStatus(context, partition, view);
-        _log = new PrimaryLog(context, _status, AdvanceCommit, OnLogApplied);
-        OtherMaster = new ReplicaProgress(context, partition, _status, _log, AdvanceCommit);
-        _verifier = new PrimaryVerifier(context, partition, _status, OtherMaster);
-        _writes = new WriteSequencer(context, _status, _log, OtherMaster, _verifier, OnBatchApplied);
-        _expiry = new ExpirySweep(context, _status, _writes);
-        IdempotencyExpiry = new IdempotencyExpiry(context, _status, _log, _writes);
-        Watchers = new WatchHandler(context, _status, _log);
-        Invalidations = new InvalidationSource(context, partition, _status, _log, _verifier);
-        Reads = new PrimaryReads(context, partition, _status, _log, _verifier, _expiry, Invalidations);
-        Listings = new PrimaryListings(context, _status, _verifier);
-        Deletes = new PrimaryDeletes(context, _status, _writes);
+        (_context, _partition, _onApplied, View) = (context, partition, onApplied, view);
+        Log = new LogTail(context.Store.State);
+        Writes = new WriteLoop(context, this, OnApplied);
+        OtherMaster = new ReplicaProgress(context, partition, this);
+        Verifier = new PrimaryVerifier(context, partition, this);
+        Expiry = new ExpirySweep(context, this);
+        IdempotencyExpiry = new IdempotencyExpiry(context, this);
+        Watchers = new WatchHandler(context, this);
+        Invalidations = new InvalidationSource(context, partition, this);
+        Reads = new PrimaryReads(context, partition, this);
+        Listings = new PrimaryListings(context, this);
+        Deletes = new PrimaryDeletes(context, this);
     }
+
+    /// <summary>The newest batches. The last one may be under way.</summary>
+    public LogTail Log { get; }
+
+    /// <summary>Orders, persists, applies and answers writes.</summary>
+    public WriteLoop Writes { get; }
 
     /// <summary>The other master: the secondary, or a learner.</summary>
     public ReplicaProgress OtherMaster { get; }
+
+    /// <summary>Verifies that this node is still the primary.</summary>
+    public PrimaryVerifier Verifier { get; }
+
+    /// <summary>Replaces expired entries by tombstones.</summary>
+    public ExpirySweep Expiry { get; }
 
     /// <summary>Reads that need the primary.</summary>
     public PrimaryReads Reads { get; }
@@ -59,54 +64,81 @@ internal sealed class PrimaryRole
     /// <summary>Serves the change feed.</summary>
     public WatchHandler Watchers { get; }
 
+    /// <summary>The view in which this node is the primary.</summary>
+    public MasterView View { get; private set; }
+
+    /// <summary>The newest view that this node knows. Refused requests return it.</summary>
+    public MasterView? Newest => _partition.Views.Newest;
+
+    /// <summary>Whether the role has ended. It never resumes.</summary>
+    public bool HasEnded { get; private set; }
+
     /// <summary>Whether all batches of earlier primaries are applied. Only then may it answer as the primary.</summary>
-    public bool IsReady => _status.IsReady;
+    public bool IsReady { get; private set; }
 
     /// <summary>Whether its store has failed. As the last in-sync master it then still serves reads.</summary>
-    public bool HasStoreFailed => _status.FailureReason is not null;
+    public bool HasStoreFailed { get; private set; }
+
+    /// <summary>Whether it may order writes.</summary>
+    public bool MayOrder => !IsChanging && !HasStoreFailed && !View.IsContested;
+
+    /// <summary>Whether it would acknowledge a write now, as far as this node knows.</summary>
+    public bool CanAcknowledgeWrites => MayOrder && HasEnoughInSync;
+
+    /// <summary>Why it refuses new writes, or <see langword="null"/>.</summary>
+    public string? WriteRefusal => HasStoreFailed ? RefusalText.DiskFailed : View.IsContested ? RefusalText.Contested : null;
+
+    /// <summary>Why it does not acknowledge committed writes, or <see langword="null"/>.</summary>
+    public string? AcknowledgementRefusal => View.IsContested ? RefusalText.Contested : HasEnoughInSync ? null : RefusalText.TooFewInSync;
 
     /// <summary>Why it cannot acknowledge writes now.</summary>
     public PrimaryProblems Problems =>
-        _status.Problems
-        | _writes.Problems
-        | (OtherMaster.State == ReplicaState.Dropping ? PrimaryProblems.SecondaryLost : PrimaryProblems.None)
-        | (_log.IsStalled ? PrimaryProblems.Stalled : PrimaryProblems.None)
-        | (_verifier.NeedsRegistry && _partition.ReadSource.Age(_context.Time) > _context.Settings.StallLimit
-            ? PrimaryProblems.RegistryNeeded : PrimaryProblems.None);
+        Writes.Problems
+        | If(HasStoreFailed, PrimaryProblems.DiskFailed)
+        | If(!HasEnoughInSync, PrimaryProblems.TooFewInSync)
+        | If(IsChanging, PrimaryProblems.Changing)
+        | If(OtherMaster.State == ReplicaState.Dropping, PrimaryProblems.SecondaryLost)
+        | If(Verifier.NeedsRegistry && _partition.ReadSource.Age(_context.Time) > _context.Settings.StallLimit, PrimaryProblems.RegistryNeeded);
 
-    /// <summary>Starts the background loops.</summary>
+    private bool IsChanging => !IsReady || _isHandingOver || Newest != View;
+
+    private bool HasEnoughInSync => View.InSyncSet.Count() >= _context.Settings.MinInSync;
+
+    /// <summary>Enters the first view and starts the background loops.</summary>
     public void Start()
     {
-        _context.RunInBackground(_writes.RunAsync());
-        _context.RunInBackground(_expiry.RunAsync());
+        Enter(View); // first: otherwise the loop would commit the log that it takes over without the other master
+        _context.RunInBackground(Writes.RunAsync());
+        _context.RunInBackground(Expiry.RunAsync());
         _context.RunInBackground(IdempotencyExpiry.RunAsync());
     }
 
-    /// <summary>Enters a view in which this node is the primary, for the first time or again.</summary>
+    /// <summary>Enters a view in which this node is the primary.</summary>
     public void Enter(MasterView view)
     {
-        _status.Enter(view);
+        (View, _isHandingOver) = (view, false);
         Invalidations.Enter();
         OtherMaster.Enter(view);
-        AdvanceCommit();
-
-        // Writes that were held back in the former view may be waiting, and no new write may come to start the loop.
-        _writes.Wake();
+        Writes.Wake();
     }
 
-    /// <summary>Orders a write. Completes when it is acknowledged or refused, or its outcome is unknown.</summary>
-    public Task<WriteReply> WriteAsync(WriteRequest request) => _writes.WriteAsync(request);
-
-    /// <summary>Verifies that this node is still the primary; see <see cref="PrimaryVerifier.VerifyAsync"/>.</summary>
-    public Task<bool> ConfirmAsync() => _verifier.VerifyAsync();
+    /// <summary>Records that all batches of earlier primaries are applied, unless the role has ended before.</summary>
+    public void SetReady()
+    {
+        if (!HasEnded)
+        {
+            IsReady = true;
+            _partition.OnPrimaryReady();
+        }
+    }
 
     /// <summary>
     /// Returns whether this log has a position. Uncommitted batches count, because another master may have applied them already.
     /// </summary>
     public LogReply FindInLog(LogRequest request) =>
-        _status.IsActing && _status.IsReady && request.View.Epoch == _status.View.Epoch && !_status.View.IsContested
-            ? new LogReply(_log.Epochs.Find(request.Applied, _log.Last), null)
-            : new LogReply(LogPresence.Unknown, _status.Newest);
+        IsReady && request.View.Epoch == View.Epoch && !View.IsContested
+            ? new LogReply(Log.Epochs.Find(request.Applied, Log.Last), null)
+            : new LogReply(LogPresence.Unknown, Newest);
 
     /// <summary>
     /// Hands the primary role to the secondary. First stops ordering, and waits until all
@@ -119,7 +151,7 @@ internal sealed class PrimaryRole
     /// <returns>False if there is no secondary, or the view changed before the request.</returns>
     public async Task<bool> HandOverAsync()
     {
-        MasterView view = _status.View;
+        MasterView view = View;
 
         // Do not start without the registry: only a new view ends a handover.
         if (!MayHandOver() || await _context.CallRegistryAsync(static r => r.ReadAsync()) is null || !MayHandOver())
@@ -127,9 +159,9 @@ internal sealed class PrimaryRole
             return false;
         }
 
-        _status.BeginHandOver();
+        _isHandingOver = true;
         _context.Log.HandingOver(view.Other!);
-        while (IsUnchanged() && !_writes.IsIdle)
+        while (IsUnchanged() && !Writes.IsIdle)
         {
             await Watchers.WaitForChangeAsync(_context.Settings.ReplyTimeout);
         }
@@ -139,19 +171,52 @@ internal sealed class PrimaryRole
             return false;
         }
 
-        await _status.UntilHigherEpochAsync(view, static () => true, r => r.HandOverAsync(view.Epoch, _context.Self, _context.Store.State.Last.Sequence));
+        await UntilHigherEpochAsync(view, static () => true, r => r.HandOverAsync(view.Epoch, _context.Self, _context.Store.State.Last.Sequence));
         return true;
 
-        bool IsUnchanged() => !_status.HasEnded && _status.View == view;
+        bool IsUnchanged() => !HasEnded && View == view;
 
-        bool MayHandOver() => _status.View == view && view.OtherInSync && _status.MayOrder;
+        bool MayHandOver() => View == view && view.OtherInSync && MayOrder;
+    }
+
+    /// <summary>Whether the registry still stores this view.</summary>
+    public async Task<bool> IsStoredAsync()
+    {
+        MasterView current = View;
+        MasterView? stored = await _context.CallRegistryAsync(static r => r.ReadAsync());
+        if (stored is not null)
+        {
+            _partition.Views.Adopt(stored);
+        }
+
+        return stored?.Epoch == current.Epoch;
+    }
+
+    /// <summary>
+    /// Repeats a request to the registry until this node sees a higher epoch, or <paramref name="isWanted"/> returns
+    /// false. A reply alone is no proof: a request without a reply may still be carried out.
+    /// </summary>
+    public async Task UntilHigherEpochAsync(MasterView current, Func<bool> isWanted, Func<IRegistry, Task<MasterView?>> ask)
+    {
+        while (!HasEnded && !HasStoreFailed && View == current && Newest == current && isWanted())
+        {
+            if (await _context.CallRegistryAsync(ask) is { } stored)
+            {
+                _partition.Views.Adopt(stored);
+            }
+
+            if (Newest == current)
+            {
+                await _context.Delay(NodeContext.RetryPause);
+            }
+        }
     }
 
     /// <summary>Ends the role, and completes all waiting requests.</summary>
     public void End()
     {
-        _status.End();
-        _writes.FailAll("the primary changed before the write was acknowledged", WriteOutcome.NotPrimary);
+        (HasEnded, IsReady) = (true, false);
+        Writes.FailAll("the primary changed before the write was acknowledged", WriteOutcome.NotPrimary);
         Watchers.Wake();
         OtherMaster.End();
     }
@@ -163,51 +228,30 @@ internal sealed class PrimaryRole
     /// <returns>False if there is another in-sync master.</returns>
     public bool TryContinueReadOnly(StoreFailedException reason)
     {
-        if (_status.View.OtherInSync || _status.HasEnded)
+        if (View.OtherInSync || HasEnded)
         {
             return false;
         }
 
         if (!HasStoreFailed)
         {
-            _status.SetFailed(RefusalText.DiskFailed);
+            HasStoreFailed = true;
             _context.Log.StoreFailed(reason);
             OtherMaster.AbandonLearner();
         }
 
-        _writes.FailAll(_status.FailureReason!, WriteOutcome.Unavailable);
+        Writes.FailAll(RefusalText.DiskFailed, WriteOutcome.Unavailable);
         return true;
     }
 
-    // Called when a master has persisted more, when fewer acknowledgements are required, and on a new view.
-    private void AdvanceCommit()
-    {
-        if (!_status.IsActing)
-        {
-            return;
-        }
+    private static PrimaryProblems If(bool isSo, PrimaryProblems problem) => isSo ? problem : PrimaryProblems.None;
 
-        if (!_status.IsReady && _log.IsTakeoverApplied)
-        {
-            _status.SetReady();
-            _writes.Wake();
-        }
-
-        _writes.TraceProgress(_log.Persisted, OtherMaster.Acknowledged);
-        _log.Commit(OtherMaster.Acknowledged);
-    }
-
-    private void OnLogApplied()
-    {
-        _writes.AnswerApplied();
-        Watchers.Wake();
-        OtherMaster.Pump();
-    }
-
-    private void OnBatchApplied(Batch batch)
+    private void OnApplied(Batch batch)
     {
         IdempotencyExpiry.OnApplied(batch);
         _partition.OnApplied(batch);
         _onApplied(batch);
+        Watchers.Wake();
+        OtherMaster.Wake();
     }
 }

@@ -8,16 +8,12 @@ internal sealed class PrimaryVerifier
 
     private readonly NodeContext _context;
     private readonly Partition _partition;
-    private readonly PrimaryStatus _status;
-    private readonly ReplicaProgress _otherMaster;
+    private readonly PrimaryRole _primary;
     private readonly CoalescedOperation<bool> _round;
 
-    public PrimaryVerifier(NodeContext context, Partition partition, PrimaryStatus status, ReplicaProgress otherMaster)
+    public PrimaryVerifier(NodeContext context, Partition partition, PrimaryRole primary)
     {
-        _context = context;
-        _partition = partition;
-        _status = status;
-        _otherMaster = otherMaster;
+        (_context, _partition, _primary) = (context, partition, primary);
         _round = new CoalescedOperation<bool>(VerifyOnceAsync);
     }
 
@@ -25,7 +21,7 @@ internal sealed class PrimaryVerifier
     /// Whether only the registry can verify this primary. This is so if it is alone in the in-sync set and its store is
     /// in memory: other masters may be elected without it.
     /// </summary>
-    public bool NeedsRegistry => _otherMaster.RequiredAcknowledger is null && !_context.Self.Durable;
+    public bool NeedsRegistry => _primary.OtherMaster.RequiredAcknowledger is null && !_context.Self.Durable;
 
     /// <summary>
     /// Verifies that this node was still the primary at some moment after this call. Asks the required acknowledger, or
@@ -33,9 +29,9 @@ internal sealed class PrimaryVerifier
     /// </summary>
     public async Task<bool> VerifyAsync()
     {
-        for (int i = 0; i < MaxRounds && !_status.HasEnded; i++)
+        for (int i = 0; i < MaxRounds && !_primary.HasEnded; i++)
         {
-            MasterView view = _status.View;
+            MasterView view = _primary.View;
             if (await _round.RunNextAsync())
             {
                 return true;
@@ -57,29 +53,29 @@ internal sealed class PrimaryVerifier
     /// before. Verifies it if necessary.
     /// </summary>
     public async ValueTask<bool> IsCurrentAsync(TimeSpan bound) =>
-        _status.IsReady && (_partition.ReadSource.Age(_context.Time) <= bound || await VerifyAsync());
+        _primary.IsReady && (_partition.ReadSource.Age(_context.Time) <= bound || await VerifyAsync());
 
     private async Task<bool> VerifyOnceAsync()
     {
-        MasterView view = _status.View;
+        MasterView view = _primary.View;
         FreshnessTimestamp sent = FreshnessTimestamp.Now(_context.Time);
-        if (!_status.IsActing || !_partition.Views.IsNewest(view))
+        if (_primary.HasEnded || !_partition.Views.IsNewest(view))
         {
             return false;
         }
 
-        bool isConfirmed = _otherMaster.RequiredAcknowledger is { } peer
-            ? await _otherMaster.ConfirmAsync(view, peer)
-            : !NeedsRegistry || await _status.IsStoredAsync();
-        if (!isConfirmed || _status.HasEnded || _status.View != view)
+        bool isConfirmed = _primary.OtherMaster.RequiredAcknowledger is { } peer
+            ? await _primary.OtherMaster.ConfirmAsync(view, peer)
+            : !NeedsRegistry || await _primary.IsStoredAsync();
+        if (!isConfirmed || _primary.HasEnded || _primary.View != view)
         {
             return false;
         }
 
         // Before that, acknowledged writes of earlier primaries may be missing here.
-        if (_status.IsReady)
+        if (_primary.IsReady)
         {
-            _partition.SetFreshAsOf(_otherMaster.RequiredAcknowledger is not null || NeedsRegistry ? sent : FreshnessTimestamp.Always);
+            _partition.SetFreshAsOf(_primary.OtherMaster.RequiredAcknowledger is not null || NeedsRegistry ? sent : FreshnessTimestamp.Always);
         }
 
         return true;

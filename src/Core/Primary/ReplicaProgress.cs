@@ -3,35 +3,18 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Core.Primary;
 
 /// <summary>The primary's state machine for the secondary or the learner. Node scheduler only.</summary>
-internal sealed class ReplicaProgress : PeerLink.IOwner
+/// <param name="context">The node's services.</param>
+/// <param name="partition">Receives the views that the other master knows.</param>
+/// <param name="primary">The role, with the log that is replicated.</param>
+internal sealed class ReplicaProgress(NodeContext context, Partition partition, PrimaryRole primary)
 {
     // Bytes of one sync page.
     private const int SyncPageBytes = 1 << 20;
-
-    private readonly NodeContext _context;
-    private readonly Partition _partition;
-    private readonly PrimaryStatus _status;
-    private readonly PrimaryLog _log;
-    private readonly Action _onProgress;
 
     private PeerLink? _link; // set while batches are sent
     private long _attempt; // number of the learner's current sync attempt
     private long _admissionSequence; // sequence that a learner needs to be admitted
     private string? _dropReason; // set while the secondary is being dropped
-
-    /// <param name="context">The node's services.</param>
-    /// <param name="partition">Receives the views that the other master knows.</param>
-    /// <param name="status">The primary's status.</param>
-    /// <param name="log">The log that is replicated.</param>
-    /// <param name="onProgress">Called when the other master has persisted more, or is no longer required.</param>
-    public ReplicaProgress(NodeContext context, Partition partition, PrimaryStatus status, PrimaryLog log, Action onProgress)
-    {
-        _context = context;
-        _partition = partition;
-        _status = status;
-        _log = log;
-        _onProgress = onProgress;
-    }
 
     /// <summary>The current state. Only <see cref="TransitionTo"/> changes it.</summary>
     public ReplicaState State { get; private set; }
@@ -40,7 +23,7 @@ internal sealed class ReplicaProgress : PeerLink.IOwner
     /// The master that must acknowledge every batch and every verification, besides this node. It is in the in-sync
     /// set, may be in it already, or is a learner that receives the stream.
     /// </summary>
-    public MasterId? RequiredAcknowledger => State is ReplicaState.None or ReplicaState.Syncing ? null : _status.View.Other;
+    public MasterId? RequiredAcknowledger => State is ReplicaState.None or ReplicaState.Syncing ? null : primary.View.Other;
 
     /// <summary>What it has persisted; -1 if unknown, <see cref="long.MaxValue"/> if not required.</summary>
     public long Acknowledged => RequiredAcknowledger is null ? long.MaxValue : _link?.Acknowledged ?? -1;
@@ -48,26 +31,23 @@ internal sealed class ReplicaProgress : PeerLink.IOwner
     /// <summary>The sequence after which a learner still needs changes. Later tombstones must be kept.</summary>
     public long KeepTombstonesAfter { get; private set; } = long.MaxValue;
 
-    /// <inheritdoc/>
-    public LogPosition Committed => _log.Committed;
-
-    private MasterView View => _status.View;
+    private MasterView View => primary.View;
 
     /// <summary>Enters a new view of this primary.</summary>
     public void Enter(MasterView view)
     {
         if (State == ReplicaState.Dropping && _dropReason is { } reason && !view.OtherInSync)
         {
-            _context.Log.Dropped(_link!.Peer, reason, view.Epoch);
+            context.Log.Dropped(_link!.Peer, reason, view.Epoch);
         }
 
         TransitionTo(ReplicaState.None);
         if (view.OtherInSync && view.Other is { } other)
         {
-            _partition.EndAlwaysCurrent();
-            _link = new PeerLink(_context, view, other, _log.Tail, this);
+            partition.EndAlwaysCurrent();
+            _link = new PeerLink(context, view, other, primary.Log, this);
             TransitionTo(ReplicaState.InSync);
-            _context.RunInBackground(AlignAsync(_link, view));
+            context.RunInBackground(AlignAsync(_link, view));
         }
     }
 
@@ -86,8 +66,8 @@ internal sealed class ReplicaProgress : PeerLink.IOwner
     /// <summary>Ends the role.</summary>
     public void End() => TransitionTo(ReplicaState.None);
 
-    /// <summary>Sends new batches, as far as the link allows.</summary>
-    public void Pump() => _link?.Pump();
+    /// <summary>Sends a new batch, or a new committed position.</summary>
+    public void Wake() => _link?.Wake();
 
     /// <summary>
     /// Asks the other master whether the epoch is still the newest. Considers it lost if it does not
@@ -97,22 +77,14 @@ internal sealed class ReplicaProgress : PeerLink.IOwner
     {
         PeerLink? link = _link;
         var request = new ConfirmRequest(view, peer);
-        MasterReply? reply = await _context.CallAsync(
-            peer.Name, (ITransport transport) => transport.ConfirmEpochAsync(peer.Name, request), _context.Settings.ReplyTimeout);
+        MasterReply? reply = await context.CallAsync(
+            peer.Name, (ITransport transport) => transport.ConfirmEpochAsync(peer.Name, request), context.Settings.ReplyTimeout);
         if (reply is { Granted: true })
         {
             return true;
         }
 
-        if (reply?.View is { } theirs && theirs.Epoch > view.Epoch)
-        {
-            _partition.Views.Adopt(theirs);
-        }
-        else if (link is not null)
-        {
-            OnLost(link, "it did not confirm the epoch");
-        }
-
+        OnRefused(link, reply?.View, "it did not confirm the epoch");
         return false;
     }
 
@@ -121,20 +93,20 @@ internal sealed class ReplicaProgress : PeerLink.IOwner
     {
         if (!IsLearnerOfThisView(request.View, request.From))
         {
-            return new SyncStartReply(SyncKind.Refused, _status.Newest);
+            return new SyncStartReply(SyncKind.Refused, primary.Newest);
         }
 
         if (State is ReplicaState.Admitting or ReplicaState.Dropping)
         {
             // The registry may be adding the learner. A new sync would let it drop data that it has acknowledged.
             OnLost(_link!, "it started over while it was being added to the in-sync set");
-            return new SyncStartReply(SyncKind.Refused, _status.Newest);
+            return new SyncStartReply(SyncKind.Refused, primary.Newest);
         }
 
         TransitionTo(ReplicaState.Syncing);
         _attempt = request.Attempt;
-        _onProgress();
-        StoreState state = _context.Store.State;
+        primary.Writes.Wake();
+        StoreState state = context.Store.State;
         bool continues = request.SyncedThrough != LogPosition.Zero
             && request.History == View.History
             && request.SyncedThrough.Sequence >= state.CompactedThrough
@@ -148,11 +120,11 @@ internal sealed class ReplicaProgress : PeerLink.IOwner
     {
         if (!IsLearnerOfThisView(request.View, request.From))
         {
-            return new SyncPageReply(null, _status.Newest);
+            return new SyncPageReply(null, primary.Newest);
         }
 
-        KeepTombstonesAfter = request.After is null ? _context.Store.State.Applied.Sequence : request.FirstSequence;
-        KeyPage page = await _context.Store.ScanAsync(new KeyScan("", request.After, int.MaxValue, SyncPageBytes, Tombstones: true));
+        KeepTombstonesAfter = request.After is null ? context.Store.State.Applied.Sequence : request.FirstSequence;
+        KeyPage page = await context.Store.ScanAsync(new KeyScan("", request.After, int.MaxValue, SyncPageBytes, Tombstones: true));
         return new SyncPageReply(page, null);
     }
 
@@ -161,16 +133,16 @@ internal sealed class ReplicaProgress : PeerLink.IOwner
     {
         if (!IsLearnerOfThisView(request.View, request.From))
         {
-            return new SyncChangesReply(null, false, _status.Newest);
+            return new SyncChangesReply(null, false, primary.Newest);
         }
 
-        if (request.Since < _context.Store.State.CompactedThrough)
+        if (request.Since < context.Store.State.CompactedThrough)
         {
             return new SyncChangesReply(null, true, null);
         }
 
         KeepTombstonesAfter = request.Since;
-        ChangePage page = await _context.Store.ReadChangesAsync(request.Since, SyncPageBytes);
+        ChangePage page = await context.Store.ReadChangesAsync(request.Since, SyncPageBytes);
         return request.Since < page.CompactedThrough ? new SyncChangesReply(null, true, null) : new SyncChangesReply(page, false, null);
     }
 
@@ -183,17 +155,17 @@ internal sealed class ReplicaProgress : PeerLink.IOwner
         bool canStream = IsLearnerOfThisView(request.View, request.From)
             && State is ReplicaState.Syncing or ReplicaState.Streaming
             && request.Attempt == _attempt
-            && _log.Epochs.Contains(request.Applied, _log.Last)
-            && _log.Tail.Covers(request.Applied.Sequence);
+            && primary.Log.Epochs.Contains(request.Applied, primary.Log.Last)
+            && primary.Log.Covers(request.Applied.Sequence);
         if (!canStream)
         {
-            return new MasterReply(false, _status.Newest);
+            return new MasterReply(false, primary.Newest);
         }
 
         TransitionTo(ReplicaState.Streaming);
-        _link = new PeerLink(_context, View, request.From, _log.Tail, this);
-        _partition.EndAlwaysCurrent();
-        _admissionSequence = _log.Last.Sequence;
+        _link = new PeerLink(context, View, request.From, primary.Log, this);
+        partition.EndAlwaysCurrent();
+        _admissionSequence = primary.Log.Last.Sequence;
         KeepTombstonesAfter = long.MaxValue;
         _link.StartAt(request.Applied.Sequence);
         AdmitIfCaughtUp();
@@ -202,26 +174,36 @@ internal sealed class ReplicaProgress : PeerLink.IOwner
 
     /// <summary>Whether batches are still sent to the learner.</summary>
     public bool IsStreamingTo(StreamRequest request) =>
-        !_status.HasEnded && request.View.Epoch == View.Epoch && _link?.Peer == request.From && request.Attempt == _attempt;
+        !primary.HasEnded && request.View.Epoch == View.Epoch && _link?.Peer == request.From && request.Attempt == _attempt;
 
-    /// <inheritdoc/>
-    public bool IsCurrent(PeerLink link) => _status.IsActing && link == _link;
+    /// <summary>Whether a link is the one of this view.</summary>
+    public bool IsCurrent(PeerLink link) => !primary.HasEnded && link == _link;
 
-    /// <inheritdoc/>
-    public void OnView(MasterView view) => _partition.Views.Adopt(view);
-
-    /// <inheritdoc/>
-    public void OnProgress(PeerLink link)
+    /// <summary>Records that the other master has persisted more.</summary>
+    public void OnProgress()
     {
-        _onProgress();
+        primary.Writes.Wake();
         AdmitIfCaughtUp();
     }
 
-    /// <inheritdoc/>
+    /// <summary>Handles a missing answer or a refusal. Adopts the other master's view if it is higher; otherwise that master is lost.</summary>
+    public void OnRefused(PeerLink? link, MasterView? theirs, string reason)
+    {
+        if (theirs?.Epoch > View.Epoch)
+        {
+            partition.Views.Adopt(theirs);
+        }
+        else if (link is not null)
+        {
+            OnLost(link, reason);
+        }
+    }
+
+    /// <summary>Stops waiting for the other master: a learner syncs again, and the registry removes a secondary.</summary>
     public void OnLost(PeerLink link, string reason)
     {
         // After a store failure this node could not persist a new view.
-        if (!IsCurrent(link) || _status.FailureReason is not null)
+        if (!IsCurrent(link) || primary.HasStoreFailed)
         {
             return;
         }
@@ -230,13 +212,13 @@ internal sealed class ReplicaProgress : PeerLink.IOwner
         {
             case ReplicaState.Streaming:
                 TransitionTo(ReplicaState.Syncing);
-                _onProgress();
+                primary.Writes.Wake();
                 break;
             case ReplicaState.InSync or ReplicaState.Admitting:
                 _dropReason = State == ReplicaState.InSync ? reason : null;
                 TransitionTo(ReplicaState.Dropping);
-                _context.Log.Dropping(link.Peer, reason);
-                _context.RunInBackground(DropAsync(View));
+                context.Log.Dropping(link.Peer, reason);
+                context.RunInBackground(DropAsync(View));
                 break;
             default: // it is being dropped already
                 break;
@@ -274,56 +256,51 @@ internal sealed class ReplicaProgress : PeerLink.IOwner
     }
 
     private bool IsLearnerOfThisView(MasterView view, MasterId from) =>
-        _status.IsActing && _status.IsReady && _status.FailureReason is null && view.Epoch == View.Epoch
+        primary.IsReady && !primary.HasStoreFailed && view.Epoch == View.Epoch
         && !View.OtherInSync && !View.IsContested && View.Other == from;
 
     // On a new view, the other in-sync master drops entries that are not in this log, and reports its last position.
     private async Task AlignAsync(PeerLink link, MasterView view)
     {
-        var request = new AlignRequest(view, link.Peer, _log.Epochs, _log.Last);
-        ReplicateReply? reply = await _context.CallAsync(link.Peer.Name, p => p.AlignAsync(request), _context.Settings.ReplyTimeout);
+        var request = new AlignRequest(view, link.Peer, primary.Log.Epochs, primary.Log.Last);
+        ReplicateReply? reply = await context.CallAsync(link.Peer.Name, p => p.AlignAsync(request), context.Settings.ReplyTimeout);
         if (!IsCurrent(link))
         {
             return;
         }
 
-        if (reply?.Status == ReplicateStatus.Persisted && _log.Epochs.Contains(reply.Position, _log.Last))
+        if (reply?.Persisted is { } end)
         {
-            link.StartAt(reply.Position.Sequence);
-            _onProgress();
-            return;
+            if (primary.Log.Epochs.Contains(end, primary.Log.Last))
+            {
+                link.StartAt(end.Sequence);
+                primary.Writes.Wake();
+                return;
+            }
+
+            context.Log.Diverged(link.Peer, end);
         }
 
-        if (reply?.Status == ReplicateStatus.Persisted)
-        {
-            _context.Log.Diverged(link.Peer, reply.Position);
-        }
-        else if (reply?.View is { } theirs && theirs.Epoch > view.Epoch)
-        {
-            _partition.Views.Adopt(theirs);
-            return;
-        }
-
-        OnLost(link, reply is null ? "it did not answer in the new view" : "it refused the new view");
+        OnRefused(link, reply?.View, reply is null ? "it did not answer in the new view" : "it refused the new view");
     }
 
     private void AdmitIfCaughtUp()
     {
-        if (State == ReplicaState.Streaming && !_status.HasEnded && _status.FailureReason is null && _link!.Acknowledged >= _admissionSequence)
+        if (State == ReplicaState.Streaming && !primary.HasEnded && !primary.HasStoreFailed && _link!.Acknowledged >= _admissionSequence)
         {
             TransitionTo(ReplicaState.Admitting);
-            _context.Log.Admitting(_link.Peer, _admissionSequence);
-            _context.RunInBackground(AdmitAsync(View, _link.Peer));
+            context.Log.Admitting(_link.Peer, _admissionSequence);
+            context.RunInBackground(AdmitAsync(View, _link.Peer));
         }
     }
 
     private async Task AdmitAsync(MasterView view, MasterId learner)
     {
-        await _context.Store.RememberCandidateAsync(view.Epoch, learner);
-        await _status.UntilHigherEpochAsync(
-            view, () => State == ReplicaState.Admitting, r => r.AddToInSyncAsync(view.Epoch, _context.Self, learner, _admissionSequence));
+        await context.Store.RememberCandidateAsync(view.Epoch, learner);
+        await primary.UntilHigherEpochAsync(
+            view, () => State == ReplicaState.Admitting, r => r.AddToInSyncAsync(view.Epoch, context.Self, learner, _admissionSequence));
     }
 
     private Task DropAsync(MasterView view) =>
-        _status.UntilHigherEpochAsync(view, () => State == ReplicaState.Dropping, r => r.RemoveFromInSyncAsync(view.Epoch, _context.Self));
+        primary.UntilHigherEpochAsync(view, () => State == ReplicaState.Dropping, r => r.RemoveFromInSyncAsync(view.Epoch, context.Self));
 }

@@ -68,8 +68,14 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
             evaluation.IsReplay));
     }
 
-    /// <summary>Replies that the write is not acknowledged, unless a reply was sent.</summary>
-    public void Answer(WriteOutcome status, MasterView? view, string? detail = null) => Answer(new WriteReply(status, default, view, detail));
+    /// <summary>
+    /// Replies that the write is not acknowledged, unless a reply was sent. If it is in the log, the outcome is unknown.
+    /// </summary>
+    public Task<WriteReply> Refuse(WriteOutcome outcome, MasterView? view, string? detail = null)
+    {
+        Answer(new WriteReply(Evaluation is { Wrote: true } ? WriteOutcome.Unknown : outcome, default, view, detail));
+        return Reply;
+    }
 
     private void Answer(WriteReply reply)
     {
@@ -110,11 +116,3 @@ internal sealed record WriteEvaluation(
 {
     public bool IsAcknowledged => Status is WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done;
 }
-
-/// <summary>Writes that were evaluated together. They are answered when a sequence is applied.</summary>
-/// <param name="Writes">The writes, including refused ones.</param>
-/// <param name="Sequence">The end of the log after them.</param>
-/// <param name="WroteNothing">Whether none of them changed anything. The primary then verifies itself first.</param>
-/// <param name="Batch">The batch that was ordered, if any.</param>
-/// <param name="Trace">Records the steps of the batch, if one of the writes is traced.</param>
-internal sealed record InFlightBatch(IReadOnlyList<WaitingWrite> Writes, long Sequence, bool WroteNothing, Batch? Batch, BatchTrace? Trace = null);

@@ -12,13 +12,9 @@ public interface IPeer : INamedNode
     [Alias("DeletePrefixPage"), ResponseTimeout(CallTimeouts.Limit)]
     Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request);
 
-    /// <summary>Persists a batch of the primary, on the other master.</summary>
+    /// <summary>Persists a batch of the primary and applies what is committed, on the other master.</summary>
     [Alias("Replicate"), ResponseTimeout(CallTimeouts.Limit)]
     Task<ReplicateReply> ReplicateAsync(ReplicateRequest request);
-
-    /// <summary>Tells the other master the committed position.</summary>
-    [Alias("Commit"), ResponseTimeout(CallTimeouts.Limit)]
-    Task<MasterReply> CommitAsync(CommitRequest request);
 
     /// <summary>Compares logs in a new view. The other in-sync master drops entries that the primary lacks.</summary>
     [Alias("Align"), ResponseTimeout(CallTimeouts.Limit)]

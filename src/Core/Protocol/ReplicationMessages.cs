@@ -72,42 +72,25 @@ public sealed record Batch(
 [GenerateSerializer, Immutable, Alias("diststore.applieddigest")]
 public readonly record struct AppliedDigest([property: Id(0)] LogPosition Position, [property: Id(1)] long Digest);
 
-/// <summary>Sends a batch of the primary of <paramref name="View"/> to the master <paramref name="To"/>.</summary>
+/// <summary>Sends a batch and the committed position to the other master.</summary>
+/// <param name="View">The primary's view.</param>
+/// <param name="To">The incarnation that the message is for.</param>
+/// <param name="Batch">The batch; <see langword="null"/> if only the committed position is new.</param>
+/// <param name="Commit">The position through which the primary has applied the log.</param>
+/// <param name="Digest">The digest of the primary's data at that position.</param>
 [GenerateSerializer, Immutable, Alias("diststore.replicaterequest")]
 public sealed record ReplicateRequest(
     [property: Id(0)] MasterView View,
     [property: Id(1)] MasterId To,
-    [property: Id(2)] Batch Batch,
+    [property: Id(2)] Batch? Batch,
     [property: Id(3)] LogPosition Commit,
     [property: Id(4)] AppliedDigest Digest = default);
 
-/// <summary>The outcome of a batch or an alignment on the other master.</summary>
-public enum ReplicateStatus
-{
-    /// <summary>Persisted. The reply has the last position that the master holds.</summary>
-    Persisted = 0,
-
-    /// <summary>The batch does not continue the master's log. The reply has the end of that log.</summary>
-    Gap = 1,
-
-    /// <summary>The master is in another view or incarnation, or is no master. The reply has its newest view.</summary>
-    Refused = 2,
-}
-
 /// <summary>The reply to a <see cref="ReplicateRequest"/> or an <see cref="AlignRequest"/>.</summary>
+/// <param name="Persisted">The master holds the log through this position; <see langword="null"/> if it refuses.</param>
+/// <param name="View">The newest view that it knows, if it refuses.</param>
 [GenerateSerializer, Immutable, Alias("diststore.replicatereply")]
-public sealed record ReplicateReply(
-    [property: Id(0)] ReplicateStatus Status,
-    [property: Id(1)] LogPosition Position,
-    [property: Id(2)] MasterView? View);
-
-/// <summary>Tells the other master the committed position.</summary>
-[GenerateSerializer, Immutable, Alias("diststore.commitrequest")]
-public sealed record CommitRequest(
-    [property: Id(0)] MasterView View,
-    [property: Id(1)] MasterId To,
-    [property: Id(2)] LogPosition Commit,
-    [property: Id(3)] AppliedDigest Digest = default);
+public sealed record ReplicateReply([property: Id(0)] LogPosition? Persisted, [property: Id(1)] MasterView? View = null);
 
 /// <summary>Describes the primary's log in a new view. The other master drops entries that are not in it.</summary>
 [GenerateSerializer, Immutable, Alias("diststore.alignrequest")]

@@ -11,7 +11,7 @@ internal sealed class ReplicationHandler(NodeContext context, Partition partitio
 {
     private Task _applying = Task.CompletedTask;
 
-    /// <summary>Persists a batch that continues the log.</summary>
+    /// <summary>Persists a batch that continues the log, and applies the log up to the committed position.</summary>
     public async Task<ReplicateReply> ReplicateAsync(ReplicateRequest request)
     {
         if (!await AdoptAndCheckAsync(request.View, request.To) || !AcceptsBatches())
@@ -20,18 +20,11 @@ internal sealed class ReplicationHandler(NodeContext context, Partition partitio
         }
 
         // The store applies the earlier batches while the reply is on its way.
-        ValueTask<AppendResult> append = context.Store.AppendAsync(request.View.Epoch, request.Batch);
+        ValueTask<AppendResult> append = request.Batch is null ? default : context.Store.AppendAsync(request.View.Epoch, request.Batch);
         context.RunInBackground(ApplyAsync(request.View, request.Commit, request.Digest));
-        AppendResult result = await append;
-        switch (result.Status)
-        {
-            case AppendStatus.Persisted:
-                return new ReplicateReply(ReplicateStatus.Persisted, request.Batch.Last, null);
-            case AppendStatus.Gap:
-                return new ReplicateReply(ReplicateStatus.Gap, result.Last, null);
-            default:
-                return RefusedBatch();
-        }
+        return request.Batch is null ? new ReplicateReply(request.Commit)
+            : (await append).Status == AppendStatus.Persisted ? new ReplicateReply(request.Batch.Last)
+            : RefusedBatch();
     }
 
     /// <summary>Drops pending batches that are not in the primary's log, and returns the end of this log.</summary>
@@ -43,20 +36,8 @@ internal sealed class ReplicationHandler(NodeContext context, Partition partitio
         }
 
         return await context.Store.AlignAsync(request.View.Epoch, request.Epochs, request.End)
-            ? new ReplicateReply(ReplicateStatus.Persisted, context.Store.State.Last, null)
+            ? new ReplicateReply(context.Store.State.Last)
             : RefusedBatch();
-    }
-
-    /// <summary>Applies the log up to the commit position.</summary>
-    public async Task<MasterReply> CommitAsync(CommitRequest request)
-    {
-        if (!await AdoptAndCheckAsync(request.View, request.To) || !AcceptsBatches())
-        {
-            return new MasterReply(false, partition.Views.Newest);
-        }
-
-        await ApplyAsync(request.View, request.Commit, request.Digest);
-        return new MasterReply(true, null);
     }
 
     /// <summary>
@@ -126,17 +107,16 @@ internal sealed class ReplicationHandler(NodeContext context, Partition partitio
             return;
         }
 
-        // The primary may have applied less than it has committed. Its digest is then that of the position before.
         StoreState state = context.Store.State;
-        partition.Scrubber.Compare(digest, state);
         if (state.Applied.Sequence < commit.Sequence)
         {
             ImmutableList<Batch> pending = state.Pending;
             state = await context.Store.ApplyAsync(commit);
-            partition.Scrubber.Compare(digest, state);
             pending.TakeWhile(batch => batch.Last.Sequence <= state.Applied.Sequence).ToList().ForEach(partition.OnApplied);
         }
+
+        partition.Scrubber.Compare(digest, state);
     }
 
-    private ReplicateReply RefusedBatch() => new(ReplicateStatus.Refused, default, partition.Views.Newest);
+    private ReplicateReply RefusedBatch() => new(null, partition.Views.Newest);
 }

@@ -88,7 +88,7 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
 
     /// <inheritdoc/>
     public Task<ReplicateReply> ReplicateAsync(string master, ReplicateRequest request) =>
-        request.Batch.Entries.Sum(static entry => (long)entry.SizeBytes) <= MaxBatchBytes && FindConnection(master) is { } connection
+        (request.Batch?.Entries.Sum(static entry => (long)entry.SizeBytes) ?? 0) <= MaxBatchBytes && FindConnection(master) is { } connection
             ? CallAsync(
                 () => connection.CallAsync<ReplicateRequest, ReplicateReply>(MasterCall.Replicate, request),
                 () => Peer(master).ReplicateAsync(request))
