@@ -189,12 +189,12 @@ public sealed class CopyCacheTests
     [Fact]
     public async Task Concurrent_callers_with_one_key_share_a_call_and_failures_are_not_remembered()
     {
-        var singleFlight = new SingleFlight<string, int>();
+        var calls = new SharedCalls<string, int>();
         var answer = new TaskCompletionSource<int>();
         int asked = 0;
-        Task<int> first = singleFlight.RunAsync("a", AskAsync, out bool firstJoined);
-        Task<int> second = singleFlight.RunAsync("a", AskAsync, out bool secondJoined);
-        Task<int> other = singleFlight.RunAsync("b", static () => Task.FromResult(2), out bool otherJoined);
+        Task<int> first = calls.JoinAsync("a", AskAsync, out bool firstJoined);
+        Task<int> second = calls.JoinAsync("a", AskAsync, out bool secondJoined);
+        Task<int> other = calls.JoinAsync("b", static () => Task.FromResult(2), out bool otherJoined);
         Assert.Equal((false, true, false), (firstJoined, secondJoined, otherJoined));
         Assert.Equal(2, await other);
 
@@ -204,7 +204,7 @@ public sealed class CopyCacheTests
         Assert.Equal(1, asked);
         answer = new TaskCompletionSource<int>();
         answer.SetResult(7);
-        Assert.Equal(7, await singleFlight.RunAsync("a", AskAsync, out bool joined));
+        Assert.Equal(7, await calls.JoinAsync("a", AskAsync, out bool joined));
         Assert.False(joined);
 
         Task<int> AskAsync()

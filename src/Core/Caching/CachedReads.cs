@@ -18,7 +18,7 @@ internal sealed class CachedReads(CopyCache? copies, string name, TimeSpan bound
 
     private static readonly TimeSpan MaxMultiGetWait = TimeSpan.FromSeconds(1);
 
-    private readonly SingleFlight<(string Key, ReadScope Scope, bool NoStore), ReadResult> _misses = new();
+    private readonly SharedCalls<(string Key, ReadScope Scope, bool NoStore), ReadResult> _misses = new();
     private readonly MultiGet _multiGet = new(name, new ConcurrencyLimiter(
         MaxMultiGets, MultiGet.MaxWaiting, MaxMultiGetWait, time, TaskCreationOptions.RunContinuationsAsynchronously));
 
@@ -78,7 +78,7 @@ internal sealed class CachedReads(CopyCache? copies, string name, TimeSpan bound
         return isJoined && result.Age > bound ? await FetchAsync(key, options) : result;
     }
 
-    private Task<ReadResult> ShareAsync(string key, ReadOptions options, out bool isJoined) => _misses.RunAsync(
+    private Task<ReadResult> ShareAsync(string key, ReadOptions options, out bool isJoined) => _misses.JoinAsync(
         (key, options.Scope, options.NoStore),
         () => FetchAsync(key, new ReadOptions(options.Scope, NoStore: options.NoStore, IncludesOrigin: true)),
         out isJoined);

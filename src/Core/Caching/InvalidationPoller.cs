@@ -18,7 +18,7 @@ internal sealed class InvalidationPoller
     private readonly NodeContext _context;
     private readonly Partition _partition;
     private readonly PrimaryLocator _locator;
-    private readonly CoalescedOperation<bool> _poll;
+    private readonly SharedCalls<bool> _poll;
 
     private PrimaryTimestamp _timestamp; // from the last response; another primary ignores it
 
@@ -27,7 +27,7 @@ internal sealed class InvalidationPoller
         _context = context;
         _partition = partition;
         _locator = locator;
-        _poll = new CoalescedOperation<bool>(PollAsync);
+        _poll = new SharedCalls<bool>(PollAsync);
     }
 
     // The requests also report whether this node has local-only entries.
@@ -59,7 +59,7 @@ internal sealed class InvalidationPoller
     }
 
     /// <summary>Runs or joins a poll that begins after this call. Returns whether the node is current.</summary>
-    public Task<bool> RefreshAsync() => _poll.RunNextAsync();
+    public Task<bool> RefreshAsync() => _poll.NextAsync();
 
     private async Task<bool> PollAsync()
     {

@@ -59,9 +59,9 @@ internal sealed class ChangeReader
     private readonly NodeContext _context;
     private readonly ConcurrencyLimiter _reads;
     private readonly ConcurrencyLimiter _scans;
-    private readonly SingleFlight<long, ChangeScan?> _pages = new(); // by the sequence before them
-    private readonly SingleFlight<long, IndexPageSearch?> _indexes = new(); // by the sequence before them
-    private readonly SingleFlight<(long Since, ChangeFilter Filter), ChangeScan?> _found = new();
+    private readonly SharedCalls<long, ChangeScan?> _pages = new(); // by the sequence before them
+    private readonly SharedCalls<long, IndexPageSearch?> _indexes = new(); // by the sequence before them
+    private readonly SharedCalls<(long Since, ChangeFilter Filter), ChangeScan?> _found = new();
 
     public ChangeReader(NodeContext context)
     {
@@ -77,7 +77,7 @@ internal sealed class ChangeReader
     /// </summary>
     public Task<ChangeScan?> ScanAsync(long since, ChangeFilter filter) =>
         filter == default
-            ? _pages.RunAsync(since, () => _reads.RunAsync(() => ReadPageAsync(since), static () => null), out _)
+            ? _pages.JoinAsync(since, () => _reads.RunAsync(() => ReadPageAsync(since), static () => null), out _)
             : SearchAsync(since, filter);
 
     private async Task<ChangeScan?> ReadPageAsync(long since)
@@ -89,7 +89,7 @@ internal sealed class ChangeReader
 
     private async Task<ChangeScan?> SearchAsync(long since, ChangeFilter filter)
     {
-        IndexPageSearch? index = await _indexes.RunAsync(
+        IndexPageSearch? index = await _indexes.JoinAsync(
             since,
             () => _scans.RunAsync(
                 async () => (IndexPageSearch?)new IndexPageSearch(await _context.Store.ReadChangeIndexAsync(since, MaxRows)), static () => null),
@@ -102,7 +102,7 @@ internal sealed class ChangeReader
         IReadOnlyList<IndexedChange> found = index.Find(filter);
         return found.Count == 0
             ? CreateScan(index.Page, [], null, default, index.Page.Through)
-            : await _found.RunAsync(
+            : await _found.JoinAsync(
                 (since, filter), () => _reads.RunAsync(() => ReadFoundAsync(index.Page, found, filter), static () => null), out _);
     }
 

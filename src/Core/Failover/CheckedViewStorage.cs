@@ -17,7 +17,7 @@ internal sealed class CheckedViewStorage
     private readonly Func<CommittedLog?> _committed;
     private readonly TimeProvider _time;
     private readonly MasterRegistryLog _log;
-    private readonly CoalescedOperation<StorageReport> _checks;
+    private readonly SharedCalls<StorageReport> _checks;
     private (StoredView Stored, long SentAt)? _lastRead;
     private long? _lastWrite; // timestamp of its end
     private long? _lastPosition; // timestamp of the last check that stored a new position
@@ -30,7 +30,7 @@ internal sealed class CheckedViewStorage
     public CheckedViewStorage(IViewStorage storage, Func<CommittedLog?> committed, TimeProvider time, MasterRegistryLog log)
     {
         (_storage, _committed, _time, _log) = (storage, committed, time, log);
-        _checks = new CoalescedOperation<StorageReport>(CheckOnceAsync);
+        _checks = new SharedCalls<StorageReport>(CheckOnceAsync);
     }
 
     /// <summary>Reads the stored view. Throws if the storage cannot be read.</summary>
@@ -66,7 +66,7 @@ internal sealed class CheckedViewStorage
     /// Returns the view that was stored at some time within the last <see cref="Period"/>, and whether the storage accepts
     /// writes. Throws if it cannot be read.
     /// </summary>
-    public Task<StorageReport> CheckAsync() => _checks.RunNextAsync();
+    public Task<StorageReport> CheckAsync() => _checks.NextAsync();
 
     private async Task<StorageReport> CheckOnceAsync()
     {

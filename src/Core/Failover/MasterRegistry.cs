@@ -24,8 +24,8 @@ public sealed class MasterRegistry : IRegistry
     private readonly Random _random;
     private readonly MasterRegistryLog _log;
     private readonly RegistrySettings _settings;
-    private readonly CoalescedOperation<StoredView> _reads;
-    private readonly CoalescedOperation<bool> _ticks;
+    private readonly SharedCalls<StoredView> _reads;
+    private readonly SharedCalls<bool> _ticks;
     private readonly long _startedAt;
     private readonly Dictionary<string, TimeSpan> _writeProofs = new(StringComparer.Ordinal); // by node name
     private FailureDetector _detector = FailureDetector.None;
@@ -51,8 +51,8 @@ public sealed class MasterRegistry : IRegistry
         _storage = new CheckedViewStorage(storage, () => _detector.Committed, time, _log);
         _settings = settings ?? new RegistrySettings();
         _startedAt = time.GetTimestamp();
-        _reads = new CoalescedOperation<StoredView>(storage.ReadAsync);
-        _ticks = new CoalescedOperation<bool>(DecideAsync);
+        _reads = new SharedCalls<StoredView>(storage.ReadAsync);
+        _ticks = new SharedCalls<bool>(DecideAsync);
     }
 
     /// <summary>The time between two calls of <see cref="TickAsync"/>.</summary>
@@ -64,10 +64,10 @@ public sealed class MasterRegistry : IRegistry
     /// Runs one round: pings the nodes, decides, stores and announces. Concurrent callers share a round. Throws
     /// if the storage cannot be read.
     /// </summary>
-    public Task TickAsync() => _ticks.RunNextAsync();
+    public Task TickAsync() => _ticks.NextAsync();
 
     /// <inheritdoc/>
-    public async Task<MasterView?> ReadAsync() => (await _reads.RunNextAsync()).View;
+    public async Task<MasterView?> ReadAsync() => (await _reads.NextAsync()).View;
 
     /// <inheritdoc/>
     public async Task<StorageReport> CheckStorageAsync() => await _storage.CheckAsync() with { Awaited = _awaited?.Name, Older = _older };
@@ -156,11 +156,11 @@ public sealed class MasterRegistry : IRegistry
     /// <inheritdoc/>
     public async Task<MasterView?> ReportAsync(long epoch)
     {
-        StoredView stored = await _reads.RunNextAsync();
+        StoredView stored = await _reads.NextAsync();
         if (stored.View is { } view && view.Epoch == epoch)
         {
             await ShareAsync(ref _checking, () => CheckPrimaryAsync(view));
-            stored = await _reads.RunNextAsync();
+            stored = await _reads.NextAsync();
         }
 
         return stored.View;

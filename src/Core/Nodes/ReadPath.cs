@@ -21,7 +21,7 @@ internal sealed class ReadPath(
     private const int MaxSingleReads = 4;
 
     private readonly LocalSearch _localSearch = new(context, locator);
-    private readonly SingleFlight<(string Key, ReadScope Scope, bool NoStore), ReadResult> _searches = new();
+    private readonly SharedCalls<(string Key, ReadScope Scope, bool NoStore), ReadResult> _searches = new();
 
     private string Name => context.Settings.Name;
 
@@ -100,7 +100,7 @@ internal sealed class ReadPath(
 
     // Concurrent misses for one key share one search.
     private Task<ReadResult> ShareAsync(string key, ReadOptions options, out bool isJoined) =>
-        _searches.RunAsync((key, options.Scope, options.NoStore), () => SearchAsync(key, options), out isJoined);
+        _searches.JoinAsync((key, options.Scope, options.NoStore), () => SearchAsync(key, options), out isJoined);
 
     private async Task<ReadResult> SearchAsync(string key, ReadOptions options)
     {

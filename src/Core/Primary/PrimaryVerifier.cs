@@ -9,12 +9,12 @@ internal sealed class PrimaryVerifier
     private readonly NodeContext _context;
     private readonly Partition _partition;
     private readonly PrimaryRole _primary;
-    private readonly CoalescedOperation<bool> _round;
+    private readonly SharedCalls<bool> _round;
 
     public PrimaryVerifier(NodeContext context, Partition partition, PrimaryRole primary)
     {
         (_context, _partition, _primary) = (context, partition, primary);
-        _round = new CoalescedOperation<bool>(VerifyOnceAsync);
+        _round = new SharedCalls<bool>(VerifyOnceAsync);
     }
 
     /// <summary>
@@ -32,7 +32,7 @@ internal sealed class PrimaryVerifier
         for (int i = 0; i < MaxRounds && !_primary.HasEnded; i++)
         {
             MasterView view = _primary.View;
-            if (await _round.RunNextAsync())
+            if (await _round.NextAsync())
             {
                 return true;
             }

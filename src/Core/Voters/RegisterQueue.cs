@@ -10,18 +10,18 @@ internal sealed class RegisterQueue
     public const int MaxWaiting = 1000;
 
     private readonly Proposer _proposer;
-    private readonly CoalescedOperation<RegisterValue> _reads;
+    private readonly SharedCalls<RegisterValue> _reads;
     private List<WaitingChange> _waiting = [];
     private bool _isRunning;
 
     public RegisterQueue(Proposer proposer)
     {
         _proposer = proposer;
-        _reads = new CoalescedOperation<RegisterValue>(ReadAsync);
+        _reads = new SharedCalls<RegisterValue>(ReadAsync);
     }
 
     /// <summary>Returns the value of the register at some time after the call.</summary>
-    public Task<RegisterValue> GetAsync() => _reads.RunNextAsync();
+    public Task<RegisterValue> GetAsync() => _reads.NextAsync();
 
     /// <summary>Changes the register. Without a change, returns its value after all that others have begun.</summary>
     public Task<ChangeReply> ChangeAsync(RegisterChange? change)

@@ -27,8 +27,8 @@ public sealed partial class Voter : IVoter
     private readonly ILogger _log;
     private readonly Proposer _proposer;
     private readonly RegisterQueue _queue;
-    private readonly CoalescedOperation<bool> _saves;
-    private readonly CoalescedOperation<bool> _starts;
+    private readonly SharedCalls<bool> _saves;
+    private readonly SharedCalls<bool> _starts;
     private readonly Dictionary<string, SignOfLife> _alive = new(StringComparer.Ordinal);
     private readonly DateTime _started;
     private readonly Dictionary<Guid, long> _counts; // how often each voter has written its state, as far as this process knows
@@ -44,8 +44,8 @@ public sealed partial class Voter : IVoter
         (_context, _log, _saved) = (context, context.Log, state);
         _state = state ?? new VoterState(RandomIds.Create(context.Random));
         _started = context.Time.GetUtcNow().UtcDateTime;
-        _saves = new CoalescedOperation<bool>(SaveOnceAsync);
-        _starts = new CoalescedOperation<bool>(TryStartOnceAsync);
+        _saves = new SharedCalls<bool>(SaveOnceAsync);
+        _starts = new SharedCalls<bool>(TryStartOnceAsync);
         _counts = new Dictionary<Guid, long>(_state.Counts ?? new Dictionary<Guid, long>());
         _proposer = new Proposer(context, this);
         _queue = new RegisterQueue(_proposer);
@@ -257,7 +257,7 @@ public sealed partial class Voter : IVoter
         }
     }
 
-    private Task<bool> TryStartAsync() => _mayVote ? Task.FromResult(true) : _starts.RunNextAsync();
+    private Task<bool> TryStartAsync() => _mayVote ? Task.FromResult(true) : _starts.NextAsync();
 
     // A voter does not vote before a majority, itself included, has answered it. If one of them knows a newer state of this voter, the
     // disk was restored, and the promises since are lost. So this process becomes another voter.
@@ -296,7 +296,7 @@ public sealed partial class Voter : IVoter
 
     // Before it votes, only a new voter writes. Otherwise a restored one could reach the count that the others know.
     private Task SaveAsync() =>
-        ReferenceEquals(_state, _saved) || (!_mayVote && _saved is not null) ? Task.CompletedTask : _saves.RunNextAsync();
+        ReferenceEquals(_state, _saved) || (!_mayVote && _saved is not null) ? Task.CompletedTask : _saves.NextAsync();
 
     private async Task<bool> SaveOnceAsync()
     {
