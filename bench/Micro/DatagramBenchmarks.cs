@@ -32,7 +32,7 @@ public class DatagramBenchmarks
 
     /// <summary>Writes a response.</summary>
     [Benchmark]
-    public int WriteHave() => DatagramCodec.WriteHave(_buffer, _clusterKey, 1, 2, new LogPosition(3, 4));
+    public int WriteHave() => DatagramCodec.WriteResponse(_buffer, _clusterKey, 1, 2, DatagramType.Have);
 
     /// <summary>Reads a who-has query, which allocates the key.</summary>
     [Benchmark]

@@ -5,9 +5,8 @@ namespace Diststore.Core.Tests;
 
 public sealed class DatagramCodecTests
 {
-    // Byte counts of the header, of a WhoHas body with the shortest key, and of the HMAC.
+    // Byte counts of the header and of the HMAC.
     private const int Header = 22;
-    private const int ShortestQuestion = 16;
     private const int Mac = 16;
 
     private static readonly byte[] NoKey = [];
@@ -28,7 +27,7 @@ public sealed class DatagramCodecTests
     public void Every_type_is_read_as_it_was_written()
     {
         Gen<(bool Local, bool Everyone)> asked = Gen.Select(Gen.Bool, Gen.Bool);
-        Gen.Select(ClusterKeys, Gen.ULong, Gen.ULong, ValidKeys, asked, Points).Sample((clusterKey, sender, request, key, flags, position) =>
+        Gen.Select(ClusterKeys, Gen.ULong, Gen.ULong, ValidKeys, asked).Sample((clusterKey, sender, request, key, flags) =>
         {
             byte[] buffer = Buffer();
             int length = DatagramCodec.WriteWhoHas(buffer, clusterKey, sender, request, key, flags.Local, flags.Everyone);
@@ -36,17 +35,11 @@ public sealed class DatagramCodecTests
                 new Datagram(DatagramType.WhoHas, sender, request) { Key = key, IncludingLocalOnly = flags.Local, AsksEveryNode = flags.Everyone },
                 Read(buffer, length, clusterKey));
 
-            length = DatagramCodec.WriteHave(buffer, clusterKey, sender, request, position);
-            Assert.Equal(new Datagram(DatagramType.Have, sender, request) { Version = position }, Read(buffer, length, clusterKey));
-
-            length = DatagramCodec.WriteHaveLocal(buffer, clusterKey, sender, request);
-            Assert.Equal(new Datagram(DatagramType.HaveLocal, sender, request), Read(buffer, length, clusterKey));
-
-            length = DatagramCodec.WriteNoneLocal(buffer, clusterKey, sender, request);
-            Assert.Equal(new Datagram(DatagramType.NoneLocal, sender, request), Read(buffer, length, clusterKey));
-
-            length = DatagramCodec.WriteNone(buffer, clusterKey, sender, request, position.Epoch);
-            Assert.Equal(new Datagram(DatagramType.None, sender, request) { Epoch = position.Epoch }, Read(buffer, length, clusterKey));
+            foreach (DatagramType type in (DatagramType[])[DatagramType.Have, DatagramType.HaveLocal, DatagramType.None, DatagramType.NoneLocal])
+            {
+                length = DatagramCodec.WriteResponse(buffer, clusterKey, sender, request, type);
+                Assert.Equal(new Datagram(type, sender, request), Read(buffer, length, clusterKey));
+            }
         });
     }
 
@@ -98,52 +91,19 @@ public sealed class DatagramCodecTests
     }
 
     [Fact]
-    public void No_response_is_larger_than_its_query()
-    {
-        Gen.Select(ClusterKeys, ValidKeys, Points).Sample((clusterKey, key, position) =>
-        {
-            byte[] buffer = Buffer();
-            int question = DatagramCodec.WriteWhoHas(buffer, clusterKey, 1, 2, key, false);
-            Assert.True(DatagramCodec.WriteHave(buffer, clusterKey, 1, 2, position) <= question);
-            Assert.True(DatagramCodec.WriteHaveLocal(buffer, clusterKey, 1, 2) <= question);
-            Assert.True(DatagramCodec.WriteNone(buffer, clusterKey, 1, 2, position.Epoch) <= question);
-        });
-    }
-
-    [Fact]
-    public void A_query_that_is_smaller_than_the_largest_response_is_rejected()
+    public void A_query_of_another_length_is_rejected()
     {
         byte[] buffer = Buffer();
         int length = DatagramCodec.WriteWhoHas(buffer, NoKey, 1, 2, "a", false);
-
-        Assert.Equal(Header + ShortestQuestion, length);
-        Assert.True(DatagramCodec.TryRead(buffer.AsSpan(0, length), NoKey, out _));
-        for (int shorter = 0; shorter < length; shorter++)
-        {
-            Assert.False(DatagramCodec.TryRead(buffer.AsSpan(0, shorter), NoKey, out _));
-        }
-    }
-
-    [Fact]
-    public void Padding_is_zeros_and_no_longer_than_needed()
-    {
-        byte[] buffer = Buffer();
-        int length = DatagramCodec.WriteWhoHas(buffer, NoKey, 1, 2, "a", false);
-        Assert.False(DatagramCodec.TryRead(buffer.AsSpan(0, length + 1), NoKey, out _));
-        buffer[length - 1] = 1;
-        Assert.False(DatagramCodec.TryRead(buffer.AsSpan(0, length), NoKey, out _));
-        length = DatagramCodec.WriteWhoHas(Buffer(), NoKey, 1, 2, "a key of more bytes than the padding", false);
-        buffer = Buffer();
-        DatagramCodec.WriteWhoHas(buffer, NoKey, 1, 2, "a key of more bytes than the padding", false);
-        Assert.False(DatagramCodec.TryRead(buffer.AsSpan(0, length + 1), NoKey, out _));
+        Assert.Equal([length], Enumerable.Range(0, 2 * length).Where(bytes => DatagramCodec.TryRead(buffer.AsSpan(0, bytes), NoKey, out _)));
     }
 
     [Fact]
     public void Only_the_right_cluster_key_opens_a_datagram()
     {
         byte[] buffer = Buffer();
-        byte[] sealedOne = buffer[..DatagramCodec.WriteHave(buffer, ClusterKey, 1, 2, new LogPosition(3, 4))];
-        byte[] open = buffer[..DatagramCodec.WriteHave(buffer, NoKey, 1, 2, new LogPosition(3, 4))];
+        byte[] sealedOne = buffer[..DatagramCodec.WriteResponse(buffer, ClusterKey, 1, 2, DatagramType.Have)];
+        byte[] open = buffer[..DatagramCodec.WriteResponse(buffer, NoKey, 1, 2, DatagramType.Have)];
 
         Assert.True(DatagramCodec.TryRead(sealedOne, ClusterKey, out _));
         Assert.False(DatagramCodec.TryRead(sealedOne, Encoding.UTF8.GetBytes("other"), out _));
@@ -177,7 +137,7 @@ public sealed class DatagramCodecTests
         byte[] key = Convert.FromHexString(hex);
         byte[] buffer = Buffer();
         int length = DatagramCodec.WriteWhoHas(buffer, NoKey, 1, 2, new string('x', 100), false);
-        byte[] question = [.. buffer[..(Header + 1)], 0, (byte)key.Length, .. key, .. new byte[ShortestQuestion - 3 - key.Length]];
+        byte[] question = [.. buffer[..(Header + 1)], 0, (byte)key.Length, .. key];
         byte[] whole = buffer[..length];
 
         Assert.True(DatagramCodec.TryRead(whole, NoKey, out _));
@@ -201,16 +161,14 @@ public sealed class DatagramCodecTests
     public void Another_format_an_unknown_type_and_negative_numbers_are_rejected()
     {
         byte[] buffer = Buffer();
-        byte[] have = buffer[..DatagramCodec.WriteHave(buffer, NoKey, 1, 2, new LogPosition(-1, 1))];
-        Assert.False(DatagramCodec.TryRead(have, NoKey, out _));
-        have = buffer[..DatagramCodec.WriteHave(buffer, NoKey, 1, 2, new LogPosition(1, 1))];
+        byte[] have = buffer[..DatagramCodec.WriteResponse(buffer, NoKey, 1, 2, DatagramType.Have)];
         Assert.True(DatagramCodec.TryRead(have, NoKey, out _));
         have[4] = 2;
         Assert.False(DatagramCodec.TryRead(have, NoKey, out _));
-        (have[4], have[5]) = (1, 6);
+        (have[4], have[5]) = (1, 7);
         Assert.False(DatagramCodec.TryRead(have, NoKey, out _));
-        byte[] none = buffer[..DatagramCodec.WriteNone(buffer, NoKey, 1, 2, -1)];
-        Assert.False(DatagramCodec.TryRead(none, NoKey, out _));
+        byte[] negative = buffer[..DatagramCodec.WriteInvalidation(buffer, NoKey, 1, 2, [new ChangedKey("a", new LogPosition(-1, 1))], out _)];
+        Assert.False(DatagramCodec.TryRead(negative, NoKey, out _));
     }
 
     [Fact]
@@ -227,7 +185,7 @@ public sealed class DatagramCodecTests
         byte[] buffer = Buffer();
         int length = DatagramCodec.WriteWhoHas(buffer, NoKey, 0x0102030405060708, 0x1112131415161718, "ab", true);
         Assert.Equal(
-            "4453544F" + "01" + "01" + "0102030405060708" + "1112131415161718" + "01" + "0002" + "6162" + "0000000000000000000000",
+            "4453544F" + "01" + "01" + "0102030405060708" + "1112131415161718" + "01" + "0002" + "6162",
             Convert.ToHexString(buffer.AsSpan(0, length)));
         length = DatagramCodec.WriteInvalidation(buffer, NoKey, 1, 0, [new ChangedKey("a", new LogPosition(2, 3))], out _);
         Assert.Equal(
@@ -252,11 +210,8 @@ public sealed class DatagramCodecTests
         {
             DatagramType.WhoHas => DatagramCodec.WriteWhoHas(
                 buffer, clusterKey, sender, request, datagram.Key!, datagram.IncludingLocalOnly, datagram.AsksEveryNode),
-            DatagramType.Have => DatagramCodec.WriteHave(buffer, clusterKey, sender, request, datagram.Version),
-            DatagramType.HaveLocal => DatagramCodec.WriteHaveLocal(buffer, clusterKey, sender, request),
-            DatagramType.NoneLocal => DatagramCodec.WriteNoneLocal(buffer, clusterKey, sender, request),
-            DatagramType.None => DatagramCodec.WriteNone(buffer, clusterKey, sender, request, datagram.Epoch),
-            _ => DatagramCodec.WriteInvalidation(buffer, clusterKey, sender, request, [.. datagram.Changes], out _),
+            DatagramType.Invalidation => DatagramCodec.WriteInvalidation(buffer, clusterKey, sender, request, [.. datagram.Changes], out _),
+            _ => DatagramCodec.WriteResponse(buffer, clusterKey, sender, request, datagram.Type),
         };
         return buffer[..length];
     }

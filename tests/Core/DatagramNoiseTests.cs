@@ -41,8 +41,6 @@ public sealed class DatagramNoiseTests
                 Key = changes[0].Key,
                 IncludingLocalOnly = asked.Item1,
                 AsksEveryNode = asked.Item2,
-                Version = changes[0].Version,
-                Epoch = changes[0].Version.Epoch,
                 Changes = [.. changes],
             },
             NoKey));

@@ -98,11 +98,8 @@ internal static class ClusterTargets
         int length = datagram.Type switch
         {
             DatagramType.WhoHas => DatagramCodec.WriteWhoHas(to, [], sender, id, datagram.Key!, datagram.IncludingLocalOnly, datagram.AsksEveryNode),
-            DatagramType.Have => DatagramCodec.WriteHave(to, [], sender, id, datagram.Version),
-            DatagramType.HaveLocal => DatagramCodec.WriteHaveLocal(to, [], sender, id),
-            DatagramType.NoneLocal => DatagramCodec.WriteNoneLocal(to, [], sender, id),
-            DatagramType.None => DatagramCodec.WriteNone(to, [], sender, id, datagram.Epoch),
-            _ => DatagramCodec.WriteInvalidation(to, [], sender, id, datagram.Changes.AsSpan(), out _),
+            DatagramType.Invalidation => DatagramCodec.WriteInvalidation(to, [], sender, id, datagram.Changes.AsSpan(), out _),
+            _ => DatagramCodec.WriteResponse(to, [], sender, id, datagram.Type),
         };
         return to[..length];
     }

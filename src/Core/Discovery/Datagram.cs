@@ -8,7 +8,7 @@ internal enum DatagramType : byte
     /// <summary>A query for a key, sent to all nodes.</summary>
     WhoHas = 1,
 
-    /// <summary>A response: the sender can serve this version of the key.</summary>
+    /// <summary>A response: the sender can serve the key.</summary>
     Have = 2,
 
     /// <summary>A response: the sender has the key as a local-only entry.</summary>
@@ -38,12 +38,6 @@ internal readonly record struct Datagram(DatagramType Type, ulong Sender, ulong 
 
     /// <summary>Whether all holders should respond to a <see cref="DatagramType.WhoHas"/>, not only a sample.</summary>
     public bool AsksEveryNode { get; init; }
-
-    /// <summary>The version in a <see cref="DatagramType.Have"/>.</summary>
-    public LogPosition Version { get; init; }
-
-    /// <summary>The master's epoch in a <see cref="DatagramType.None"/>.</summary>
-    public long Epoch { get; init; }
 
     /// <summary>The changes in an <see cref="DatagramType.Invalidation"/>; otherwise default.</summary>
     public ImmutableArray<ChangedKey> Changes { get; init; }

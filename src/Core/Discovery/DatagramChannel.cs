@@ -13,31 +13,10 @@ internal sealed class DatagramChannel(string name, IReadOnlyList<ReadOnlyMemory<
         transport.Multicast(datagram[..length]);
     }
 
-    public void SendHave(string node, ulong requestId, LogPosition version)
+    public void SendResponse(string node, ulong requestId, DatagramType type)
     {
         Span<byte> datagram = stackalloc byte[DatagramCodec.MaxBytes];
-        int length = DatagramCodec.WriteHave(datagram, _keys[0].Span, _sender, requestId, version);
-        transport.Send(node, datagram[..length]);
-    }
-
-    public void SendHaveLocal(string node, ulong requestId)
-    {
-        Span<byte> datagram = stackalloc byte[DatagramCodec.MaxBytes];
-        int length = DatagramCodec.WriteHaveLocal(datagram, _keys[0].Span, _sender, requestId);
-        transport.Send(node, datagram[..length]);
-    }
-
-    public void SendNoneLocal(string node, ulong requestId)
-    {
-        Span<byte> datagram = stackalloc byte[DatagramCodec.MaxBytes];
-        int length = DatagramCodec.WriteNoneLocal(datagram, _keys[0].Span, _sender, requestId);
-        transport.Send(node, datagram[..length]);
-    }
-
-    public void SendNone(string node, ulong requestId, long epoch)
-    {
-        Span<byte> datagram = stackalloc byte[DatagramCodec.MaxBytes];
-        int length = DatagramCodec.WriteNone(datagram, _keys[0].Span, _sender, requestId, epoch);
+        int length = DatagramCodec.WriteResponse(datagram, _keys[0].Span, _sender, requestId, type);
         transport.Send(node, datagram[..length]);
     }
 

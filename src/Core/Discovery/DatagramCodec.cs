@@ -12,11 +12,8 @@ namespace Diststore.Core.Discovery;
 /// <code>
 /// "DSTO" | format 1 byte | type 1 byte | sender 8 | request id 8 | body | with a cluster key: HMAC 16
 ///
-/// WhoHas        flags 1 (bit 0: local-only too, bit 1: all holders) | key length 2 | key | zeros up to 16 bytes
-/// Have          epoch 8 | sequence 8
-/// HaveLocal     empty
-/// None          epoch 8
-/// NoneLocal     empty
+/// WhoHas        flags 1 (bit 0: local-only too, bit 1: all holders) | key length 2 | key
+/// responses     empty
 /// Invalidation  count 1 | count times: key length 2 | key | epoch 8 | sequence 8
 /// </code>
 /// The HMAC is HMAC-SHA256 over all preceding bytes, truncated to 16 bytes (RFC 2104, section 5). It proves that the
@@ -45,7 +42,6 @@ internal static class DatagramCodec
     private const int MacBytes = 16;
     private const int PositionBytes = 16;
     private const int QueryBytes = 3; // flags and key length
-    private const int MaxResponseBytes = PositionBytes; // the body of a Have
 
     // Throws on lone surrogates, which KeyRules reject.
     private static readonly UTF8Encoding Strict = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
@@ -79,44 +75,14 @@ internal static class DatagramCodec
     {
         Span<byte> body = WriteHeader(destination, DatagramType.WhoHas, sender, requestId);
         body[0] = (byte)((includingLocalOnly ? LocalOnlyFlag : 0) | (asksEveryNode ? EveryNodeFlag : 0));
-        int length = QueryBytes + WriteKey(body[1..], key);
-        if (length < MaxResponseBytes)
-        {
-            body[length..MaxResponseBytes].Clear();
-            length = MaxResponseBytes;
-        }
-
-        return AppendMac(destination, clusterKey, length);
+        return AppendMac(destination, clusterKey, QueryBytes + WriteKey(body[1..], key));
     }
 
-    /// <summary>Writes the response of a node that can serve the key.</summary>
-    public static int WriteHave(Span<byte> destination, ReadOnlySpan<byte> clusterKey, ulong sender, ulong requestId, LogPosition version)
+    /// <summary>Writes the response to a query. Its type says all.</summary>
+    public static int WriteResponse(Span<byte> destination, ReadOnlySpan<byte> clusterKey, ulong sender, ulong requestId, DatagramType type)
     {
-        Span<byte> body = WriteHeader(destination, DatagramType.Have, sender, requestId);
-        WritePosition(body, version);
-        return AppendMac(destination, clusterKey, PositionBytes);
-    }
-
-    /// <summary>Writes the response of a node that has the key as a local-only entry.</summary>
-    public static int WriteHaveLocal(Span<byte> destination, ReadOnlySpan<byte> clusterKey, ulong sender, ulong requestId)
-    {
-        WriteHeader(destination, DatagramType.HaveLocal, sender, requestId);
+        WriteHeader(destination, type, sender, requestId);
         return AppendMac(destination, clusterKey, 0);
-    }
-
-    /// <summary>Writes the response of a node that has other local-only entries.</summary>
-    public static int WriteNoneLocal(Span<byte> destination, ReadOnlySpan<byte> clusterKey, ulong sender, ulong requestId)
-    {
-        WriteHeader(destination, DatagramType.NoneLocal, sender, requestId);
-        return AppendMac(destination, clusterKey, 0);
-    }
-
-    /// <summary>Writes the response of a master that does not have the key.</summary>
-    public static int WriteNone(Span<byte> destination, ReadOnlySpan<byte> clusterKey, ulong sender, ulong requestId, long epoch)
-    {
-        Span<byte> body = WriteHeader(destination, DatagramType.None, sender, requestId);
-        BinaryPrimitives.WriteInt64BigEndian(body, epoch);
-        return AppendMac(destination, clusterKey, sizeof(long));
     }
 
     /// <summary>Writes as many changes as fit, at least one. <paramref name="written"/> is their number.</summary>
@@ -167,9 +133,7 @@ internal static class DatagramCodec
         bool isRead = header.Type switch
         {
             DatagramType.WhoHas => TryReadWhoHas(body, ref header),
-            DatagramType.Have => TryReadHave(body, ref header),
-            DatagramType.HaveLocal or DatagramType.NoneLocal => body.IsEmpty,
-            DatagramType.None => TryReadNone(body, ref header),
+            DatagramType.Have or DatagramType.HaveLocal or DatagramType.None or DatagramType.NoneLocal => body.IsEmpty,
             DatagramType.Invalidation => TryReadInvalidation(body, ref header),
             _ => false,
         };
@@ -179,40 +143,19 @@ internal static class DatagramCodec
 
     private static bool TryReadWhoHas(ReadOnlySpan<byte> body, ref Datagram datagram)
     {
-        // The response to a smaller query would be larger than the query.
-        if (body.Length < MaxResponseBytes || (body[0] & ~(LocalOnlyFlag | EveryNodeFlag)) != 0)
+        if (body.IsEmpty || (body[0] & ~(LocalOnlyFlag | EveryNodeFlag)) != 0)
         {
             return false;
         }
 
-        // Only a short query is padded, and only with zeros.
         ReadOnlySpan<byte> rest = body[1..];
-        if (!TryReadKey(ref rest, out string? key) || rest.ContainsAnyExcept((byte)0)
-            || (!rest.IsEmpty && body.Length > MaxResponseBytes))
+        if (!TryReadKey(ref rest, out string? key) || !rest.IsEmpty)
         {
             return false;
         }
 
         datagram = datagram with { Key = key, IncludingLocalOnly = (body[0] & LocalOnlyFlag) != 0, AsksEveryNode = (body[0] & EveryNodeFlag) != 0 };
         return true;
-    }
-
-    private static bool TryReadHave(ReadOnlySpan<byte> body, ref Datagram datagram)
-    {
-        bool isRead = TryReadPosition(ref body, out LogPosition version) && body.IsEmpty;
-        datagram = datagram with { Version = version };
-        return isRead;
-    }
-
-    private static bool TryReadNone(ReadOnlySpan<byte> body, ref Datagram datagram)
-    {
-        if (body.Length != sizeof(long))
-        {
-            return false;
-        }
-
-        datagram = datagram with { Epoch = BinaryPrimitives.ReadInt64BigEndian(body) };
-        return datagram.Epoch >= 0;
     }
 
     private static bool TryReadInvalidation(ReadOnlySpan<byte> body, ref Datagram datagram)

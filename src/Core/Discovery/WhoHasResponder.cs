@@ -36,12 +36,12 @@ internal sealed class WhoHasResponder(DatagramChannel channel, Partition partiti
         }
 
         (ulong id, string key, bool includingLocalOnly) = (query.RequestId, query.Key!, query.IncludingLocalOnly);
-        HeadLookupResult found = await localLookup.FindHeadAsync(key);
-        if (found.Version is { } version && found.Age <= context.Settings.MaxStaleness)
+        TimeSpan? age = await localLookup.FindAgeAsync(key);
+        if (age <= context.Settings.MaxStaleness)
         {
             if (query.AsksEveryNode || sampler.IsSampled(id))
             {
-                channel.SendHave(sender, id, version);
+                channel.SendResponse(sender, id, DatagramType.Have);
             }
 
             return;
@@ -49,17 +49,17 @@ internal sealed class WhoHasResponder(DatagramChannel channel, Partition partiti
 
         if (includingLocalOnly && await context.Store.ReadLocalOnlyAsync(key) is not null)
         {
-            channel.SendHaveLocal(sender, id);
+            channel.SendResponse(sender, id, DatagramType.HaveLocal);
         }
         else if (includingLocalOnly && context.Store.State.LocalEntries > 0)
         {
             // The primary names only nodes with local-only entries, so a reader does not wait for the others.
-            channel.SendNoneLocal(sender, id);
+            channel.SendResponse(sender, id, DatagramType.NoneLocal);
         }
 
-        if (found.Version is null && partition.ReadSource.IsFromStore)
+        if (age is null && partition.ReadSource.IsFromStore)
         {
-            channel.SendNone(sender, id, partition.Views.Active?.Epoch ?? 0);
+            channel.SendResponse(sender, id, DatagramType.None);
         }
     }
 }

@@ -36,18 +36,18 @@ internal sealed class LocalLookup(NodeContext context, Partition partition, Copy
         return context.Store.TryRead(key, out Entry? entry) ? ToResult(entry, source, applied) : default;
     }
 
-    /// <summary>Finds the version of a key without reading its value.</summary>
-    public async ValueTask<HeadLookupResult> FindHeadAsync(string key)
+    /// <summary>Returns the age of this node's entry without reading its value; <see langword="null"/> if it has none.</summary>
+    public async ValueTask<TimeSpan?> FindAgeAsync(string key)
     {
         ReadSource source = partition.ReadSource;
         if (source.IsFromStore)
         {
             EntryHead? head = (await context.Store.ReadHeadsAsync([key]))[0];
-            return new HeadLookupResult(IsLive(head, source) ? head!.Version : null, source.Age(context.Time));
+            return IsLive(head, source) ? source.Age(context.Time) : null;
         }
 
         LookupResult found = await FindAsync(key);
-        return new HeadLookupResult(found.Entry?.Version, found.Age);
+        return found.Entry is null ? null : found.Age;
     }
 
     /// <summary>Finds many keys in one read. Results end at <paramref name="maxBytes"/>, after at least one.</summary>
