@@ -48,6 +48,39 @@ public sealed class ScenarioTests
         Assert.Equal(KeysOutcome.UnknownNode, Call(AnyNode, node => node.GetKeysAsync("unknown", null)).Outcome);
     }
 
+    [Theory]
+    [InlineData(false, WriteOutcome.Unknown)]
+    [InlineData(true, WriteOutcome.Replaced)]
+    public void A_write_to_a_primary_that_hangs_ends_with_the_failover(bool hasToken, WriteOutcome expected)
+    {
+        Put("key", 1);
+        _cluster.RunFor(SettlingTime);
+        (SimNode writer, SimNode primary) = (NonMaster(), _cluster.Masters[0]);
+        TimeSpan replacedAt = default;
+        _cluster.Storage.ViewStored += _ => replacedAt = replacedAt == default ? _cluster.Elapsed : replacedAt;
+        IdempotencyToken? token = hasToken ? new(InternalKeys.IdempotencyRecord(new byte[32]), new byte[32]) : null;
+        primary.Scheduler.Pause();
+
+        WriteResult result = Call(writer, node => node.WriteAsync(Transaction.Of(new Write("key", [2, 0, 0, 0]), token)));
+
+        Assert.Equal(expected, result.Outcome);
+        Assert.InRange(_cluster.Elapsed - replacedAt, TimeSpan.Zero, TimeSpan.FromSeconds(0.6)); // virtual time
+    }
+
+    [Fact]
+    public void Of_two_equal_logs_the_one_with_the_right_clock_is_elected()
+    {
+        Put("key", 1);
+        _cluster.RunFor(SettlingTime);
+        SimNode[] masters = [.. _cluster.Masters.OrderBy(static master => master.Name, StringComparer.Ordinal)];
+        Kill(masters);
+        masters[0].JumpWallClock(TimeSpan.FromHours(1));
+        Array.ForEach(masters, _cluster.StartIfDown);
+        _cluster.RunFor(SettlingTime);
+
+        Assert.Equal(masters[1].Name, View.Primary.Name);
+    }
+
     [Fact]
     public void A_stopping_primary_leaves_the_in_sync_set_first()
     {

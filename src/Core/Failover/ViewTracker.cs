@@ -71,6 +71,7 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> act)
 
         _conflictingView = null;
         Newest = view;
+        context.OnView(view);
         _adopting = AdoptInStoreAsync(view);
         context.RunInBackground(_adopting);
     }

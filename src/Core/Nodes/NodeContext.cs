@@ -15,6 +15,7 @@ internal sealed class NodeContext
 
     private readonly HashSet<string> _seen = new(StringComparer.Ordinal);
     private IReadOnlyList<string>? _lastMembers;
+    private (MasterId Id, CancellationTokenSource Calls)? _primary; // of the newest view
 
     /// <summary>The pause between two attempts to reach another node or the registry.</summary>
     public static TimeSpan RetryPause { get; } = TimeSpan.FromMilliseconds(50);
@@ -48,6 +49,29 @@ internal sealed class NodeContext
 
     public CancellationToken Stopping => _stopping.Token;
 
+    /// <summary>
+    /// Records the newest view. If the former primary is no longer in sync, calls to it end soon, because it may hang. The delay is for replies
+    /// that are on their way.
+    /// </summary>
+    public void OnView(MasterView view)
+    {
+        if (_primary?.Id == view.Primary)
+        {
+            return;
+        }
+
+        if (_primary is (var former, var calls) && !view.InSyncSet.Contains(former))
+        {
+            RunInBackground(EndCallsAsync(calls));
+        }
+
+        _primary = (view.Primary, new CancellationTokenSource());
+    }
+
+    /// <summary>Returns the token that ends a call to a node: if this node stops, or if that one is the primary and is lost.</summary>
+    public CancellationToken EndOfCallsTo(string node) =>
+        _primary is (var id, var calls) && id.Name == node && !Stopping.IsCancellationRequested ? calls.Token : Stopping;
+
     /// <summary>Remembers the current members, for <see cref="HasLeft"/>.</summary>
     public void RecordMembers()
     {
@@ -67,7 +91,11 @@ internal sealed class NodeContext
     /// <summary>Whether this node has seen <paramref name="node"/> as a member, and it is none any more.</summary>
     public bool HasLeft(string node) => _seen.Contains(node) && !Transport.Members.Contains(node);
 
-    public void Stop() => _stopping.Cancel();
+    public void Stop()
+    {
+        _stopping.Cancel();
+        _primary?.Calls.Cancel();
+    }
 
     /// <summary>Ends the node, so that its next start sets the store aside. <see cref="KeptStores"/> must not be <see langword="null"/>.</summary>
     /// <param name="reason">The reason, for programs.</param>
@@ -111,7 +139,7 @@ internal sealed class NodeContext
     {
         try
         {
-            return await call(Transport).WaitAsync(timeout, Time, Stopping);
+            return await call(Transport).WaitAsync(timeout, Time, EndOfCallsTo(node));
         }
         catch (Exception e) when (e is not OperationCanceledException || !Stopping.IsCancellationRequested)
         {
@@ -159,6 +187,15 @@ internal sealed class NodeContext
         {
             _ = ObserveAsync(task);
         }
+    }
+
+    private async Task EndCallsAsync(CancellationTokenSource calls)
+    {
+        await Delay(Settings.ReplyTimeout / 4).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        Cancel(calls);
+
+        // CancelAsync would run the callbacks on the thread pool.
+        static void Cancel(CancellationTokenSource source) => source.Cancel();
     }
 
     private async Task ObserveAsync(Task task)

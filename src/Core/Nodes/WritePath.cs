@@ -21,7 +21,10 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
 
     private string Name => context.Settings.Name;
 
-    /// <summary>Writes all of the transaction or nothing. Retries only if nothing was done.</summary>
+    /// <summary>
+    /// Writes all of the transaction or nothing. Retries if nothing was done. After an unknown outcome it retries only under an
+    /// idempotency token, and only at another primary: that one knows whether the write was done.
+    /// </summary>
     /// <param name="transaction">The transaction.</param>
     /// <param name="clientGone">
     /// Stops further attempts. Otherwise a write whose client has given up could replace a later one of that client.
@@ -29,8 +32,20 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
     public async Task<WriteResult> WriteAsync(Transaction transaction, CancellationToken clientGone = default)
     {
         long sentAt = 0;
-        return await locator.CallPrimaryAsync<WriteReply>(TryOnceAsync, writer: Name, cancellation: clientGone) is { } reply
-            ? await OnReplyAsync(transaction, reply, sentAt)
+        WriteReply? unknown = null; // of an earlier attempt
+        WriteReply? last;
+        try
+        {
+            last = await locator.CallPrimaryAsync<WriteReply>(TryOnceAsync, writer: Name, cancellation: clientGone);
+        }
+        catch (Exception e) when (unknown is not null && e is (OperationCanceledException or StoreFailedException))
+        {
+            last = null; // this node ends
+        }
+
+        last = last is null or { Status: WriteOutcome.Unavailable or WriteOutcome.Busy } ? unknown ?? last : last;
+        return last is not null
+            ? await OnReplyAsync(transaction, last, sentAt)
             : new WriteResult(WriteOutcome.Unavailable, default, Name, $"nothing was done: {observer.Now.NoAnswerReason}");
 
         async Task<PrimaryAttempt<WriteReply>> TryOnceAsync(MasterView view)
@@ -41,13 +56,20 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
                 return PrimaryAttempt<WriteReply>.Again;
             }
 
-            sentAt = context.Time.GetTimestamp();
+            // The time to live of a copy counts from the first attempt that may have been done.
+            sentAt = unknown is null ? context.Time.GetTimestamp() : sentAt;
             WriteReply? reply = await SendAsync(view, new WriteRequest(view.Epoch, transaction));
             if (reply is null)
             {
-                // The write may have been done. Report the primary, and do not retry.
                 locator.OnPrimaryFailed(view, null);
-                return new WriteReply(WriteOutcome.Unknown, default, null, observer.Now.NoAnswerReason);
+                reply = new WriteReply(WriteOutcome.Unknown, default, partition.Views.Newest, observer.Now.NoAnswerReason);
+            }
+
+            if (reply.Status == WriteOutcome.Unknown && transaction.IdempotencyToken is not null
+                && reply.View?.History == view.History && reply.View.Primary != view.Primary)
+            {
+                unknown = reply;
+                return PrimaryAttempt<WriteReply>.Failed(reply.View);
             }
 
             return reply.Status == WriteOutcome.NotPrimary ? PrimaryAttempt<WriteReply>.Failed(reply.View) : reply;
@@ -82,7 +104,7 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
     {
         try
         {
-            return await write().WaitAsync(AnswerTimeout, context.Time, context.Stopping);
+            return await write().WaitAsync(AnswerTimeout, context.Time, context.EndOfCallsTo(view.Primary.Name));
         }
         catch (NodeNotFoundException)
         {
@@ -91,7 +113,7 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
         }
         catch (Exception e)
         {
-            // This includes the cancellation when this node stops: the primary may still do the write.
+            // This includes the cancellation when this node stops or the primary is replaced: the write may be done.
             context.Log.CallLost(view.Primary.Name, e.Message);
             return null;
         }
