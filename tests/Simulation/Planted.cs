@@ -65,6 +65,7 @@ internal static class Planted
         {
             "FirstMissesCount" => () => new SimCluster(seed).RunRestartingRegistries(times: 10),
             "ShareRunningVerification" or "StrongWithoutConfirmation" => () => new SimCluster(seed).RunReplacingSlowPrimary(),
+            "IgnoreEpochOnReplicate" => () => new SimCluster(seed).RunReturningFormerPrimary(),
             "FloorReadAfterLog" => () => FloorScenarios.ElectDuringWrites(seed),
             "FloorFromLogEnds" => () => FloorScenarios.ElectWithoutPendingWrite(seed),
             "FloorWithoutEpochs" => () => FloorScenarios.RollBackToLongerLog(seed),

@@ -46,6 +46,9 @@ public sealed class ProtocolTests
     }
 
     [Fact]
+    public void A_secondary_refuses_the_batches_of_a_former_primary() => new SimCluster(seed: 1).RunReturningFormerPrimary();
+
+    [Fact]
     public void A_restarted_registry_tolerates_one_lost_ping() =>
         new SimCluster(seed: 1).RunRestartingRegistries(times: 10);
 

@@ -1,8 +1,31 @@
 namespace Diststore.Simulation;
 
-/// <content>A primary that is replaced while replies to it are late.</content>
+/// <content>A primary that is replaced and does not know it.</content>
 internal sealed partial class SimCluster
 {
+    /// <summary>
+    /// Cuts a primary off until its secondary is the secondary of another one, with the same log. Then it reaches only that node again.
+    /// Its write must not be acknowledged, because the new primary does not get it.
+    /// </summary>
+    public void RunReturningFormerPrimary()
+    {
+        Call(Nodes[0], static node => node.WriteAsync(new Write("key", [1])));
+        RunFor(Settling);
+        (SimNode former, SimNode other) = (Masters[0], Masters[1]);
+        string[] others = [.. Nodes.Select(static node => node.Name).Concat(RegistryNames).Except([former.Name])];
+        _network.Separate(former.Name, others);
+        RunFor(2 * Settling);
+        Call(other, static node => node.StepDownAsync(null));
+        RunFor(Settling);
+        _pump.Require(other.Node!.Role == NodeRole.Secondary, $"{other.Name} is not the secondary; {Storage.View}");
+
+        _network.HealLinks();
+        _network.Separate(former.Name, others.Except([other.Name]));
+        WriteResult written = Call(former, static node => node.WriteAsync(new Write("key", [2])));
+        ReadResult read = Call(Masters[0], static node => node.GetAsync("key", new ReadOptions(IsStrong: true)));
+        _pump.Require(!written.IsAcknowledged || read.Entry?.Value?[0] == 2, "a replaced primary acknowledged a write");
+    }
+
     /// <summary>
     /// Replaces a primary by the secondary, whose replies it still receives, but late. It gets strong reads all the time. What the secondary
     /// confirmed before it became the primary must not answer a read that began after its first write.

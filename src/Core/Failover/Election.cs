@@ -24,6 +24,7 @@ internal static class Election
             .. nodes
                 .Where(static node => node.IsEligible || node.HasReplicatedData)
                 .OrderByDescending(static node => node.HasReplicatedData)
+                .ThenBy(node => NodeComparison.HasWrongClock(node, nodes))
                 .ThenByDescending(node => node.Keys + (node.Id.Name == writer ? 1 : 0))
                 .ThenBy(static node => node.Id.Name, StringComparer.Ordinal),
         ];
@@ -37,10 +38,13 @@ internal static class Election
     }
 
     /// <summary>Returns the member of the in-sync set with the longest log, even if it is no longer eligible: it may have the only copy of a write.</summary>
-    public static PingReply LongestLog(IEnumerable<PingReply> members) =>
+    /// <param name="members">The replies of the members.</param>
+    /// <param name="all">The replies of all nodes. Of equal logs, the one whose clock agrees with theirs is chosen.</param>
+    public static PingReply LongestLog(IEnumerable<PingReply> members, IEnumerable<PingReply> all) =>
         members
             .OrderByDescending(static node => node.Last)
             .ThenByDescending(static node => node.IsEligible)
+            .ThenBy(node => NodeComparison.HasWrongClock(node, all))
             .ThenBy(static node => node.Id.Name, StringComparer.Ordinal)
             .First();
 

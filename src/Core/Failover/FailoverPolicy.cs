@@ -156,10 +156,11 @@ internal static class FailoverPolicy
         PingReply[] whole = [.. inSync.Where(reply => !detector.IsOlder(reply, view))];
         if (whole.Length > 0)
         {
-            return new FailoverDecision(new ViewChange(NextView(view, Election.LongestLog(whole).Id, detector), reason), detector);
+            MasterId elected = Election.LongestLog(whole, detector.Replies.Values).Id;
+            return new FailoverDecision(new ViewChange(NextView(view, elected, detector), reason), detector);
         }
 
-        PingReply longest = Election.LongestLog(inSync);
+        PingReply longest = Election.LongestLog(inSync, detector.Replies.Values);
         string? missing = view.InSyncSet.FirstOrDefault(member => detector.FindByStore(member) is null)?.Name;
         KeptStore? damaged = missing is null ? null : detector.Replies.GetValueOrDefault(missing)?.DamagedStores.LastOrDefault();
         return new FailoverDecision(null, detector, new OlderStore(

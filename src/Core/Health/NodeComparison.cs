@@ -14,11 +14,17 @@ internal static class NodeComparison
     /// <summary>Returns the own warnings of all nodes, and those of the comparison. Each begins with the name of its node.</summary>
     public static IEnumerable<string> WarningsOf(IReadOnlyCollection<PingReply> all)
     {
-        // The median. Of two clocks, the earlier one counts: a primary whose clock is ahead deletes keys too early.
-        PingReply? usual = all.OrderBy(static node => node.Clock).ElementAtOrDefault((all.Count - 1) / 2);
+        PingReply? usual = WithUsualClock(all);
         long needed = all.FirstOrDefault(static node => node.Role == NodeRole.Primary)?.LiveBytes ?? 0;
         return all.SelectMany(node => (node.Warnings ?? []).Concat(Compare(node, usual!, needed)).Select(text => $"{node.Id.Name}: {text}"));
     }
+
+    /// <summary>Returns whether the clock of a node differs from those of the others.</summary>
+    public static bool HasWrongClock(PingReply node, IEnumerable<PingReply> all) => (node.Clock - WithUsualClock([.. all])?.Clock)?.Duration() > MaxClockOffset;
+
+    // The median. Of two clocks, the earlier one counts: a primary whose clock is ahead deletes keys too early.
+    private static PingReply? WithUsualClock(IReadOnlyCollection<PingReply> all) =>
+        all.OrderBy(static node => node.Clock).ElementAtOrDefault((all.Count - 1) / 2);
 
     private static IEnumerable<string> Compare(PingReply node, PingReply usual, long neededBytes)
     {
