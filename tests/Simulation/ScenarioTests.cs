@@ -68,6 +68,21 @@ public sealed class ScenarioTests
     }
 
     [Fact]
+    public void A_master_that_is_cut_off_is_not_in_maintenance()
+    {
+        Put("key", 1);
+        _cluster.RunFor(SettlingTime);
+        (SimNode observer, SimNode secondary) = (NonMaster(), _cluster.Masters[1]);
+        Assert.Equal(RoleOutcome.Done, Call(observer, node => node.StartMaintenanceAsync(secondary.Name, TimeSpan.FromMinutes(10))).Outcome);
+        _cluster.RunFor(SettlingTime);
+        _cluster.Network.Separate(observer.Name, [secondary.Name]);
+
+        MissingMaster missing = Assert.Single(Call(observer, static node => node.GetStatusAsync()).Partitions[0].Missing);
+
+        Assert.Equal((secondary.Name, false), (missing.Name, missing.IsInMaintenance));
+    }
+
+    [Fact]
     public void Of_two_equal_logs_the_one_with_the_right_clock_is_elected()
     {
         Put("key", 1);

@@ -23,9 +23,3 @@ internal readonly record struct LookupResult(Entry? Entry, TimeSpan Age, LogPosi
             Origin: options.IncludesOrigin ? new Origin(History, CompleteThrough) : null)
         : null;
 }
-
-/// <summary>A <see cref="LookupResult"/> without the value, which can be large.</summary>
-/// <param name="Version">The entry's version; <see langword="null"/> if there is none.</param>
-/// <param name="Age">How long ago the data was surely current.</param>
-[StructLayout(LayoutKind.Auto)]
-internal readonly record struct HeadLookupResult(LogPosition? Version, TimeSpan Age);

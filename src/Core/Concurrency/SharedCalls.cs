@@ -27,9 +27,14 @@ internal class SharedCalls<TKey, T>
     {
         lock (_calls)
         {
-            return _calls.TryGetValue(key, out (Task<T> Running, Task<T>? Next) calls)
-                ? calls.Next ?? (_calls[key] = (calls.Running, RunAsync(key, call, calls.Running))).Next
-                : JoinAsync(key, call, out _);
+            if (!_calls.TryGetValue(key, out (Task<T> Running, Task<T>? Next) calls))
+            {
+                return JoinAsync(key, call, out _);
+            }
+
+            Task<T> next = calls.Next ?? RunAsync(key, call, calls.Running);
+            _calls[key] = (calls.Running, next);
+            return next;
         }
     }
 

@@ -119,7 +119,10 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
             member => new MissingMaster(
                 member.Name,
                 _missing.GetValueOrDefault(member.StoreId)?.Since ?? now,
-                IsInMaintenance: Maintenance.All(view!.Maintenance).Any(one => one.StoreId == member.StoreId)));
+                IsInMaintenance(member.StoreId)));
+
+        // Only after an orderly stop. A master that is cut off or killed is a failure, even while its maintenance is announced.
+        bool IsInMaintenance(Guid store) => view!.Reservation?.StoreId == store && Maintenance.All(view.Maintenance).Any(one => one.StoreId == store);
     }
 
     private async Task CheckRegistryAsync()
