@@ -211,7 +211,7 @@ public sealed class ScenarioTests
         Put("key", 1);
         _cluster.RunFor(SettlingTime);
         (SimNode other, SimNode damaged) = (_cluster.Masters[0], _cluster.Masters[1]);
-        Kill(damaged);
+        Kill(_cluster.Nodes.Except([other]));
         damaged.DamageDisk(new HashSet<string>());
         _cluster.StartIfDown(damaged);
         _cluster.RunFor(TimeSpan.FromMinutes(4));
@@ -244,7 +244,12 @@ public sealed class ScenarioTests
         _cluster.RunFor(SettlingTime);
         (SimNode primary, SimNode secondary) = (_cluster.Masters[0], _cluster.Masters[1]);
         int length = primary.DiskLength;
-        Call(primary, node => node.WriteAsync(new Write("key", [2])));
+        _ = primary.Node!.WriteAsync(new Write("key", [2])).AsTask();
+        for (int i = 0; i < 1000 && secondary.Disk.State.Pending.IsEmpty; i++)
+        {
+            _cluster.RunFor(TimeSpan.FromMilliseconds(1));
+        }
+
         Array.ForEach([.. _cluster.Nodes], static node => node.KillProcess());
         Kill(_cluster.Nodes);
         LogPosition dropped = Assert.Single(secondary.Disk.State.Pending).Last;

@@ -20,7 +20,7 @@ public sealed class WhoHasTests
 
         _cluster.RunFor(TimeSpan.FromSeconds(10));
         SimNode[] copies = [.. _cluster.Nodes.Where(node => View.RoleOf(node.Node!.Id) == NodeRole.Copies)];
-        (_reader, _holders) = (copies[0], copies[1..]);
+        (_reader, _holders) = (copies[^1], copies[..^1]); // the first node has copies of what it wrote
     }
 
     private MasterView View => _cluster.Storage.View!;

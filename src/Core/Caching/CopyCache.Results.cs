@@ -1,6 +1,6 @@
 namespace Diststore.Core.Caching;
 
-/// <content>Results of reads and writes, as nodes and gateways exchange them.</content>
+/// <content>Results of reads and writes at nodes and gateways. A file of its own, because the client compiles the rest without these types.</content>
 internal sealed partial class CopyCache
 {
     /// <summary>Finds a copy. The result reports its freshness.</summary>

@@ -325,8 +325,9 @@ public sealed partial class Node : IDiststore, INodeAccess, IPeer
         string[] warnings =
         [
             .. NodeComparison.WarningsOf(replies),
-            .. down.ExceptBy(missing, static node => node.Name).Select(static node =>
-                $"{node.Name}: this node is down since {node.Since.UtcDateTime:s}Z; start it, or run 'diststore forget {node.Name}'"),
+            .. down.ExceptBy(missing, static node => node.Name).Select(node =>
+                $"{node.Name}: this node is down since {node.Since.UtcDateTime:s}Z; start it, or "
+                + (voters.Any(voter => voter.Name == node.Name) ? "replace it as a voter" : $"run 'diststore forget {node.Name}'")),
             .. voters.Where(voter => !voter.Answers && !absent.Contains(voter.Name)).Select(static voter => $"{voter}: this voter does not answer"),
         ];
         return new ClusterStatus(partition is null ? [] : [partition], nodes, Name, Availability, warnings, voters, down);

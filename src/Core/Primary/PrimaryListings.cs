@@ -29,7 +29,10 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
         _activePages += weight;
         try
         {
-            if (query.IsStrong ? !primary.IsReady || !await primary.Verifier.VerifyAsync() : !await primary.Verifier.IsCurrentAsync(context.Settings.MaxStaleness))
+            bool isCurrent = query.IsStrong
+                ? primary.IsReady && await primary.Verifier.VerifyAsync()
+                : await primary.Verifier.IsCurrentAsync(context.Settings.MaxStaleness);
+            if (!isCurrent)
             {
                 return null;
             }
