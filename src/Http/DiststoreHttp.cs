@@ -59,8 +59,8 @@ public static class DiststoreHttp
             new RequestActivity(
                 provider.GetRequiredService<ConnectionLimit>(), Options(provider), Time(provider), provider.GetRequiredService<IMeterFactory>()));
         services.AddSingleton<IRequestActivity>(static provider => provider.GetRequiredService<RequestActivity>());
-        services.AddSingleton(static provider =>
-            new TokenAuthenticator(Options(provider), Time(provider), provider.GetRequiredService<ILogger<TokenAuthenticator>>()));
+        services.AddSingleton(static provider => new TokenAuthenticator(Options(provider)));
+        services.AddSingleton(static provider => new FileWatcher(Time(provider), provider.GetRequiredService<ILogger<FileWatcher>>()));
         services.AddLogging(logging => logging
             // At any other level this category creates an unused activity and a log scope for each request.
             .AddFilter("Microsoft.AspNetCore.Hosting.Diagnostics", LogLevel.None));
@@ -94,6 +94,8 @@ public static class DiststoreHttp
                 // So all HTTP/2 requests together are at most as many as with HTTP/1.1: one for each connection.
                 int maxHttp2 = Math.Max(1, options.MaxConnections / Http2Requests.MaxAtOnce);
                 var logger = services.GetRequiredService<ILogger<HttpsConnections>>();
+                services.GetRequiredService<FileWatcher>().Add(certificates);
+                certificates.Observe(services.GetRequiredService<IMeterFactory>(), options.Name);
                 new HttpsConnections(certificates, maxHttp2, scheduler, Time(services), logger).AddTo(listen, options.TlsHandshakeTimeout);
             }
         }));
@@ -117,6 +119,11 @@ public static class DiststoreHttp
         IServiceProvider services = app.ApplicationServices;
         CancellationToken stopping = services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
         stopping.UnsafeRegister(static limit => ((ConnectionLimit)limit!).OnStopping(), services.GetRequiredService<ConnectionLimit>());
+        if (Options(services).TokensFile is { } tokens)
+        {
+            services.GetRequiredService<FileWatcher>().Add(tokens);
+        }
+
         RefusedRequests.Explain(services.GetRequiredService<DiagnosticListener>());
         var api = new HttpApi(
             diststore,

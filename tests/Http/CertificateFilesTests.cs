@@ -124,7 +124,7 @@ public sealed class CertificateFilesTests : IDisposable
 
         File.WriteAllText(_server.Key.Path, next.Key);
         Check(files);
-        files.Reload(); // of another node in the same process, at the same time
+        files.Reload(_time); // of another node in the same process, at the same time
         Assert.Equal(before, files.Current.TargetCertificate.SerialNumber);
         Check(files);
         using X509Certificate2 expected = CertificateFolder.WithKey(next);
@@ -294,6 +294,6 @@ public sealed class CertificateFilesTests : IDisposable
     private void Check(CertificateFiles files)
     {
         _time.AdvanceSeconds(1);
-        files.Reload();
+        files.Reload(_time);
     }
 }

@@ -52,11 +52,6 @@ public sealed class TestServer : IAsyncDisposable
         builder.Services.AddSingleton(time ?? TimeProvider.System);
         builder.Services.AddSingleton<IClusterActivity>(static services => new FakeActivity(services.GetRequiredService<IRequestActivity>()));
         builder.ListenOn(IPAddress.Loopback, 0, certificates);
-        if (certificates is not null)
-        {
-            builder.Services.ReloadCertificates(certificates, FakeStore.Name);
-        }
-
         var store = new FakeStore();
         builder.Services.AddSingleton<IClusterEvents>(store);
         WebApplication app = builder.Build();

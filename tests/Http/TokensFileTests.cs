@@ -8,8 +8,8 @@ namespace Diststore.Http.Tests;
 /// <summary>The format of the tokens file and its reload.</summary>
 public sealed class TokensFileTests : IDisposable
 {
-    private const int Taken = 1010; // event ids of the log
-    private const int Exposed = 1012;
+    private const int Taken = 1020; // event ids of the log
+    private const int Warned = 1021;
 
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(20);
 
@@ -54,18 +54,18 @@ public sealed class TokensFileTests : IDisposable
         _folder.Replace(Line("ann", "read", "six"), "bob read");
         _time.AdvanceSeconds(20);
         Assert.Equal((404, 404, 401), await TryAsync(server));
-        Assert.Contains("of which line 2 is not", Assert.Single(server.Log.TakeErrors().Split('\n')), StringComparison.Ordinal);
+        Assert.Contains("of which line 2 is not", Assert.Single(server.Log.AllOf(Warned)), StringComparison.Ordinal);
         Assert.Contains("of which line 2 is not", Assert.Single(file.Warnings), StringComparison.Ordinal);
 
         File.Delete(_folder.File);
         _time.AdvanceSeconds(20);
         Assert.Equal((404, 404, 401), await TryAsync(server));
-        Assert.Contains("which does not exist", Assert.Single(server.Log.TakeErrors().Split('\n')), StringComparison.Ordinal);
+        Assert.Contains("which does not exist", server.Log.AllOf(Warned)[^1], StringComparison.Ordinal);
 
         _folder.Replace(Line("ann", "read", "six"));
         _time.AdvanceSeconds(2);
         Assert.Equal((401, 401, 404), await TryAsync(server));
-        Assert.Equal("", server.Log.TakeErrors());
+        Assert.Equal(2, server.Log.AllOf(Warned).Length);
         Assert.Empty(file.Warnings);
     }
 
@@ -222,7 +222,7 @@ public sealed class TokensFileTests : IDisposable
     {
         File.SetUnixFileMode(_folder.File, (UnixFileMode)Convert.ToInt32(mode, 8));
         await using TestServer server = await StartAsync();
-        Assert.Equal(isWarned, server.Log.FirstAsync(Exposed).IsCompleted);
+        Assert.Equal(isWarned, server.Log.FirstAsync(Warned).IsCompleted);
     }
 
     [Fact]
@@ -279,7 +279,7 @@ public sealed class TokensFileTests : IDisposable
     [InlineData("/dev/zero", "which is longer than")]
     [InlineData("a\0b", "which cannot be read: ")]
     public void Unreadable_files_are_reported(string path, string words) =>
-        Assert.StartsWith(words, Assert.Throws<InvalidDataException>(() => TokensFile.Open(path)).Message, StringComparison.Ordinal);
+        Assert.Contains($", {words}", Assert.Throws<InvalidDataException>(() => TokensFile.Open(path)).Message, StringComparison.Ordinal);
 
     private static string Line(string name, string role, string token) => TokenFileFolder.Line(name, role, token);
 
@@ -290,7 +290,7 @@ public sealed class TokensFileTests : IDisposable
         async Task<int> GetAsync(string token) => (await server.SendAsync("GET", "/v1/kv/none", $"Authorization: Bearer {token}\r\n")).Status;
     }
 
-    private string Problem() => Assert.Throws<InvalidDataException>(() => TokensFile.Open(_folder.File)).Message;
+    private string Problem() => Assert.Throws<InvalidDataException>(() => TokensFile.Open(_folder.File)).Message.Split(", ", 2)[1];
 
     private Task<TestServer> StartAsync()
     {

@@ -142,7 +142,6 @@ public abstract record CommonSettings
         if (Https is not null)
         {
             builder.ListenOn(Address, HttpsPort, Https);
-            builder.Services.ReloadCertificates(Https, NodeName);
         }
     }
 
@@ -221,7 +220,7 @@ public abstract record CommonSettings
         }
         catch (InvalidDataException exception)
         {
-            throw new ConfigurationException($"{Section}:Security:TokensFile names {path}, {exception.Message}.");
+            throw new ConfigurationException($"{Section}:{exception.Message}.");
         }
     }
 }
