@@ -63,11 +63,11 @@ internal sealed partial class NodeStore : IAsyncDisposable
     }
 
     /// <summary>Reopens the store if it has failed or has to be kept. Call it before the host starts again.</summary>
-    /// <param name="hasFailed">Whether the host ended because the store had failed.</param>
+    /// <param name="failure">Why the last incarnation of the node ended.</param>
     /// <exception cref="StoreOpenException">The store cannot be opened now. Try again later.</exception>
-    public async Task ReopenAsync(bool hasFailed)
+    public async Task ReopenAsync(Exception? failure)
     {
-        if (Current is RocksStore store && (hasFailed || _isClosed || store.Failure is not null || store.IsMarkedToBeKept))
+        if (Current is RocksStore store && (failure is StoreFailedException || _isClosed || store.Failure is not null || store.IsMarkedToBeKept))
         {
             _isClosed = true;
             await store.DisposeAsync().AsTask().WaitAsync(s_closeTimeout, _time);

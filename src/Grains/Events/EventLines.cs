@@ -124,7 +124,7 @@ internal static class EventLines
         3 => new(Disk, EventLevel.Bad, $"{line.Recorder} can no longer use its store", line.Exception?.GetBaseException().Message),
         1100 => new(Refused, EventLevel.Warning, $"{line.Recorder} refused a connection from {line["Address"]}", $"it {line["Reason"]}"),
         2050 => new(Refused, EventLevel.Warning, $"{line.Recorder} refused a call of a gateway", $"gateways may not call {line["Call"]}"),
-        3001 or 3030 => new("failed", EventLevel.Bad, $"{line.Recorder} has failed and starts again", line["Reason"]),
+        3001 => new("failed", EventLevel.Bad, $"{line.Recorder} has failed and starts again", line["Reason"]),
         3010 => new(
             Disk, EventLevel.Bad, $"{line.Recorder} found its data damaged and goes on with an empty store",
             $"{line["Reason"]}; it is kept in {line["Folder"]}"),

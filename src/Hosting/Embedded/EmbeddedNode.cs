@@ -23,17 +23,17 @@ internal sealed partial class EmbeddedNode : ILifecycleParticipant<ISiloLifecycl
     private readonly HostedNodeSettings _settings;
     private readonly ILogger _logger;
     private readonly TimeProvider _time;
+    private readonly NodeRestarts _restarts;
     private readonly CancellationTokenSource _stopping = new();
     private NodeStore? _store; // survives the node's incarnations
     private Task _running = Task.CompletedTask;
     private volatile NodeRun? _run; // the current incarnation
     private volatile TaskCompletionSource<Node> _ready = NewReady();
-    private volatile string _notRunningReason;
 
     public EmbeddedNode(IServiceProvider services, HostedNodeSettings settings, TimeProvider time, ILogger<EmbeddedNode> logger)
     {
         (_services, _settings, _time, _logger) = (services, settings, time, logger);
-        _notRunningReason = $"{Name} is starting";
+        _restarts = new NodeRestarts(Name, time, logger);
     }
 
     /// <summary>The node's name.</summary>
@@ -48,7 +48,7 @@ internal sealed partial class EmbeddedNode : ILifecycleParticipant<ISiloLifecycl
     public Node? Ready => _ready.Task is { IsCompletedSuccessfully: true } ready ? ready.Result : null;
 
     /// <summary>Why the node cannot serve requests now; <see langword="null"/> if it can.</summary>
-    public string? NotReadyBecause => Ready is { } node ? node.NotReadyBecause : _notRunningReason;
+    public string? NotReadyBecause => Ready is { } node ? node.NotReadyBecause : _restarts.NotRunningReason;
 
     /// <summary>Returns the node, or <see langword="null"/> if it does not start within a few seconds.</summary>
     public async ValueTask<Node?> WaitAsync(CancellationToken cancellation)
@@ -83,11 +83,11 @@ internal sealed partial class EmbeddedNode : ILifecycleParticipant<ISiloLifecycl
         _ = _services.GetRequiredService<IViewStorage>(); // throws if there is none
         NodeHttp.CheckPort(_services.GetRequiredService<IOptions<DiststoreOptions>>().Value);
         _store = NodeStore.Open(_settings, _time, _services.GetRequiredService<ILoggerFactory>());
-        _running = Task.Run(KeepRunningAsync, CancellationToken.None);
+        _running = Task.Run(() => _restarts.RunAsync(RunOnceAsync, afterFailure: null, _stopping.Token), CancellationToken.None);
         Task joined = _ready.Task;
         if (await Task.WhenAny(joined, _running, Task.Delay(s_startTimeout, _time, cancellation)) != joined)
         {
-            LogStillStarting(Name, _notRunningReason);
+            LogStillStarting(Name, _restarts.NotRunningReason);
         }
     }
 
@@ -131,62 +131,32 @@ internal sealed partial class EmbeddedNode : ILifecycleParticipant<ISiloLifecycl
         await (_store?.DisposeAsync() ?? ValueTask.CompletedTask);
     }
 
-    private async Task KeepRunningAsync()
-    {
-        var starts = new RetryLog();
-        var backOff = new RestartBackOff(_time);
-        bool storeFailed = false;
-        while (true)
-        {
-            backOff.OnStart();
-            Exception? failure = await RunOnceAsync(storeFailed, starts);
-            if (_stopping.IsCancellationRequested || failure is null)
-            {
-                return;
-            }
-
-            string reason = failure.GetBaseException().Message;
-            _notRunningReason = RestartBackOff.Describe(Name, reason);
-            if (starts.OnFailure(reason))
-            {
-                LogFailed(Name, reason, RestartBackOff.Max.TotalSeconds);
-            }
-
-            storeFailed = failure is StoreFailedException;
-            await Task.Delay(backOff.OnFailure(), _time, _stopping.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
-    }
-
     /// <summary>Runs one incarnation. Returns why it ended, or <see langword="null"/> if the silo stops.</summary>
-    private async Task<Exception?> RunOnceAsync(bool storeFailed, RetryLog starts)
+    private async Task<Exception?> RunOnceAsync(Exception? lastFailure)
     {
         try
         {
-            await _store!.ReopenAsync(storeFailed);
+            await _store!.ReopenAsync(lastFailure);
             await using var run = new NodeRun(_services, _settings, _store.Current!);
             _run = run; // other nodes can ask it while it joins
             try
             {
                 await run.StartAsync(_stopping.Token);
                 _ready.TrySetResult(run.Node);
-                if (starts.OnSuccess())
-                {
-                    LogStarted(Name);
-                }
-
+                _restarts.OnStarted();
                 Exception? failure = await run.WaitForFailureAsync(_stopping.Token);
-                _notRunningReason = failure is null ? Ended : $"{Name} has failed: {failure.GetBaseException().Message}";
+                _restarts.NotRunningReason = failure is null ? Ended : $"{Name} has failed: {failure.GetBaseException().Message}";
                 _ready = NewReady();
                 return failure;
             }
             finally
             {
-                await StopAsync(run); // after a failed start, parts of it may run
+                await _restarts.EndAsync(run.StopAsync); // after a failed start, parts of it may run
             }
         }
         catch (Exception exception)
         {
-            return exception;
+            return exception is StoreFailedException ? exception : exception.GetBaseException();
         }
         finally
         {
@@ -194,34 +164,11 @@ internal sealed partial class EmbeddedNode : ILifecycleParticipant<ISiloLifecycl
         }
     }
 
-    // What goes wrong here must not hide why the node ended.
-    private async Task StopAsync(NodeRun run)
-    {
-        try
-        {
-            await run.StopAsync();
-        }
-        catch (Exception exception)
-        {
-            LogDidNotStop(Name, exception.GetBaseException().Message);
-        }
-    }
-
     private static TaskCompletionSource<Node> NewReady() => new(TaskCreationOptions.RunContinuationsAsynchronously);
-
-    [LoggerMessage(EventId = 3030, Level = LogLevel.Warning,
-        Message = "{Node} is down, and the silo goes on without it: {Reason}. It tries to start again at least every {MaxSeconds} s")]
-    private partial void LogFailed(string node, string reason, double maxSeconds);
-
-    [LoggerMessage(EventId = 3031, Level = LogLevel.Information, Message = "{Node} has started again")]
-    private partial void LogStarted(string node);
 
     [LoggerMessage(EventId = 3032, Level = LogLevel.Warning,
         Message = "The silo starts without its node: {Node} has not joined yet and keeps trying. {Reason}")]
     private partial void LogStillStarting(string node, string reason);
-
-    [LoggerMessage(EventId = 3033, Level = LogLevel.Warning, Message = "{Node} did not stop in an orderly way: {Reason}")]
-    private partial void LogDidNotStop(string node, string reason);
 
     [LoggerMessage(EventId = 3034, Level = LogLevel.Warning,
         Message = "The silo stops before {Node} could give its role away. Until others take over, writes fail")]

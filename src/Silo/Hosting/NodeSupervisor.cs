@@ -24,12 +24,11 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     private readonly NodeStore _store; // owned; survives restarts of the host
     private readonly EventLog _events; // survives them too
     private readonly OutageServer _outage;
-    private readonly RetryLog _starts = new();
+    private readonly NodeRestarts _restarts;
     private SiloFault _fault = new();
     private bool _hasJoined;
     private WebApplication? _app;
     private volatile Node? _node; // null unless the host runs
-    private volatile string _notRunningReason;
 
     public NodeSupervisor(
         SiloSettings settings, NodeStore store, EventLog events, Clustering clustering, IConfiguration configuration, LineOutput output,
@@ -37,12 +36,12 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     {
         (_settings, _store, _events, _clustering, _configuration) = (settings, store, events, clustering, configuration);
         (_output, _logger, _time) = (output, logger, time);
-        _notRunningReason = StartingText;
-        _outage = new OutageServer(settings, configuration, output, logger, () => _notRunningReason);
+        _restarts = new NodeRestarts(settings.NodeName, time, logger);
+        _outage = new OutageServer(settings, configuration, output, logger, () => _restarts.NotRunningReason);
     }
 
     /// <summary>The reason why the node is not ready, or <see langword="null"/>. Thread-safe.</summary>
-    public string? NotReadyBecause => _node is { } node ? node.NotReadyBecause : _notRunningReason;
+    public string? NotReadyBecause => _node is { } node ? node.NotReadyBecause : _restarts.NotRunningReason;
 
     /// <summary>The reason why the node refuses writes, or <see langword="null"/>. Thread-safe.</summary>
     public string? NotWritableBecause => _node?.Availability.Reason;
@@ -90,33 +89,14 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
 
     /// <summary>Restarts the node whenever it fails, until <paramref name="stop"/>.</summary>
     /// <exception cref="JoinRefusedException">The node may not join the cluster again.</exception>
-    public async Task WatchAsync(CancellationToken stop)
-    {
-        var backOff = new RestartBackOff(_time);
-        while (!stop.IsCancellationRequested && await FailureAsync(stop) is { } reason)
+    public Task WatchAsync(CancellationToken stop) => _restarts.RunAsync(
+        failure => RunOnceAsync(failure, stop),
+        async () =>
         {
-            bool isLogged = _starts.OnFailure(reason);
-            if (isLogged)
-            {
-                LogFailed(_settings.NodeName, reason);
-            }
-
-            TimeSpan pause = backOff.OnFailure();
-            bool storeFailed = _fault.IsStoreFailure;
-            _notRunningReason = RestartBackOff.Describe(_settings.NodeName, reason);
             await EndHostAsync(orderly: false);
-            Task waiting = Task.Delay(pause, _time, stop);
             await _outage.StartAsync();
-            if (isLogged)
-            {
-                LogStartingAgain(_settings.NodeName, pause.TotalSeconds, RestartBackOff.Max.TotalSeconds);
-            }
-
-            await waiting.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            backOff.OnStart();
-            await TryStartHostAsync(storeFailed, stop);
-        }
-    }
+        },
+        stop);
 
     /// <summary>Stops the node in an orderly way: HTTP first, then the node, then its silo.</summary>
     public Task StopAsync() => EndHostAsync(orderly: true);
@@ -128,20 +108,26 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         await _store.DisposeAsync();
     }
 
-    /// <summary>Waits until the silo fails and returns the reason, or null after <paramref name="stop"/>.</summary>
-    private async Task<string?> FailureAsync(CancellationToken stop)
+    // Returns why the silo failed, or null after the stop. The first host was started before.
+    private async Task<Exception?> RunOnceAsync(Exception? lastFailure, CancellationToken stop)
     {
         try
         {
+            if (lastFailure is not null)
+            {
+                _fault = new SiloFault();
+                await _store.ReopenAsync(lastFailure);
+                await StartHostAsync(stop);
+                _restarts.OnStarted();
+            }
+
             return await _fault.Reason.WaitAsync(stop);
         }
-        catch (OperationCanceledException)
+        catch (Exception exception) when (exception is not JoinRefusedException)
         {
-            return null;
+            return stop.IsCancellationRequested ? null : _fault.Reason.IsCompleted ? await _fault.Reason : exception;
         }
     }
-
-    private string StartingText => $"{_settings.NodeName} is starting";
 
     // Once in a process, but not before the store is open. Health checks are answered meanwhile.
     private async Task JoinAsync(CancellationToken stop)
@@ -152,14 +138,14 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
 
         Task joining = _clustering.JoinAsync(
-            _store.Current!.Id, reason => _notRunningReason = $"{_settings.NodeName} is waiting for the voters: {reason}", stop);
-        if (await Task.WhenAny(joining, Task.Delay(RestartBackOff.Min, _time, stop)) != joining)
+            _store.Current!.Id, reason => _restarts.NotRunningReason = $"{_settings.NodeName} is waiting for the voters: {reason}", stop);
+        if (await Task.WhenAny(joining, Task.Delay(NodeRestarts.MinPause, _time, stop)) != joining)
         {
             await _outage.StartAsync();
         }
 
         await joining;
-        _notRunningReason = StartingText;
+        _restarts.NotRunningReason = $"{_settings.NodeName} is starting";
         _hasJoined = true;
     }
 
@@ -175,9 +161,10 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
             await LogSlowStartAsync(_app.StartAsync(stop).WaitAsync(stop));
             _node = _app.Services.GetRequiredService<Node>();
         }
-        catch (JoinRefusedException)
+        catch (Exception exception) when (exception is JoinRefusedException
+            || (stop.IsCancellationRequested && _app.Services.GetRequiredService<ISiloStatusOracle>().CurrentStatus == SiloStatus.Active))
         {
-            // The silo has joined the membership already and must leave it.
+            // The silo has joined the membership already and must leave it. Otherwise the node would count as down.
             await EndHostAsync(orderly: true);
             throw;
         }
@@ -194,22 +181,6 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         await starting;
     }
 
-    private async Task TryStartHostAsync(bool storeFailed, CancellationToken stop)
-    {
-        _fault = new SiloFault();
-        try
-        {
-            await _store.ReopenAsync(storeFailed);
-            await StartHostAsync(stop);
-            _starts.OnSuccess();
-            LogStarted(_settings.NodeName);
-        }
-        catch (Exception exception) when (exception is not JoinRefusedException)
-        {
-            _fault.OnFatalException(this, null, exception);
-        }
-    }
-
     private async Task EndHostAsync(bool orderly)
     {
         if (Interlocked.Exchange(ref _app, null) is not { } app)
@@ -218,44 +189,22 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
 
         _node = null;
-        try
+        await _restarts.EndAsync(async () =>
         {
-            // With a cancelled token the host skips the steps of an orderly stop, which need the cluster.
-            await app.StopAsync(new CancellationToken(canceled: !orderly)).WaitAsync(orderly ? s_stopTimeout : s_endTimeout, _time);
-        }
-        catch (OperationCanceledException) when (!orderly)
-        {
-            // Expected with a cancelled token.
-        }
-        catch (Exception exception)
-        {
-            LogDidNotStop(_settings.NodeName, Innermost(exception));
-        }
-
-        try
-        {
-            await app.DisposeAsync().AsTask().WaitAsync(s_endTimeout, _time);
-        }
-        catch (Exception exception)
-        {
-            LogDidNotStop(_settings.NodeName, Innermost(exception));
-        }
+            try
+            {
+                // With a cancelled token the host skips the steps of an orderly stop, which need the cluster.
+                await app.StopAsync(new CancellationToken(canceled: !orderly)).WaitAsync(orderly ? s_stopTimeout : s_endTimeout, _time);
+            }
+            catch (OperationCanceledException) when (!orderly)
+            {
+                // Expected with a cancelled token.
+            }
+        });
+        await _restarts.EndAsync(() => app.DisposeAsync().AsTask().WaitAsync(s_endTimeout, _time));
     }
 
     private static string Innermost(Exception exception) => exception.GetBaseException().Message.Split('\n')[0].Trim();
-
-    [LoggerMessage(EventId = 3001, Level = LogLevel.Warning, Message = "{Node} cannot go on: {Reason}")]
-    private partial void LogFailed(string node, string reason);
-
-    [LoggerMessage(EventId = 3002, Level = LogLevel.Information,
-        Message = "{Node} starts again in {Seconds} s. It tries until it succeeds, at least every {MaxSeconds} s")]
-    private partial void LogStartingAgain(string node, double seconds, double maxSeconds);
-
-    [LoggerMessage(EventId = 3003, Level = LogLevel.Information, Message = "{Node} has started again")]
-    private partial void LogStarted(string node);
-
-    [LoggerMessage(EventId = 3004, Level = LogLevel.Warning, Message = "{Node} did not stop in an orderly way: {Reason}")]
-    private partial void LogDidNotStop(string node, string reason);
 
     [LoggerMessage(EventId = 3005, Level = LogLevel.Warning, Message = "{Node} has not joined the cluster yet and keeps trying.")]
     private partial void LogStillStarting(string node);

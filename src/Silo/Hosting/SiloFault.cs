@@ -9,26 +9,18 @@ internal sealed class SiloFault : IFatalErrorHandler
     // How the reason of Orleans begins if the cluster has declared the silo dead. The whole membership follows.
     private const string DeclaredDead = "I have been told I am dead";
 
-    private readonly TaskCompletionSource<string> _reason = new(TaskCreationOptions.RunContinuationsAsynchronously);
-
-    /// <summary>Whether the store has failed.</summary>
-    public bool IsStoreFailure { get; private set; } // set before Reason completes
+    private readonly TaskCompletionSource<Exception> _reason = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <summary>Completes with the reason when the silo has failed.</summary>
-    public Task<string> Reason => _reason.Task;
+    public Task<Exception> Reason => _reason.Task;
 
     public bool IsUnexpected(Exception exception) => exception is not OperationCanceledException;
 
     public void OnFatalException(object? sender, string? context, Exception? exception)
     {
-        if (exception is StoreFailedException && !_reason.Task.IsCompleted)
-        {
-            IsStoreFailure = true;
-        }
-
-        string reason = exception?.Message ?? context ?? "unknown error";
-        _reason.TrySetResult(reason.StartsWith(DeclaredDead, StringComparison.Ordinal)
-            ? "the other nodes declared it dead, because it did not answer for too long"
-            : reason);
+        exception ??= new OrleansException(context ?? "unknown error");
+        _reason.TrySetResult(exception.Message.StartsWith(DeclaredDead, StringComparison.Ordinal)
+            ? new OrleansException("the other nodes declared it dead, because it did not answer for too long")
+            : exception);
     }
 }
