@@ -82,7 +82,7 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
             }
         }
 
-        foreach (NodeState silent in state.Nodes.Where(static node => !node.IsReachable))
+        foreach (NodeState silent in state.Nodes.Where(node => !node.IsReachable && !IsMissing(state, node.Name)))
         {
             yield return $"{silent.Name} does not answer";
         }
@@ -102,11 +102,16 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
         }
     }
 
+    private static bool IsMissing(ClusterState state, string name) =>
+        state.Partitions.Any(partition => partition.Missing.Any(node => node.Name == name));
+
+    private static bool IsInWarnings(ClusterState state, string name) =>
+        state.Warnings.Any(warning => warning.StartsWith($"{name}: ", StringComparison.Ordinal));
+
     private static IEnumerable<string> FindLostNodes(ClusterState state, int nodes, string[] names)
     {
         string[] live = [.. state.Nodes.Select(static node => node.Name)];
-        IEnumerable<string> missing = state.Partitions.SelectMany(static partition => partition.Missing).Select(static node => node.Name);
-        string[] lost = [.. names.Except(live).Except(missing)];
+        string[] lost = [.. names.Except(live).Where(name => !IsMissing(state, name) && !IsInWarnings(state, name))];
         if (lost.Length > 0)
         {
             yield return $"{string.Join(" and ", lost)} {(lost.Length == 1 ? "is" : "are")} not live";
