@@ -1,8 +1,7 @@
-using System.Globalization;
+using System.Net.NetworkInformation;
 using System.Reflection;
+using System.Security.Cryptography;
 using Aspire.Hosting.ApplicationModel;
-using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
 
 namespace Aspire.Hosting;
 
@@ -32,27 +31,34 @@ public static class DiststoreBuilderExtensions
             return builder.AddResource(store);
         }
 
+        store.FirstPort = FindFreePorts(3 * MaxNodes);
+        string program = FindProgram(builder);
+
+        // The connection string names the ports of the nodes, so Aspire must not put a proxy in front of them.
+        IResourceBuilder<ExecutableResource> nodes = builder.AddExecutable($"{name}-nodes", "dotnet", Path.GetDirectoryName(program)!, program)
+            .WithArgs(context => Array.ForEach(ArgumentsOf(store), context.Args.Add))
+            .WithEnvironment("Diststore__Security__ClusterKey", Convert.ToHexString(RandomNumberGenerator.GetBytes(32))) // keeps out other clusters
+            .WithHttpEndpoint(store.FirstPort, isProxied: false)
+            .WithUrls(static context => context.Urls.ForEach(static url => url.Url += "/ui/"))
+            .WithHttpHealthCheck("/health/ready")
+            .WithOtlpExporter()
+            .WithParentRelationship(store);
         return builder.AddResource(store)
             .WithInitialState(new CustomResourceSnapshot { ResourceType = "Diststore", State = KnownResourceStates.NotStarted, Properties = [] })
-            .OnInitializeResource(StartAsync)
-            .WithNodes(1);
+            .WithHealthCheck(nodes.Resource.Annotations.OfType<HealthCheckAnnotation>().Single().Key)
+            .OnInitializeResource(StartAsync);
     }
 
-    /// <summary>Sets the number of nodes. With three nodes, the cluster continues if one fails.</summary>
+    /// <summary>Sets the number of nodes. It may differ from that of the last run.</summary>
     /// <param name="builder">The cluster.</param>
-    /// <param name="count">The number of nodes, from the present one up to 32.</param>
-    /// <exception cref="ArgumentOutOfRangeException">The cluster has more nodes already, or the number is above 32.</exception>
+    /// <param name="count">The number of nodes, 1 to 32.</param>
+    /// <exception cref="ArgumentOutOfRangeException">The number is outside of that range.</exception>
     public static IResourceBuilder<DiststoreResource> WithNodes(this IResourceBuilder<DiststoreResource> builder, int count)
     {
         ArgumentNullException.ThrowIfNull(builder);
-        DiststoreResource store = builder.Resource;
-        ArgumentOutOfRangeException.ThrowIfLessThan(count, Math.Max(1, store.Nodes.Count));
+        ArgumentOutOfRangeException.ThrowIfLessThan(count, 1);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(count, MaxNodes);
-        while (builder.ApplicationBuilder.ExecutionContext.IsRunMode && store.Nodes.Count < count)
-        {
-            AddNode(builder);
-        }
-
+        builder.Resource.Nodes = count;
         return builder;
     }
 
@@ -63,91 +69,32 @@ public static class DiststoreBuilderExtensions
     {
         ArgumentNullException.ThrowIfNull(builder);
         ArgumentException.ThrowIfNullOrEmpty(path);
-        DiststoreResource store = builder.Resource;
-        store.DataPath = Path.GetFullPath(path, builder.ApplicationBuilder.AppHostDirectory);
-        store.KeepsData = true;
-
-        // The saved state of the voters has their addresses, so each needs the port of the last run.
-        builder.ApplicationBuilder.Eventing.Subscribe<BeforeStartEvent>((_, _) =>
-        {
-            foreach (ExecutableResource node in store.Nodes.Where(node => File.Exists(store.VoterPortFile(node))))
-            {
-                node.GetEndpoint(DiststoreResource.VoterEndpoint).EndpointAnnotation.Port = ReadPort(store.VoterPortFile(node));
-            }
-
-            return Task.CompletedTask;
-        });
+        builder.Resource.DataPath = Path.GetFullPath(path, builder.ApplicationBuilder.AppHostDirectory);
         return builder;
     }
 
-    /// <summary>Returns the port in a file of <see cref="DiststoreResource.VoterPortFile"/>.</summary>
-    /// <exception cref="InvalidDataException">The file has no port.</exception>
-    internal static int ReadPort(string file) =>
-        int.TryParse(File.ReadAllText(file), NumberStyles.None, CultureInfo.InvariantCulture, out int port) ? port
-        : throw new InvalidDataException(
-            $"{file} does not contain the port of the node's last run. Write that port to it, or delete {Path.GetDirectoryName(file)} with all data.");
+    private static string[] ArgumentsOf(DiststoreResource store) =>
+    [
+        "--nodes", $"{store.Nodes}",
+        $"--Diststore:Http:Port={store.FirstPort}",
+        $"--Diststore:Silo:Port={store.FirstPort + MaxNodes}",
+        $"--Diststore:Silo:GatewayPort={store.FirstPort + (2 * MaxNodes)}",
+        store.DataPath is null ? "--Diststore:Data:Durability=Memory" : $"--Diststore:Data:Path={store.DataPath}",
+        "--Logging:LogLevel:Diststore=Information",
+    ];
 
-    private static void AddNode(IResourceBuilder<DiststoreResource> builder)
+    // Returns the first of some consecutive ports. They are below those that the system gives to connections.
+    private static int FindFreePorts(int count)
     {
-        DiststoreResource store = builder.Resource;
-        string name = $"{store.Name}-{store.Nodes.Count + 1}";
-        string program = FindProgram(builder.ApplicationBuilder);
-
-        // Nodes tell each other the ports at which they listen, so Aspire must not put a proxy in front of them.
-        IResourceBuilder<ExecutableResource> node = builder.ApplicationBuilder
-            .AddExecutable(name, "dotnet", Path.GetDirectoryName(program)!, program)
-            .WithHttpEndpoint(name: DiststoreResource.HttpEndpoint, env: "Diststore__Http__Port", isProxied: false)
-            .WithEndpoint(name: "silo", env: "Diststore__Silo__Port", isProxied: false)
-            .WithEndpoint(name: "gateway", env: "Diststore__Silo__GatewayPort", isProxied: false)
-            .WithEndpoint(name: DiststoreResource.VoterEndpoint, env: "Diststore__Cluster__Port", isProxied: false)
-            .WithEnvironment(context => ConfigureAsync(store, context))
-            .WithUrls(static context =>
-            {
-                context.Urls.RemoveAll(static url => url.Endpoint?.EndpointName != DiststoreResource.HttpEndpoint);
-                context.Urls.ForEach(static url => url.Url += "/ui/");
-            })
-            .WithHttpHealthCheck("/health/ready")
-            .WithOtlpExporter()
-            .WithParentRelationship(store);
-        store.Nodes.Add(node.Resource);
-        builder.WithHealthCheck(node.Resource.Annotations.OfType<HealthCheckAnnotation>().Single().Key);
-    }
-
-    private static async Task ConfigureAsync(DiststoreResource store, EnvironmentCallbackContext context)
-    {
-        var node = (ExecutableResource)context.Resource;
-        context.EnvironmentVariables["Diststore__Node__Name"] = node.Name;
-        context.EnvironmentVariables["Diststore__Cluster__Join"] = store.Voters;
-        context.EnvironmentVariables["Diststore__Security__ClusterKey"] = store.ClusterKey;
-        context.EnvironmentVariables["Diststore__Data__Path"] = Path.Combine(store.DataPath, node.Name);
-        context.EnvironmentVariables["Diststore__Data__Durability"] = store.KeepsData ? "Fsync" : "Memory";
-        if (store.KeepsData)
-        {
-            EndpointReferenceExpression voter = node.GetEndpoint(DiststoreResource.VoterEndpoint).Property(EndpointProperty.Port);
-            string? port = await voter.GetValueAsync(context.CancellationToken).ConfigureAwait(false);
-            Directory.CreateDirectory(store.DataPath);
-
-            // A process that ends meanwhile leaves no incomplete file.
-            string file = store.VoterPortFile(node);
-            await File.WriteAllTextAsync($"{file}.new", port, context.CancellationToken).ConfigureAwait(false);
-            File.Move($"{file}.new", file, overwrite: true);
-        }
+        IPGlobalProperties machine = IPGlobalProperties.GetIPGlobalProperties();
+        int[] used = [.. machine.GetActiveTcpListeners().Concat(machine.GetActiveUdpListeners()).Select(static endpoint => endpoint.Port)];
+        return Enumerable.Range(0, 100).Select(block => 20_000 + (block * count)).Shuffle()
+            .First(first => !used.Any(port => port >= first && port < first + count));
     }
 
     /// <summary>Lets health checks begin, and resources that wait for this one.</summary>
     private static async Task StartAsync(DiststoreResource store, InitializeResourceEvent start, CancellationToken cancellationToken)
     {
-        if (!store.KeepsData)
-        {
-            start.Services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopped.Register(() =>
-            {
-                if (Directory.Exists(store.DataPath))
-                {
-                    Directory.Delete(store.DataPath, recursive: true);
-                }
-            });
-        }
-
         await start.Eventing.PublishAsync(new BeforeResourceStartedEvent(store, start.Services), cancellationToken).ConfigureAwait(false);
         await start.Notifications.PublishUpdateAsync(store, static state => state with { State = KnownResourceStates.Running }).ConfigureAwait(false);
         await start.Eventing.PublishAsync(new ConnectionStringAvailableEvent(store, start.Services), cancellationToken).ConfigureAwait(false);

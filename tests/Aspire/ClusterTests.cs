@@ -15,15 +15,15 @@ public sealed class ClusterTests
     private static readonly TimeSpan s_timeout = TimeSpan.FromMinutes(5);
 
     [Fact]
-    public async Task An_application_counts_on_while_a_node_is_stopped()
+    public async Task An_application_counts_on_after_the_primary_has_changed()
     {
         using var timeout = new CancellationTokenSource(s_timeout);
         await using DistributedApplication sample = await StartAsync(static _ => { }, timeout.Token);
         using HttpClient visits = sample.CreateHttpClient("visits");
         Assert.Equal("visit 1", await visits.GetStringAsync("/", timeout.Token));
 
-        // Each node has one link in the dashboard, to its page.
-        ResourceEvent node = await sample.ResourceNotifications.WaitForResourceHealthyAsync("store-1", timeout.Token);
+        // The dashboard has one link, to the page.
+        ResourceEvent node = await sample.ResourceNotifications.WaitForResourceHealthyAsync("store-nodes", timeout.Token);
         Assert.Contains("<html", await visits.GetStringAsync(Assert.Single(node.Snapshot.Urls).Url, timeout.Token), StringComparison.Ordinal);
 
         HostApplicationBuilder program = Host.CreateEmptyApplicationBuilder(new HostApplicationBuilderSettings());
@@ -32,23 +32,24 @@ public sealed class ClusterTests
         using IHost host = program.Build();
         DiststoreClient client = host.Services.GetRequiredService<DiststoreClient>();
         string primary = (await client.Cluster.GetAsync(timeout.Token)).Partitions[0].Primary;
-        await sample.ResourceCommands.ExecuteCommandAsync(primary, KnownResourceCommands.StopCommand, timeout.Token);
+        await Diststore.Tests.Eventually.TrueAsync(async () => (await client.Cluster.GetAsync(timeout.Token)).Partitions[0].InSync.Count == 2);
+        await client.Cluster.StepDownAsync(primary, timeout.Token);
 
         Assert.Equal("visit 2", await visits.GetStringAsync("/", timeout.Token));
         Assert.Equal("2", (await client.GetAsync("visits", ReadOptions.Strong, timeout.Token))?.GetText());
     }
 
     [Fact]
-    public async Task Data_with_a_path_is_still_there_at_the_next_start()
+    public async Task Data_with_a_path_is_still_there_at_a_start_with_another_number_of_nodes()
     {
         using var timeout = new CancellationTokenSource(2 * s_timeout);
         using var data = new Diststore.Tests.TempDirectory();
-        for (int run = 1; run <= 2; run++)
+        foreach ((int before, int nodes) in ((int[])[3, 1, 4]).Index())
         {
-            await using DistributedApplication sample = await StartAsync(store => store.WithDataPath(data.Path), timeout.Token);
+            await using DistributedApplication sample = await StartAsync(store => store.WithNodes(nodes).WithDataPath(data.Path), timeout.Token);
             using HttpClient visits = sample.CreateHttpClient("visits");
 
-            Assert.Equal($"visit {run}", await visits.GetStringAsync("/", timeout.Token));
+            Assert.Equal($"visit {before + 1}", await visits.GetStringAsync("/", timeout.Token));
         }
     }
 

@@ -5,28 +5,14 @@ namespace Diststore.Aspire.Tests;
 
 public sealed class ModelTests
 {
-    [Theory]
-    [InlineData(1, 1)]
-    [InlineData(2, 1)]
-    [InlineData(3, 3)]
-    [InlineData(4, 3)]
-    [InlineData(7, 5)]
-    public void An_odd_number_of_nodes_keeps_the_membership(int nodes, int voters)
-    {
-        DiststoreResource store = Builder().AddDiststore("store").WithNodes(nodes).Resource;
-
-        Assert.Equal(nodes, store.ConnectionStringExpression.ValueExpression.Split(',').Length);
-        Assert.Equal(voters, store.Voters.ValueExpression.Split(',').Length);
-    }
-
     [Fact]
-    public void The_number_of_nodes_is_limited_and_does_not_shrink()
+    public void The_connection_string_has_all_nodes_and_their_number_is_limited()
     {
         IResourceBuilder<DiststoreResource> store = Builder().AddDiststore("store").WithNodes(3);
 
-        Assert.Throws<ArgumentOutOfRangeException>(() => store.WithNodes(2));
+        Assert.Throws<ArgumentOutOfRangeException>(() => store.WithNodes(0));
         Assert.Throws<ArgumentOutOfRangeException>(() => store.WithNodes(33));
-        Assert.Equal(3, store.Resource.Nodes.Count);
+        Assert.Equal(3, store.Resource.ConnectionStringExpression.ValueExpression.Split(',').Distinct().Count());
     }
 
     [Fact]
@@ -49,18 +35,6 @@ public sealed class ModelTests
         var error = Assert.Throws<InvalidOperationException>(() => builder.AddDiststore("store"));
 
         Assert.Contains("Diststore.Aspire.Hosting", error.Message, StringComparison.Ordinal);
-    }
-
-    [Fact]
-    public void A_damaged_file_of_a_port_is_named()
-    {
-        using var folder = new Diststore.Tests.TempDirectory();
-        string file = folder["file"];
-        File.WriteAllText(file, "");
-        var error = Assert.Throws<InvalidDataException>(() => DiststoreBuilderExtensions.ReadPort(file));
-        Assert.Contains(file, error.Message, StringComparison.Ordinal);
-        File.WriteAllText(file, "50123");
-        Assert.Equal(50123, DiststoreBuilderExtensions.ReadPort(file));
     }
 
     private static IDistributedApplicationBuilder Builder(params string[] arguments) => DistributedApplication.CreateBuilder(

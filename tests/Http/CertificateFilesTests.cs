@@ -164,7 +164,7 @@ public sealed class CertificateFilesTests : IDisposable
         Assert.True(files.IsOutdated);
         string warning = Assert.Single(files.Warnings);
         Assert.Contains(reason, warning, StringComparison.Ordinal);
-        Assert.EndsWith("; the previous certificate stays in use", warning, StringComparison.Ordinal);
+        Assert.EndsWith("; the previous content stays in use", warning, StringComparison.Ordinal);
 
         if (fault == "expired")
         {

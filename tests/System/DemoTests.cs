@@ -49,6 +49,40 @@ public sealed partial class DemoTests
         Assert.DoesNotContain("   at ", demo.Output, StringComparison.Ordinal);
     }
 
+    [Fact, Trait("Category", "long")]
+    public async Task A_start_with_fewer_nodes_opens_the_folders_of_the_former_masters()
+    {
+        using var directory = new TempDirectory();
+        using var http = new HttpClient();
+        int port = Ports.FreeRange(13, [IPAddress.Loopback]);
+        foreach ((int before, int nodes) in ((int[])[4, 2, 1, 3]).Index())
+        {
+            using ChildProcess demo = ChildProcess.Start(
+                directory.Path,
+                $"demo-{nodes}",
+                [
+                    .. Programs.Silo, "--nodes", $"{nodes}", $"--Diststore:Http:Port={port}", $"--Diststore:Silo:Port={port + 4}",
+                    $"--Diststore:Silo:GatewayPort={port + 8}", $"--Diststore:Multicast:Port={port + 12}",
+                ]);
+            await Eventually.TrueAsync(() => demo.Output.Contains("Ctrl-C", StringComparison.Ordinal), () => demo.Tail());
+
+            // The node of the first write becomes the primary.
+            string? count = null;
+            await Eventually.TrueAsync(
+                async () =>
+                {
+                    using var add = new HttpRequestMessage(HttpMethod.Post, $"http://127.0.0.1:{port + nodes - 1}/v1/kv/runs?add=1");
+                    add.Headers.Add("Idempotency-Key", $"run-{before}");
+                    using HttpResponseMessage response = await http.SendAsync(add);
+                    count = await response.Content.ReadAsStringAsync();
+                    return response.IsSuccessStatusCode;
+                },
+                () => $"{count}\n{demo.Tail()}");
+            Assert.Equal($"{before + 1}", count);
+            demo.Kill();
+        }
+    }
+
     private static async Task<(int Exit, string Output)> RunAsync(string line, string directory)
     {
         var start = new ProcessStartInfo("/bin/sh", ["-c", line + " 2>&1"]) { RedirectStandardOutput = true, WorkingDirectory = directory };

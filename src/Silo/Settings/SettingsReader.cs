@@ -45,10 +45,12 @@ internal sealed record OfflineRequest(OfflineAction Action, string Argument, boo
 /// <summary>Reads the arguments and settings of a silo process.</summary>
 internal static class SettingsReader
 {
+    /// <summary>The maximum of <c>--nodes</c>.</summary>
+    public const int MaxNodes = 32;
+
     private const string Section = CommandLine.Section;
     private const string NodesArgument = "nodes";
     private const string DryRunArgument = "dry-run";
-    private const int MaxNodes = 32;
 
     private static readonly (string Option, OfflineAction Action)[] s_operations =
     [

@@ -158,18 +158,18 @@ internal sealed record SiloSettings : CommonSettings
             + "'diststore restore --empty' on every other machine. Both commands take the node's --config."),
     };
 
-    /// <summary>Returns these settings, or <paramref name="count"/> copies with consecutive names and ports.</summary>
+    /// <summary>Returns these settings, or those of <paramref name="count"/> nodes with consecutive ports.</summary>
     public IReadOnlyList<SiloSettings> Nodes(int? count) => count is null
         ? [this with { DataPath = Path.GetFullPath(DataPath ?? Path.Combine(DataFolder, NodeName)) }]
-        : [.. Enumerable.Range(0, count.Value).Select(i => this with
+        : [.. NodeFolders.Choose(count.Value, Named).Select((name, i) => Named(name) with
         {
-            NodeName = $"node-{i + 1}",
             HttpPort = HttpPort + i,
             HttpsPort = HttpsPort + i,
             SiloPort = SiloPort + i,
             GatewayPort = GatewayPort + i,
-            DataPath = Path.GetFullPath(Path.Combine(DataPath ?? DataFolder, $"node-{i + 1}")),
         })];
+
+    private SiloSettings Named(string name) => this with { NodeName = name, DataPath = Path.GetFullPath(Path.Combine(DataPath ?? DataFolder, name)) };
 
     // The parser of .NET also accepts "1" and "1.2", which are most likely mistakes.
     private static IPAddress? ParseAddress(string value) =>
