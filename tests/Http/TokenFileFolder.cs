@@ -22,6 +22,11 @@ internal sealed class TokenFileFolder : IDisposable
     {
         string next = File + ".next";
         System.IO.File.WriteAllLines(next, lines);
+        if (!OperatingSystem.IsWindows())
+        {
+            System.IO.File.SetUnixFileMode(next, UnixFileMode.UserRead | UnixFileMode.UserWrite);
+        }
+
         System.IO.File.SetLastWriteTimeUtc(next, DateTime.UnixEpoch);
         System.IO.File.Move(next, File, overwrite: true);
     }

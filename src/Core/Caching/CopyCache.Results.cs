@@ -16,8 +16,7 @@ internal sealed partial class CopyCache
     /// <param name="elapsed">The time since it was sent. It reduces the remaining time to live.</param>
     public void OnWritten(Transaction transaction, in WriteResult result, TimeSpan elapsed)
     {
-        // A replayed result describes an earlier write, which the poller handles.
-        if (!result.IsAcknowledged || result.IsReplay)
+        if (!result.IsAcknowledged)
         {
             return;
         }
@@ -25,21 +24,16 @@ internal sealed partial class CopyCache
         for (int i = 0; i < transaction.Operations.Length; i++)
         {
             LogPosition version = result.Results is { } results ? results[i].Version : result.Version;
-            if (version != LogPosition.Zero)
-            {
-                OnWritten(transaction.Operations[i], result.History, version, elapsed);
-            }
-        }
-    }
+            Write write = transaction.Operations[i];
 
-    // Only the masters know the result of a touch or an addition. Only the primary's clock is compared with ExpiresAt.
-    private void OnWritten(Write write, Guid history, LogPosition version, TimeSpan elapsed)
-    {
-        bool isKnown = write is { Kind: WriteKind.PutOrDelete, Value: not null, ExpiresAt: null };
-        var entry = new Entry(write.Key, write.Value, write.ContentType, version);
-        if (!isKnown || !TryAdd(entry, history, currentAt: version, write.TimeToLive - elapsed))
-        {
-            OnChanged(new ChangedKey(write.Key, version));
+            // Only the masters know the result of a touch or an addition. Only the primary's clock is compared with ExpiresAt.
+            // A replayed write may be old, and its time to live has begun then.
+            bool isKnown = !result.IsReplay && write is { Kind: WriteKind.PutOrDelete, Value: not null, ExpiresAt: null };
+            if (version != LogPosition.Zero
+                && !(isKnown && TryAdd(new Entry(write.Key, write.Value, write.ContentType, version), result.History, version, write.TimeToLive - elapsed)))
+            {
+                OnChanged(new ChangedKey(write.Key, version));
+            }
         }
     }
 

@@ -56,8 +56,7 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
                 return PrimaryAttempt<WriteReply>.Again;
             }
 
-            // The time to live of a copy counts from the first attempt that may have been done.
-            sentAt = unknown is null ? context.Time.GetTimestamp() : sentAt;
+            sentAt = context.Time.GetTimestamp();
             WriteReply? reply = await SendAsync(view, new WriteRequest(view.Epoch, transaction));
             if (reply is null)
             {

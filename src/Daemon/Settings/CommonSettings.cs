@@ -116,7 +116,7 @@ public abstract record CommonSettings
     public string NameAndUrl => $"{NodeName} {Url}";
 
     /// <summary>The problems that an operator should act on now, such as an expiring certificate.</summary>
-    public IReadOnlyList<string> CurrentWarnings => [.. Https?.Warnings ?? [], .. TokensFile?.Warnings ?? []];
+    public IReadOnlyList<string> CurrentWarnings => [.. Https?.Warnings ?? [], .. TokensFile is { IsOutdated: true } ? TokensFile.Warnings : []];
 
     /// <summary>Copies the settings of the HTTP API to its options.</summary>
     public void ApplyTo(DiststoreHttpOptions http)
