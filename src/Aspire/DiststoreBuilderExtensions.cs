@@ -31,7 +31,7 @@ public static class DiststoreBuilderExtensions
             return builder.AddResource(store);
         }
 
-        store.FirstPort = FindFreePorts(3 * MaxNodes);
+        store.FirstPort = FindFreePorts(3 * MaxNodes, builder.Resources.OfType<DiststoreResource>().Select(static other => other.FirstPort));
         string program = FindProgram(builder);
 
         // The connection string names the ports of the nodes, so Aspire must not put a proxy in front of them.
@@ -84,11 +84,11 @@ public static class DiststoreBuilderExtensions
     ];
 
     // Returns the first of some consecutive ports. They are below those that the system gives to connections.
-    private static int FindFreePorts(int count)
+    private static int FindFreePorts(int count, IEnumerable<int> reserved)
     {
         IPGlobalProperties machine = IPGlobalProperties.GetIPGlobalProperties();
         int[] used = [.. machine.GetActiveTcpListeners().Concat(machine.GetActiveUdpListeners()).Select(static endpoint => endpoint.Port)];
-        return Enumerable.Range(0, 100).Select(block => 20_000 + (block * count)).Shuffle()
+        return Enumerable.Range(0, 100).Select(block => 20_000 + (block * count)).Except(reserved).Shuffle()
             .First(first => !used.Any(port => port >= first && port < first + count));
     }
 

@@ -14,8 +14,8 @@ internal sealed class NodeContext
     private const int MaxSeen = 4096;
 
     private readonly HashSet<string> _seen = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, (MasterId Id, CancellationTokenSource Calls)> _primaries = []; // in sync; now or before
     private IReadOnlyList<string>? _lastMembers;
-    private (MasterId Id, CancellationTokenSource Calls)? _primary; // of the newest view
 
     /// <summary>The pause between two attempts to reach another node or the registry.</summary>
     public static TimeSpan RetryPause { get; } = TimeSpan.FromMilliseconds(50);
@@ -50,27 +50,23 @@ internal sealed class NodeContext
     public CancellationToken Stopping => _stopping.Token;
 
     /// <summary>
-    /// Records the newest view. If the former primary is no longer in sync, calls to it end soon, because it may hang. The delay is for replies
+    /// Records the newest view. If a former primary is no longer in sync, calls to it end soon, because it may hang. The delay is for replies
     /// that are on their way.
     /// </summary>
     public void OnView(MasterView view)
     {
-        if (_primary?.Id == view.Primary)
+        foreach ((MasterId former, CancellationTokenSource calls) in _primaries.Values.Where(one => !view.InSyncSet.Contains(one.Id)).ToArray())
         {
-            return;
-        }
-
-        if (_primary is (var former, var calls) && !view.InSyncSet.Contains(former))
-        {
+            _primaries.Remove(former.Name);
             RunInBackground(EndCallsAsync(calls));
         }
 
-        _primary = (view.Primary, new CancellationTokenSource());
+        _primaries.TryAdd(view.Primary.Name, (view.Primary, new CancellationTokenSource()));
     }
 
-    /// <summary>Returns the token that ends a call to a node: if this node stops, or if that one is the primary and is lost.</summary>
+    /// <summary>Returns the token that ends a call to a node: if this node stops, or if that one was the primary and is lost.</summary>
     public CancellationToken EndOfCallsTo(string node) =>
-        _primary is (var id, var calls) && id.Name == node && !Stopping.IsCancellationRequested ? calls.Token : Stopping;
+        !Stopping.IsCancellationRequested && _primaries.TryGetValue(node, out (MasterId, CancellationTokenSource Calls) primary) ? primary.Calls.Token : Stopping;
 
     /// <summary>Remembers the current members, for <see cref="HasLeft"/>.</summary>
     public void RecordMembers()
@@ -94,7 +90,10 @@ internal sealed class NodeContext
     public void Stop()
     {
         _stopping.Cancel();
-        _primary?.Calls.Cancel();
+        foreach ((_, CancellationTokenSource calls) in _primaries.Values)
+        {
+            calls.Cancel();
+        }
     }
 
     /// <summary>Ends the node, so that its next start sets the store aside. <see cref="KeptStores"/> must not be <see langword="null"/>.</summary>

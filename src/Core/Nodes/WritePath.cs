@@ -91,7 +91,10 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
 
         try
         {
-            return await CallAsync(view, () => context.Transport.Peer(view.Primary.Name).WriteOnPrimaryAsync(request));
+            // The primary may have been replaced during the wait. If it hangs, nothing would end this call early.
+            return partition.Views.Newest?.Primary != view.Primary
+                ? new WriteReply(WriteOutcome.NotPrimary, default, partition.Views.Newest)
+                : await CallAsync(view, () => context.Transport.Peer(view.Primary.Name).WriteOnPrimaryAsync(request));
         }
         finally
         {

@@ -142,7 +142,7 @@ internal sealed class PrimaryRole
 
     /// <summary>
     /// Hands the primary role to the secondary. First stops ordering, and waits until all
-    /// ordered writes are acknowledged.
+    /// ordered writes are applied.
     /// </summary>
     /// <remarks>
     /// After the request to the registry, this node orders nothing until it sees a higher epoch. The registry may have
@@ -161,7 +161,7 @@ internal sealed class PrimaryRole
 
         _isHandingOver = true;
         _context.Log.HandingOver(view.Other!);
-        while (IsUnchanged() && !Writes.IsIdle)
+        while (IsUnchanged() && _context.Store.State.Applied.Sequence < Log.Last.Sequence)
         {
             await Watchers.WaitForChangeAsync(_context.Settings.ReplyTimeout);
         }

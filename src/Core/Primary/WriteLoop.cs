@@ -17,9 +17,6 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
     private readonly AsyncCondition _changed = new();
     private UnderWay? _current;
 
-    /// <summary>Whether all ordered writes are answered.</summary>
-    public bool IsIdle => _current is null;
-
     /// <summary>Why the loop acknowledges no writes now: a limit of the store, or a batch that takes too long.</summary>
     public PrimaryProblems Problems =>
         (Limits.IsFull ? PrimaryProblems.QuotaReached : PrimaryProblems.None)
@@ -68,7 +65,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
             return write.Refuse(WriteOutcome.Busy, primary.View, "too many writes are waiting");
         }
 
-        if (IsIdle)
+        if (_current is null)
         {
             Wake();
         }
@@ -146,7 +143,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
             _current = new UnderWay(writes, context.Time.GetTimestamp(), BatchTrace.Start(context, writes));
             await PersistAsync(batch);
             await CommitAsync(batch);
-            if (IsIdle)
+            if (_current is null)
             {
                 return; // FailAll has answered the writes
             }

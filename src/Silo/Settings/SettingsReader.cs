@@ -124,8 +124,8 @@ internal static class SettingsReader
         Table.Apply(configuration, settings);
         int? count = nodes is null ? null : ParseNodes(nodes);
         CheckName(configuration, count);
-        CheckTogether(settings, count ?? 1);
         IReadOnlyList<SiloSettings> all = settings.Nodes(count);
+        CheckTogether(settings, all.Count);
         all[0].Check();
         return all;
     }
