@@ -159,6 +159,7 @@ public enum WriteOutcome
 /// <param name="Results">The outcome of each operation, if <paramref name="Version"/> does not say it all.</param>
 /// <param name="Failed">The indexes of the transaction's conditions that do not hold.</param>
 /// <param name="IsReplay">Whether this is the stored outcome of an earlier request with the same key.</param>
+/// <param name="Run">The result of a run of commands, if it is acknowledged.</param>
 [GenerateSerializer, Immutable, Alias("diststore.writeresult")]
 public readonly record struct WriteResult(
     [property: Id(0)] WriteOutcome Outcome,
@@ -168,7 +169,8 @@ public readonly record struct WriteResult(
     [property: Id(4)] Guid History = default,
     [property: Id(5)] OperationResult[]? Results = null,
     [property: Id(6)] int[]? Failed = null,
-    [property: Id(7)] bool IsReplay = false)
+    [property: Id(7)] bool IsReplay = false,
+    [property: Id(8)] RunResult? Run = null)
 {
     /// <summary>Whether the write is acknowledged.</summary>
     public bool IsAcknowledged => Outcome is WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done;
@@ -223,13 +225,15 @@ public sealed record DeletedKeys([property: Id(0)] string Prefix, [property: Id(
 /// <param name="Limit">The maximum number of keys, 1 to <see cref="MaxLimit"/>.</param>
 /// <param name="IsStrong">Whether the listing is linearizable, as in <see cref="ReadOptions"/>.</param>
 /// <param name="Fields">The fields to return.</param>
+/// <param name="Cursor">A <see cref="ListResult.NextCursor"/> instead of <paramref name="After"/>. With 0 or a forgotten one, the listing begins anew.</param>
 [GenerateSerializer, Immutable, Alias("diststore.listquery")]
 public sealed record ListQuery(
     [property: Id(0)] string Prefix,
     [property: Id(1)] string? After,
     [property: Id(2)] int Limit,
     [property: Id(3)] bool IsStrong = false,
-    [property: Id(4)] ListFields Fields = ListFields.Keys)
+    [property: Id(4)] ListFields Fields = ListFields.Keys,
+    [property: Id(5)] long? Cursor = null)
 {
     /// <summary>Keys of one page.</summary>
     public const int MaxLimit = 1000;
@@ -277,6 +281,7 @@ public sealed record ListedKey(
 /// <param name="IsBusy">The primary already builds too many pages. Try again later.</param>
 /// <param name="Count">The number of keys through <paramref name="Next"/>, if only that was requested.</param>
 /// <param name="ValueBytes">The bytes of their values.</param>
+/// <param name="NextCursor">A number instead of <paramref name="Next"/>, if the query had a cursor. This primary remembers the latest ones.</param>
 [GenerateSerializer, Immutable, Alias("diststore.listresult")]
 public sealed record ListResult(
     [property: Id(0)] bool IsAvailable,
@@ -287,7 +292,8 @@ public sealed record ListResult(
     [property: Id(5)] string? Detail = null,
     [property: Id(6)] bool IsBusy = false,
     [property: Id(7)] long Count = 0,
-    [property: Id(8)] long ValueBytes = 0);
+    [property: Id(8)] long ValueBytes = 0,
+    [property: Id(9)] long? NextCursor = null);
 
 /// <summary>The outcome of listing a node's keys.</summary>
 public enum KeysOutcome

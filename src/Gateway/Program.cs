@@ -56,6 +56,7 @@ builder.Services.AddSingleton<IClusterEvents>(static provider => provider.GetReq
 builder.Services.AddHostedService<ClusterConnection>();
 builder.Services.AddHostedService<OpenGatewayCheck>();
 settings.Listen(builder);
+settings.ListenForRedis(builder, static services => services.GetRequiredService<ClusterDiststore>());
 
 await using WebApplication app = builder.Build();
 
@@ -80,10 +81,12 @@ try
 catch (Exception exception) when (exception is IOException or SocketException)
 {
     return Refuse(
-        $"cannot listen on {settings.Url} (Diststore:Node:Address, Diststore:Http:Port, Diststore:Https:Port): {exception.Message}");
+        $"cannot listen on {settings.Url} (Diststore:Node:Address, Diststore:Http:Port, Diststore:Https:Port, Diststore:Redis:Port): {exception.Message}");
 }
 
-output.WriteLine($"Diststore gateway {ProductVersion.Text} on {string.Join(' ', app.Urls)}, cluster '{settings.ClusterId}'. Ctrl-C stops it.");
+// Kestrel calls every port a URL.
+string urls = string.Join(' ', app.Urls.SkipLast(settings.RedisPorts.Count()));
+output.WriteLine($"Diststore gateway {ProductVersion.Text} on {urls}{settings.RedisPortsText}, cluster '{settings.ClusterId}'. Ctrl-C stops it.");
 if (warning is not null)
 {
     output.WriteLine($"Warning: {warning}");

@@ -66,6 +66,7 @@ internal sealed class GatewayRequests(int maxValueBytes)
                 ? $"the transaction has {transaction.Conditions.Length} conditions, more than the limit of {Transaction.MaxConditions}"
             : transaction.IsSingleKey && operations.Length != 1 ? $"a write of a single key has one operation, not {operations.Length}"
             : transaction.IdempotencyToken is { } token && !IsValid(token) ? "the idempotency token is not valid"
+            : transaction.Commands is { } commands && !IsRun(commands, transaction) ? "the run of commands is not valid"
             : null);
         foreach (KeyCondition condition in transaction.Conditions)
         {
@@ -88,6 +89,16 @@ internal sealed class GatewayRequests(int maxValueBytes)
             ? "the transaction has two operations for one key" : null);
         return transaction.MaxBytes <= maxValueBytes ? transaction : transaction with { MaxBytes = maxValueBytes };
     }
+
+    private bool IsRun(Command[] commands, Transaction run) =>
+        commands.Length > 0 && run is { Operations: [], IdempotencyToken: null or { IsShortLived: true } }
+        && commands.All(command => IsValid(command) && (command.Parts?.All(part => IsValid(part) && part.Parts is null) ?? true))
+        && run.KeyCount <= Command.MaxKeys + Transaction.MaxConditions;
+
+    // A key may be longer than the largest value.
+    private bool IsValid(Command? command) => command is { Arguments: [_, ..], Keys: not null }
+        && command.Arguments.All(argument => argument?.Length <= Math.Max(maxValueBytes, Command.MaxBytes))
+        && command.Keys.All(static key => key is not null && KeyRules.FindError(key) is null);
 
     private static bool IsValid(IdempotencyToken token) =>
         InternalKeys.IsIdempotencyRecord(token.Key)

@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using Diststore.Grains;
 using Diststore.Hosting;
+using Diststore.Redis;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
@@ -119,6 +120,7 @@ public static class DiststoreSiloBuilderExtensions
                 Name = name,
                 CopiesMaxBytes = options.CopiesMaxBytes,
                 MaxStaleness = options.MaxStaleness,
+                Commands = CommandEvaluator.Instance,
                 Url = options.HttpEndpoint is { } http ? $"http://{http}" : null,
                 Version = typeof(DiststoreOptions).Assembly.GetName().Version?.ToString(3),
             },

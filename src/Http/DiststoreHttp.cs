@@ -61,6 +61,8 @@ public static class DiststoreHttp
         services.AddSingleton<IRequestActivity>(static provider => provider.GetRequiredService<RequestActivity>());
         services.AddSingleton(static provider => new TokenAuthenticator(Options(provider)));
         services.AddSingleton(static provider => new FileWatcher(Time(provider), provider.GetRequiredService<ILogger<FileWatcher>>()));
+        services.AddSingleton(static provider => new AuditLog(Options(provider), Time(provider), provider.GetRequiredService<ILoggerFactory>()));
+        services.AddSingleton(static provider => new TlsRefusals(Time(provider), provider.GetRequiredService<ILogger<TlsRefusals>>()));
         services.AddLogging(logging => logging
             // At any other level this category creates an unused activity and a log scope for each request.
             .AddFilter("Microsoft.AspNetCore.Hosting.Diagnostics", LogLevel.None));
@@ -79,12 +81,7 @@ public static class DiststoreHttp
         {
             listen.Protocols = HttpProtocols.Http1;
             IServiceProvider services = listen.ApplicationServices;
-            ConnectionLimit limit = services.GetRequiredService<ConnectionLimit>();
-            HttpScheduler scheduler = services.GetRequiredService<HttpScheduler>();
-            RequestActivity activity = services.GetRequiredService<RequestActivity>();
-            listen.Use(next => connection => limit.ServeAsync(connection, next));
-            listen.Use(next => connection => activity.ServeAsync(connection, next));
-            listen.Use(next => connection => scheduler.ServeAsync(connection, next));
+            listen.UseLimits();
 
             // Within the limit, which counts handshakes too, and on the scheduler, because a handshake takes long.
             if (certificates is not null)
@@ -93,13 +90,26 @@ public static class DiststoreHttp
 
                 // So all HTTP/2 requests together are at most as many as with HTTP/1.1: one for each connection.
                 int maxHttp2 = Math.Max(1, options.MaxConnections / Http2Requests.MaxAtOnce);
-                var logger = services.GetRequiredService<ILogger<HttpsConnections>>();
                 services.GetRequiredService<FileWatcher>().Add(certificates);
                 certificates.Observe(services.GetRequiredService<IMeterFactory>(), options.Name);
-                new HttpsConnections(certificates, maxHttp2, scheduler, Time(services), logger).AddTo(listen, options.TlsHandshakeTimeout);
+                var refusals = services.GetRequiredService<TlsRefusals>();
+                new HttpsConnections(certificates, maxHttp2, services.GetRequiredService<HttpScheduler>(), Time(services), refusals)
+                    .AddTo(listen, options.TlsHandshakeTimeout);
             }
         }));
         return builder;
+    }
+
+    /// <summary>Counts the connections of a port against <c>Limits:MaxConnections</c> and in the activity, and runs them on the scheduler.</summary>
+    internal static void UseLimits(this ListenOptions listen)
+    {
+        IServiceProvider services = listen.ApplicationServices;
+        ConnectionLimit limit = services.GetRequiredService<ConnectionLimit>();
+        HttpScheduler scheduler = services.GetRequiredService<HttpScheduler>();
+        RequestActivity activity = services.GetRequiredService<RequestActivity>();
+        listen.Use(next => connection => limit.ServeAsync(connection, next));
+        listen.Use(next => connection => activity.ServeAsync(connection, next));
+        listen.Use(next => connection => scheduler.ServeAsync(connection, next));
     }
 
     /// <summary>Returns whether an <c>Authorization</c> header allows administrative requests to this host.</summary>
@@ -134,7 +144,7 @@ public static class DiststoreHttp
             Options(services),
             services.GetRequiredService<MemoryLimiter>(),
             services.GetRequiredService<TokenAuthenticator>(),
-            new AuditLog(Options(services), Time(services), services.GetRequiredService<ILoggerFactory>()),
+            services.GetRequiredService<AuditLog>(),
             Metrics(app),
             Time(services),
             services.GetRequiredService<ILogger<HttpApi>>(),

@@ -23,6 +23,7 @@ internal static class StartupBanner
         foreach (SiloSettings node in nodes)
         {
             text.Append($"  {node.NodeName.PadRight(width)}  {node.Url}  silo {node.Address}:{node.SiloPort}");
+            text.Append(node.RedisPortsText);
             text.AppendLine($"  for gateways {node.Address}:{node.GatewayPort}{(onDisk ? $"  data {node.DataPath}" : "")}");
         }
 
@@ -31,6 +32,12 @@ internal static class StartupBanner
         text.AppendLine($"  {curl} -d key=hello -d value=world {first.Url}/");
         text.AppendLine($"  {curl} {nodes[nodes.Count > 1 ? 1 : 0].Url}/get/hello");
         text.AppendLine($"  {curl} {nodes[^1].Url}/v1/cluster");
+        if (first.RedisPort != 0)
+        {
+            string access = $"{(first.HttpEnabled ? "" : " --tls --cacert \"$CA_FILE\"")}{(first.HasTokens ? " -a \"$TOKEN\"" : "")}";
+            text.AppendLine($"  redis-cli{access} -h {first.RedisAddress} -p {first.RedisPort} get hello");
+        }
+
         text.AppendLine($"Open {first.Url}/ in a browser to see the cluster.");
         text.Append("Ctrl-C stops.");
         return text.ToString();

@@ -100,6 +100,11 @@ public sealed partial class RocksStore
     {
         ArgumentNullException.ThrowIfNull(keys);
 
+        if (ReadUnchanged(keys, maxBytes) is { } unchanged)
+        {
+            return unchanged;
+        }
+
         // Keeps the engine open while the snapshot exists.
         _engine.Enter();
         try
@@ -126,6 +131,23 @@ public sealed partial class RocksStore
         {
             _engine.Exit();
         }
+    }
+
+    // Entries from memory are one state if none has changed since the position that was applied before. Returns null otherwise.
+    private ManyEntries? ReadUnchanged(IReadOnlyList<string> keys, long maxBytes)
+    {
+        long applied = State.Applied.Sequence, left = Math.Min(maxBytes, MaxCallerThreadBytes);
+        var entries = new Entry?[keys.Count];
+        for (int i = 0; i < entries.Length; i++)
+        {
+            if (!TryRead(keys[i], out entries[i]) || entries[i]?.Version.Sequence > applied || (left -= entries[i]?.SizeBytes ?? Entry.OverheadBytes) < 0)
+            {
+                return null;
+            }
+        }
+
+        // A key without an entry may have had a later tombstone, which was collected meanwhile.
+        return State.CompactedThrough <= applied ? new ManyEntries(entries) : null;
     }
 
     private static long SizeBytes(StoredEntry row) => row.Entry?.SizeBytes ?? (row.Head is { } head ? head.SizeBytes + (long)head.ValueBytes : 0);

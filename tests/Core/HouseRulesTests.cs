@@ -25,9 +25,10 @@ public sealed partial class HouseRulesTests
         ["FusionCache"] = ["Client"],
         ["Testing"] = ["Client", "Core", "Http"],
         ["Cli"] = ["Client"],
-        ["Daemon"] = ["Http"],
+        ["Redis"] = ["Core", "Http"],
+        ["Daemon"] = ["Http", "Redis"],
         ["Grains"] = ["Core", "Contracts"],
-        ["Hosting"] = ["Core", "Grains", "Http", "Storage"],
+        ["Hosting"] = ["Core", "Grains", "Http", "Redis", "Storage"],
         ["Gateway"] = ["Core", "Contracts", "Daemon", "Http"],
         ["Silo"] = ["Core", "Storage", "Contracts", "Daemon", "Http", "Grains", "Hosting"],
     };

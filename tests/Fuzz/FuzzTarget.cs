@@ -16,6 +16,7 @@ internal sealed record FuzzTarget(string Name, Func<byte[], bool> Parse)
         new("headers", HttpTargets.ParseHeaders),
         new("form", HttpTargets.ParseForm),
         new("json-body", JsonTargets.ParseBody),
+        new("redis", RedisTargets.ParseCommands),
         new("datagram", ClusterTargets.ParseDatagram),
         new("handshake", ClusterTargets.ParseHandshake),
         new("entry", ClusterTargets.ParseEntry),

@@ -13,6 +13,8 @@ internal static class SettingBounds
         ("Silo:Port", "1", "65535"),
         ("Silo:GatewayPort", "1", "65535"),
         ("Cluster:Port", "1", "65535"),
+        ("Redis:Port", "0", "65535"),
+        ("Redis:CopiesPort", "0", "65535"),
         ("Data:MaxBytes", "0", "9223372036854775807"),
         ("Data:LocalMaxBytes", "0", "9223372036854775807"),
         ("Data:CacheBytes", "1 MiB", "1024 GiB"),
@@ -36,7 +38,7 @@ internal static class SettingBounds
         ("Http:Port", "0", "65535"),
         ("Https:Port", "0", "65535"),
         ("Copies:MaxBytes", "0", "1024 GiB"),
-        .. Silo.Where(static setting => setting.Name is "Copies:MaxStaleness"
+        .. Silo.Where(static setting => setting.Name is "Copies:MaxStaleness" or "Redis:Port" or "Redis:CopiesPort"
             || setting.Name.StartsWith("Limits:", StringComparison.Ordinal)),
     ];
 }

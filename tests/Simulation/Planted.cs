@@ -74,6 +74,7 @@ internal static class Planted
             "ScrubKeepsWrongStore" => () => new SimCluster(seed).RunCorruptingDisks(both: false),
             "RepairAlwaysComplete" => () => new SimCluster(seed).RunDamagingSameKeys(),
             "RepairTakesAnyVersion" => () => new SimCluster(seed).RunDamagingDisks(),
+            _ when name.StartsWith("Commands", StringComparison.Ordinal) => () => new SimCluster(seed).RunCommands(TimeSpan.FromSeconds(20)),
             _ when name.StartsWith("Voters", StringComparison.Ordinal) => () => new SimRegister(seed).Run(TimeSpan.FromSeconds(20)),
             _ => () => RunLoad(name, seed),
         };

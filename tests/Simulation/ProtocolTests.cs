@@ -123,6 +123,16 @@ public sealed class ProtocolTests
     [MemberData(nameof(SeedRanges))]
     public void All_rules_hold_after_a_restore(int from, int to) => RunSeeds(from, to, new SimOptions { Restores = true });
 
+    [Theory]
+    [MemberData(nameof(SeedRanges))]
+    public void Runs_of_commands_are_linearizable(int from, int to) => Parallel.For(from, to, static seed =>
+    {
+        var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1 });
+        cluster.RunCommands(FaultDuration);
+        SimRedisClients clients = cluster.RedisClients;
+        Assert.True(clients is { Runs: > 50, Transactions: { Done: > 20, Prevented: > 0 } }, $"seed {seed}: {clients.Runs} runs, {clients.Transactions}");
+    });
+
     // A disk that is rolled back loses local-only entries too, so there are none.
     [Theory]
     [MemberData(nameof(SeedRanges))]

@@ -38,6 +38,7 @@ internal sealed partial class SimCluster
         LocalMaxBytes = LocalMaxBytes,
         IdempotencyRetention = SimBank.Retention,
         ShortIdempotencyRetention = SimBank.ShortRetention,
+        Commands = Redis.CommandEvaluator.Instance,
     };
 
     private readonly ILogger _log;
@@ -59,6 +60,7 @@ internal sealed partial class SimCluster
         Clients = new SimClients(_pump, Nodes, _applied, _history, _timeline);
         LocalClients = new SimLocalClients(_pump, Nodes);
         Bank = new SimBank(_pump, Nodes, _history);
+        RedisClients = new SimRedisClients(_pump, Nodes, _history);
 
         // Watch all keys, the expiring ones, and the others without their values.
         ChangeFilter[] filters = [default, SimClients.ExpiringKeys, SimClients.LastingKeys with { OmitsValues = true }];
@@ -93,6 +95,8 @@ internal sealed partial class SimCluster
     public SimLocalClients LocalClients { get; }
 
     public SimBank Bank { get; }
+
+    public SimRedisClients RedisClients { get; }
 
     public SimViewStorage Storage { get; }
 
@@ -209,11 +213,23 @@ internal sealed partial class SimCluster
         Clients.IsStopped = true;
         LocalClients.IsStopped = true;
         Bank.IsStopped = true;
+        RedisClients.IsStopped = true;
         _pump.RunUntil(faultDuration + Recovery + Settling);
         CheckRecovered(faultDuration);
         var checks = new SimChecks(_pump, _applied, _history, _timeline);
         checks.Run();
         ExpiryChecks = checks.ExpiryChecks;
+    }
+
+    /// <summary>Does the same with clients of the Redis protocol, and little other load.</summary>
+    public void RunCommands(TimeSpan faultDuration)
+    {
+        for (int i = 0; i < 4; i++)
+        {
+            RedisClients.Start(i);
+        }
+
+        Run(faultDuration, clients: 1, localClients: 0, gatewayClients: 0, bankClients: 0);
     }
 
     /// <summary>Repeatedly sets the wall clock of a random node one hour ahead.</summary>

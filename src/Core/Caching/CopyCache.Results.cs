@@ -21,6 +21,11 @@ internal sealed partial class CopyCache
             return;
         }
 
+        foreach (KeyVersion newest in result.Run?.Versions ?? [])
+        {
+            OnChanged(new ChangedKey(newest.Key, newest.Version));
+        }
+
         for (int i = 0; i < transaction.Operations.Length; i++)
         {
             LogPosition version = result.Results is { } results ? results[i].Version : result.Version;

@@ -1,6 +1,6 @@
 namespace Diststore.Core.Entries;
 
-/// <summary>One version of a key, which a damaged store lacks.</summary>
+/// <summary>One version of a key.</summary>
 /// <param name="Key">The key.</param>
 /// <param name="Version">The version. Its epoch is 0 if only the sequence is known.</param>
 [GenerateSerializer, Immutable, Alias("diststore.keyversion")]

@@ -9,13 +9,17 @@ namespace Diststore.Core.Entries;
 /// <param name="IsSingleKey">Whether this is a write of one key. Deleting a missing key is then not found.</param>
 /// <param name="IdempotencyToken">Identifies the request, so that it is done only once if it is sent again.</param>
 /// <param name="MaxBytes">The maximum bytes of all resulting values, including unchanged ones, and of those in conditions.</param>
+/// <param name="Commands">A run of commands instead of operations, see <see cref="OfRun"/>.</param>
+/// <param name="IsRepeat">Whether an earlier attempt of this run may still be on its way. The outcome is then recorded even without a change.</param>
 [GenerateSerializer, Immutable, Alias("diststore.transaction")]
 public sealed record Transaction(
     [property: Id(0)] Write[] Operations,
     [property: Id(1)] KeyCondition[] Conditions,
     [property: Id(2)] bool IsSingleKey = false,
     [property: Id(3)] IdempotencyToken? IdempotencyToken = null,
-    [property: Id(4)] long MaxBytes = long.MaxValue)
+    [property: Id(4)] long MaxBytes = long.MaxValue,
+    [property: Id(5)] Command[]? Commands = null,
+    [property: Id(6)] bool IsRepeat = false)
 {
     /// <summary>The maximum number of operations.</summary>
     public const int MaxOperations = 64;
@@ -23,15 +27,27 @@ public sealed record Transaction(
     /// <summary>The maximum number of conditions.</summary>
     public const int MaxConditions = 64;
 
+    // A node that does not know commands, or has no evaluator, refuses the run because of this. Otherwise it would acknowledge it.
+    private static readonly KeyCondition[] NeverHolds = [new("-", Condition.Exists with { IfNoneMatch = Condition.Exists.IfMatch })];
+
     /// <summary>The approximate memory of this transaction, in bytes.</summary>
     public int SizeBytes => Operations.Sum(static operation => operation.SizeBytes)
-        + Conditions.Sum(static condition => Entry.OverheadBytes + (2 * condition.Key.Length) + (condition.Value?.Length ?? 0));
+        + Conditions.Sum(static condition => Entry.OverheadBytes + (2 * condition.Key.Length) + (condition.Value?.Length ?? 0))
+        + (Commands?.Sum(static command => command.SizeBytes) ?? 0);
 
     /// <summary>The number of keys that must be read to evaluate it.</summary>
-    public int KeyCount => Operations.Length + Conditions.Length + (IdempotencyToken is null ? 0 : 1);
+    public int KeyCount => Operations.Length + Conditions.Length + (IdempotencyToken is null ? 0 : 1)
+        + (Commands?.Sum(static command => command.KeyCount) ?? 0);
 
     /// <summary>Creates a write of one key.</summary>
     public static Transaction Of(Write write, IdempotencyToken? token = null) => new([write], [], IsSingleKey: true, token);
+
+    /// <summary>Creates a run: commands that are evaluated one after the other, in one batch. Each fails alone.</summary>
+    /// <param name="commands">At least one command.</param>
+    /// <param name="token">A short-lived token, if a command may write.</param>
+    /// <param name="maxValueBytes">The maximum length of each value.</param>
+    public static Transaction OfRun(Command[] commands, IdempotencyToken? token, int maxValueBytes) =>
+        new([], NeverHolds, IsSingleKey: false, token, maxValueBytes, commands);
 }
 
 /// <summary>A condition for a key that a transaction does not have to write.</summary>

@@ -11,6 +11,8 @@ internal static class IdempotencyRecord
 {
     private const byte FormatVersion = 1;
     private const byte ShortFormatVersion = 2;
+    private const byte RunFormatVersion = 3;
+    private const int MaxRepliesBytes = 4 << 10;
     private const int FingerprintBytes = 32;
     private const int PositionBytes = 16;
     private const int HeaderBytes = 1 + 1 + PositionBytes + 2; // without the fingerprint
@@ -74,6 +76,47 @@ internal static class IdempotencyRecord
         }
 
         return new WriteEvaluation(status, version, Results: results, IsReplay: true);
+    }
+
+    /// <summary>
+    /// Encodes the record of a run of commands: the number of its replies, then each after its length. Has only the number if they
+    /// are longer than 4 KiB together, or if <paramref name="keepsReplies"/> is false. The token of a run is random, so it needs no fingerprint.
+    /// </summary>
+    public static byte[] OfRun(byte[]?[] replies, bool keepsReplies)
+    {
+        long bytes = replies.Sum(static reply => sizeof(ushort) + (long)reply!.Length);
+        keepsReplies &= bytes <= MaxRepliesBytes;
+        byte[] record = new byte[1 + sizeof(int) + (keepsReplies ? bytes : 0)];
+        record[0] = RunFormatVersion;
+        BinaryPrimitives.WriteInt32LittleEndian(record.AsSpan(1), replies.Length);
+        Span<byte> rest = record.AsSpan(1 + sizeof(int));
+        foreach (byte[]? reply in keepsReplies ? replies : [])
+        {
+            BinaryPrimitives.WriteUInt16LittleEndian(rest, (ushort)reply!.Length);
+            reply.CopyTo(rest[sizeof(ushort)..]);
+            rest = rest[(sizeof(ushort) + reply.Length)..];
+        }
+
+        return record;
+    }
+
+    /// <summary>Returns the replies in the record of a run, null for each that was not kept; <see langword="null"/> for another record.</summary>
+    public static byte[]?[]? RepliesOf(byte[] record)
+    {
+        if (record is not [RunFormatVersion, ..])
+        {
+            return null;
+        }
+
+        var replies = new byte[]?[BinaryPrimitives.ReadInt32LittleEndian(record.AsSpan(1))];
+        ReadOnlySpan<byte> rest = record.AsSpan(1 + sizeof(int));
+        for (int i = 0; !rest.IsEmpty; i++)
+        {
+            byte[] reply = replies[i] = rest.Slice(sizeof(ushort), BinaryPrimitives.ReadUInt16LittleEndian(rest)).ToArray();
+            rest = rest[(sizeof(ushort) + reply.Length)..];
+        }
+
+        return replies;
     }
 
     // Returns 0 for an unknown version.

@@ -66,7 +66,9 @@ internal sealed class NodeContext
 
     /// <summary>Returns the token that ends a call to a node: if this node stops, or if that one was the primary and is lost.</summary>
     public CancellationToken EndOfCallsTo(string node) =>
-        !Stopping.IsCancellationRequested && _primaries.TryGetValue(node, out (MasterId, CancellationTokenSource Calls) primary) ? primary.Calls.Token : Stopping;
+        !Stopping.IsCancellationRequested && _primaries.TryGetValue(node, out (MasterId, CancellationTokenSource Calls) primary)
+            ? primary.Calls.Token
+            : Stopping;
 
     /// <summary>Remembers the current members, for <see cref="HasLeft"/>.</summary>
     public void RecordMembers()

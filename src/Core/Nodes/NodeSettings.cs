@@ -72,6 +72,9 @@ public sealed record NodeSettings
     /// <summary>How long the registry reserves the place of a master that stopped gracefully.</summary>
     public TimeSpan RestartGrace { get; init; }
 
+    /// <summary>Evaluates commands while this node is the primary. Without it, runs of commands are refused.</summary>
+    public ICommandEvaluator? Commands { get; init; }
+
     /// <summary>The URL of the node's HTTP API, for operators.</summary>
     public string? Url { get; init; }
 

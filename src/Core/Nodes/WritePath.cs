@@ -147,5 +147,5 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
 
     /// <summary>Converts the primary's reply to the result for the user.</summary>
     public static WriteResult ToResult(WriteReply reply, string node) =>
-        new(reply.Status, reply.Version, node, reply.Detail, reply.View?.History ?? Guid.Empty, reply.Results, reply.Failed, reply.IsReplay);
+        new(reply.Status, reply.Version, node, reply.Detail, reply.View?.History ?? Guid.Empty, reply.Results, reply.Failed, reply.IsReplay, reply.Run);
 }

@@ -9,11 +9,18 @@ namespace Diststore.Core.Primary;
 /// <param name="epoch">The epoch of the new entries.</param>
 /// <param name="now">The primary's clock.</param>
 /// <param name="limits">The limits that are reached.</param>
-internal sealed class BatchBuilder(Dictionary<string, KeyState> states, LogPosition before, long epoch, DateTimeOffset now, WriteLimits limits)
+/// <param name="evaluator">Evaluates commands.</param>
+internal sealed class BatchBuilder(
+    Dictionary<string, KeyState> states, LogPosition before, long epoch, DateTimeOffset now, WriteLimits limits, ICommandEvaluator? evaluator = null)
 {
     private const string NumberType = "text/plain";
 
     private readonly ImmutableArray<Entry>.Builder _entries = ImmutableArray.CreateBuilder<Entry>();
+
+    private long _commandBytes; // of loaded values, new entries and replies
+
+    /// <summary>Whether commands have filled the batch. The size of their results is not known before they are evaluated.</summary>
+    public bool IsFull => _commandBytes >= Command.MaxBytes;
 
     private LogPosition Last => _entries.Count > 0 ? _entries[^1].Version : before;
 
@@ -33,7 +40,9 @@ internal sealed class BatchBuilder(Dictionary<string, KeyState> states, LogPosit
             && states[waiting.RecordKey!] is { Value: { } record, Live: { } head }
             && head.Version.Sequence > limits.Of(token).ExpiredThrough)
         {
-            return IdempotencyRecord.Replay(record, token.Fingerprint);
+            return request.Commands is null ? IdempotencyRecord.Replay(record, token.Fingerprint)
+                : IdempotencyRecord.RepliesOf(record) is { } replies ? Done(request.Commands, replies, wrote: false) with { IsReplay = true }
+                : new WriteEvaluation(WriteOutcome.IdempotencyKeyReused);
         }
 
         // Write tombstones for expired keys now. A later primary with a slower clock would otherwise see them as live.
@@ -45,7 +54,49 @@ internal sealed class BatchBuilder(Dictionary<string, KeyState> states, LogPosit
             }
         }
 
-        return Refusal(request) ?? Write(request, waiting.RecordKey);
+        return request.Commands is null ? Refusal(request) ?? Write(request, waiting.RecordKey)
+            : evaluator is null ? new WriteEvaluation(WriteOutcome.ConditionFailed, Failed: [0])
+            : RecordRefusal(request) ?? Run(request, waiting.RecordKey);
+    }
+
+    // Evaluates the first command, and further ones until the batch is full. Each key gets one entry, however often it has changed.
+    private WriteEvaluation Run(Transaction request, string? recordKey)
+    {
+        var keys = new KeySpace(states, now, request.MaxBytes, limits.IsNearlyFull);
+        var replies = new List<byte[]?>(request.Commands!.Length);
+        foreach (Command command in request.Commands)
+        {
+            if (replies.Count > 0 && (_commandBytes + keys.UsedBytes >= Command.MaxBytes || !keys.HasValuesFor(command)))
+            {
+                break;
+            }
+
+            keys.Begin();
+            byte[] reply = evaluator!.Evaluate(command, keys);
+            replies.Add(reply);
+            _commandBytes += reply.Length;
+        }
+
+        _commandBytes += keys.UsedBytes;
+        foreach ((string key, KeyState state) in keys.Changes)
+        {
+            Add(key, state.Value, state.Head!.ContentType, state.Head.ExpiresAt);
+        }
+
+        WriteEvaluation evaluation = Done(request.Commands, [.. replies], wrote: keys.Changes.Count > 0 || request.IsRepeat);
+        if (evaluation.Wrote && recordKey is not null)
+        {
+            Add(recordKey, IdempotencyRecord.OfRun(evaluation.Run!.Replies, keepsReplies: !limits.ShortIdempotency.IsHalfFull), null, null);
+        }
+
+        return evaluation;
+    }
+
+    private WriteEvaluation Done(Command[] commands, byte[]?[] replies, bool wrote)
+    {
+        IEnumerable<string> keys = commands.Take(replies.Length).SelectMany(static command => command.AllKeys);
+        KeyVersion[] versions = [.. keys.Select(key => new KeyVersion(key, states[key].Head?.Version ?? LogPosition.Zero))];
+        return new WriteEvaluation(WriteOutcome.Done, Last, wrote, Run: new RunResult(replies, versions));
     }
 
     private WriteEvaluation Expire(string key, LogPosition version) => states[key].Head is { } head && head.Version == version && head.HasExpired(now)
@@ -78,10 +129,12 @@ internal sealed class BatchBuilder(Dictionary<string, KeyState> states, LogPosit
                 ? new WriteEvaluation(WriteOutcome.TooLarge, Detail: $"its values come to {bytes} bytes, more than the limit of {request.MaxBytes}")
             : limits.IsFull && storesMore
                 ? new WriteEvaluation(WriteOutcome.OverQuota, Detail: RefusalText.QuotaReached)
-            : request.IdempotencyToken is { } token && limits.Of(token).IsFull
-                ? new WriteEvaluation(WriteOutcome.Busy, Detail: RefusalText.IdempotencyFull)
-            : null;
+            : RecordRefusal(request);
     }
+
+    private WriteEvaluation? RecordRefusal(Transaction request) => request.IdempotencyToken is { } token && limits.Of(token).IsFull
+        ? new WriteEvaluation(WriteOutcome.Busy, Detail: RefusalText.IdempotencyFull)
+        : null;
 
     // Returns the indexes of conditions that do not hold: null if all hold, empty if only an operation's does not.
     private int[]? FailedConditions(Transaction request)
@@ -181,7 +234,8 @@ internal sealed class BatchBuilder(Dictionary<string, KeyState> states, LogPosit
 /// <param name="IsFull">The stored data has reached its quota.</param>
 /// <param name="Idempotency">The limits of idempotency records.</param>
 /// <param name="ShortIdempotency">The limits of short-lived idempotency records.</param>
-internal readonly record struct WriteLimits(bool IsFull, IdempotencyLimits Idempotency, IdempotencyLimits ShortIdempotency)
+/// <param name="IsNearlyFull">The stored data has reached 90 % of its quota.</param>
+internal readonly record struct WriteLimits(bool IsFull, IdempotencyLimits Idempotency, IdempotencyLimits ShortIdempotency, bool IsNearlyFull = false)
 {
     public IdempotencyLimits Of(IdempotencyToken token) => token.IsShortLived ? ShortIdempotency : Idempotency;
 }
@@ -189,4 +243,5 @@ internal readonly record struct WriteLimits(bool IsFull, IdempotencyLimits Idemp
 /// <summary>The state of a range of idempotency records.</summary>
 /// <param name="IsFull">The records have reached their limit.</param>
 /// <param name="ExpiredThrough">Records through this sequence have expired.</param>
-internal readonly record struct IdempotencyLimits(bool IsFull, long ExpiredThrough);
+/// <param name="IsHalfFull">The records have reached half of their limit.</param>
+internal readonly record struct IdempotencyLimits(bool IsFull, long ExpiredThrough, bool IsHalfFull = false);

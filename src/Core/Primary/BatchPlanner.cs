@@ -56,6 +56,11 @@ internal static class BatchPlanner
                 bytes += operation.SizeBytes + (operation.Kind == WriteKind.Touch ? CarriedBytes(operation.Key) : 0);
             }
 
+            foreach (Command command in writes[i].Transaction.Commands ?? [])
+            {
+                bytes += command.SizeBytes + command.ValueKeys.Sum(key => (long)CarriedBytes(key));
+            }
+
             entries += writes[i].KeyCount + writes[i].Keys.Count(key => states[key].Live?.HasExpired(now) == true);
             if (i > 0 && (bytes > WriteQueue.MaxBatchBytes || entries > MaxEntries))
             {
@@ -85,7 +90,8 @@ internal static class BatchPlanner
         {
             bytes += write.SizeBytes;
             keys += write.KeyCount;
-            if (Array.Exists(write.Transaction.Operations, static operation => operation.Kind == WriteKind.Touch))
+            if (Array.Exists(write.Transaction.Operations, static operation => operation.Kind == WriteKind.Touch)
+                || Array.Exists(write.Transaction.Commands ?? [], static command => command.ValueKeys.Any()))
             {
                 return false;
             }
@@ -141,9 +147,35 @@ internal static class BatchPlanner
                 }
             }
 
+            foreach (string key in request.Commands is null ? [] : KeysOfValues(request, states))
+            {
+                yield return key;
+            }
+
             if (write.RecordKey is { } record)
             {
                 yield return record;
+            }
+        }
+    }
+
+    // The values for the first commands of a run, as many as a batch may load. One value of the largest size always fits.
+    private static IEnumerable<string> KeysOfValues(Transaction run, Dictionary<string, KeyState> states)
+    {
+        HashSet<string>? loaded = null;
+        long bytes = 0;
+        foreach (Command command in run.Commands!.Where(static command => command.ValueKeys.Any()))
+        {
+            string[] keys = [.. command.ValueKeys.Where((loaded ??= []).Add)];
+            bytes += keys.Sum(key => (long)(states[key].Live?.ValueBytes ?? 0));
+            if (bytes > Math.Max(Command.MaxBytes, run.MaxBytes))
+            {
+                yield break;
+            }
+
+            foreach (string key in keys)
+            {
+                yield return key;
             }
         }
     }

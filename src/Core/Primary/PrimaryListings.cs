@@ -14,6 +14,11 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
     // Scans of one count. Each reads a limited number of rows, and other work can run in between.
     private const int MaxCountScans = 16;
 
+    // The keys behind the latest cursors, at most 32 MiB.
+    private const int MaxCursors = 16_384;
+
+    private readonly Dictionary<long, string> _cursors = [];
+    private long _lastCursor;
     private int _activePages;
 
     /// <summary>Returns a page, or <see langword="null"/> if this node cannot verify that it is the primary.</summary>
@@ -39,6 +44,7 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
 
             ListResult page = await (query.Fields switch
             {
+                _ when query.Cursor is { } cursor => ContinueAsync(query, cursor),
                 ListFields.Values => ListValuesAsync(query),
                 ListFields.Count => CountAsync(query),
                 _ => ListKeysAsync(query),
@@ -55,6 +61,21 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
     {
         HeadPage page = await ScanPageAsync(query);
         return Page(page, [.. page.Heads.Select(static head => ToListedKey(head))]);
+    }
+
+    // Cursors begin at a random number, so that those of a former primary are unknown. They stay below 2^53, for clients in JavaScript.
+    private async Task<ListResult> ContinueAsync(ListQuery query, long cursor)
+    {
+        ListResult page = await ListKeysAsync(query with { After = _cursors.GetValueOrDefault(cursor) });
+        if (page.Next is null)
+        {
+            return page;
+        }
+
+        _lastCursor = _lastCursor == 0 ? context.Random.NextInt64(1, 1L << 52) : _lastCursor + 1;
+        _cursors[_lastCursor] = page.Next;
+        _cursors.Remove(_lastCursor - MaxCursors);
+        return page with { Next = null, NextCursor = _lastCursor };
     }
 
     // The values are read after the keys: one may be newer than the page's position, and a key may be gone. A client

@@ -30,7 +30,7 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
         : token.Key;
 
     /// <summary>The number of keys that its evaluation reads.</summary>
-    public int KeyCount => transaction.KeyCount;
+    public int KeyCount { get; } = transaction.KeyCount;
 
     /// <summary>The keys that its evaluation reads.</summary>
     public IEnumerable<string> Keys
@@ -42,9 +42,18 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
                 yield return operation.Key;
             }
 
-            foreach (KeyCondition condition in transaction.Conditions)
+            // The condition of a run holds for no state of its key.
+            foreach (KeyCondition condition in transaction.Commands is null ? transaction.Conditions : [])
             {
                 yield return condition.Key;
+            }
+
+            foreach (Command command in transaction.Commands ?? [])
+            {
+                foreach (string key in command.AllKeys)
+                {
+                    yield return key;
+                }
             }
 
             if (RecordKey is not null)
@@ -65,7 +74,8 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
             evaluation.Detail,
             evaluation.Results,
             evaluation.Failed,
-            evaluation.IsReplay));
+            evaluation.IsReplay,
+            evaluation.Run));
     }
 
     /// <summary>
@@ -105,6 +115,7 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
 /// <param name="Failed">The indexes of the conditions that do not hold.</param>
 /// <param name="Detail">A text for the caller.</param>
 /// <param name="IsReplay">Whether this is the stored outcome of an earlier request.</param>
+/// <param name="Run">The result of a run of commands.</param>
 internal sealed record WriteEvaluation(
     WriteOutcome Status,
     LogPosition Version = default,
@@ -112,7 +123,8 @@ internal sealed record WriteEvaluation(
     OperationResult[]? Results = null,
     int[]? Failed = null,
     string? Detail = null,
-    bool IsReplay = false)
+    bool IsReplay = false,
+    RunResult? Run = null)
 {
     public bool IsAcknowledged => Status is WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done;
 }

@@ -29,11 +29,13 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         get
         {
             StoreState state = context.Store.State;
-            bool isFull = context.Settings.DataMaxBytes is > 0 and long most && state.LiveBytes >= most;
+            long quota = context.Settings.DataMaxBytes > 0 ? context.Settings.DataMaxBytes : long.MaxValue;
+            (long records, long maxRecords) = (state.ShortIdempotencySize, context.Settings.ShortIdempotencyMaxBytes);
             return new WriteLimits(
-                isFull,
+                state.LiveBytes >= quota,
                 new IdempotencyLimits(state.Idempotency.Count >= MaxIdempotencyRecords, state.Idempotency.ExpiredThrough),
-                new IdempotencyLimits(state.ShortIdempotencySize >= context.Settings.ShortIdempotencyMaxBytes, state.ShortIdempotency.ExpiredThrough));
+                new IdempotencyLimits(records >= maxRecords, state.ShortIdempotency.ExpiredThrough, records >= maxRecords / 2),
+                state.LiveBytes >= quota - (quota / 10));
         }
     }
 
@@ -133,10 +135,15 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
             return;
         }
 
-        _queue.PutBack(writes[fitting..]); // not earlier: after the end of the role they would get no answer
-        writes = writes[..fitting];
-        var builder = new BatchBuilder(states, primary.Log.Last, primary.View.Epoch, context.Time.GetUtcNow(), Limits);
-        writes.ForEach(write => write.Evaluation = builder.Evaluate(write));
+        var builder = new BatchBuilder(states, primary.Log.Last, primary.View.Epoch, context.Time.GetUtcNow(), Limits, context.Settings.Commands);
+        int taken = 0;
+        for (; taken < fitting && !builder.IsFull; taken++)
+        {
+            writes[taken].Evaluation = builder.Evaluate(writes[taken]);
+        }
+
+        _queue.PutBack(writes[taken..]); // not earlier: after the end of the role they would get no answer
+        writes = writes[..taken];
         Batch? batch = builder.ToBatch();
         if (batch is not null)
         {

@@ -1,7 +1,9 @@
 using System.Diagnostics.Metrics;
 using System.Net;
 using Diststore.Connections;
+using Diststore.Core;
 using Diststore.Core.Nodes;
+using Diststore.Redis;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
@@ -24,6 +26,7 @@ public abstract record CommonSettings
         "The secret that nodes and gateways need to connect to each other. Required unless Node:Address is on loopback.";
 
     private const string Section = CommandLine.Section;
+    private const string RedisPortFormat = "a port from 1 to 65535, or 0 for none";
 
     // The default is the full host name, because its first part may not be unique.
     [Setting("Node:Name", "Unique in the cluster, and the same after every restart. Responses carry it.",
@@ -55,6 +58,17 @@ public abstract record CommonSettings
 
     [Setting("Https:ClientCaFile", "If set, HTTPS clients need a certificate of one of these CAs.", Takes = "a PEM file with one or more CAs")]
     public string? ClientCaFile { get; set; }
+
+    [NumberSetting("Redis:Port", 0, IPEndPoint.MaxPort,
+        "The port of the Redis protocol, usually 6379. Reads return the newest value. Without tokens it listens on loopback only.", Takes = RedisPortFormat)]
+    public int RedisPort { get; set; }
+
+    [NumberSetting("Redis:CopiesPort", 0, IPEndPoint.MaxPort,
+        "The same, usually 6380, but reads return what this machine has, at most Copies:MaxStaleness old.", Takes = RedisPortFormat)]
+    public int RedisCopiesPort { get; set; }
+
+    [Setting("Redis:AllowFlush", "If true, admins may send FLUSHALL, and FLUSHDB in database 0. Both also delete the keys of HTTP clients.")]
+    public bool AllowsFlush { get; set; }
 
     [Setting("Cluster:Id", "The name of the cluster. All its nodes and gateways need the same one.", Takes = NodeNames.Format, Parser = nameof(ParseName))]
     public string ClusterId { get; set; } = "diststore";
@@ -112,6 +126,17 @@ public abstract record CommonSettings
     /// <summary>The URL of the HTTP API, without TLS if possible.</summary>
     public string Url => HttpEnabled ? $"http://{new IPEndPoint(Address, HttpPort)}" : $"https://{new IPEndPoint(Address, HttpsPort)}";
 
+    /// <summary>The address of the Redis protocol. Programs on the internet look for open ports of Redis, so others need a token.</summary>
+    public IPAddress RedisAddress => HasTokens || IPAddress.IsLoopback(Address) ? Address : IPAddress.Loopback;
+
+    /// <summary>The ports of the Redis protocol that are set, with the names of their settings.</summary>
+    public IEnumerable<(string Name, int Port)> RedisPorts =>
+        new[] { ("Redis:Port", RedisPort), ("Redis:CopiesPort", RedisCopiesPort) }.Where(static one => one.Item2 != 0);
+
+    /// <summary>The same for the lines that a program prints when it starts.</summary>
+    public string RedisPortsText =>
+        (RedisPort == 0 ? "" : $"  Redis {RedisAddress}:{RedisPort}") + (RedisCopiesPort == 0 ? "" : $"  Redis copies {RedisAddress}:{RedisCopiesPort}");
+
     /// <summary>The name and the URL of the HTTP API, separated by a space.</summary>
     public string NameAndUrl => $"{NodeName} {Url}";
 
@@ -142,6 +167,15 @@ public abstract record CommonSettings
         if (Https is not null)
         {
             builder.ListenOn(Address, HttpsPort, Https);
+        }
+    }
+
+    /// <summary>Serves the Redis protocol from a host that has the HTTP API, on the ports that are set.</summary>
+    public void ListenForRedis(WebApplicationBuilder builder, Func<IServiceProvider, IDiststore> store)
+    {
+        foreach ((_, int port) in RedisPorts)
+        {
+            builder.ListenForRedis(new RedisPort(new IPEndPoint(RedisAddress, port), port == RedisCopiesPort, Https, !HttpEnabled), store, AllowsFlush);
         }
     }
 
@@ -190,6 +224,11 @@ public abstract record CommonSettings
         if (MaxBytesInFlight < (long)DiststoreHttpOptions.ValuesInFlight * MaxValueBytes)
         {
             throw new ConfigurationException(DiststoreHttpOptions.BytesInFlightProblem(MaxBytesInFlight, MaxValueBytes));
+        }
+
+        if (RedisPort != 0 && RedisPort == RedisCopiesPort)
+        {
+            throw new ConfigurationException($"{Section}:Redis:Port and Redis:CopiesPort must differ.");
         }
 
         if (!HasClusterKey && !AllowInsecure && !IPAddress.IsLoopback(Address))

@@ -82,6 +82,14 @@ internal sealed class RequestActivity : IRequestActivity
             return request;
         }
 
+        SetToken(connection, token);
+        int weight = (kind == RequestKind.Write ? _writeRate : _readRate).Next();
+        return request with { Kind = kind, Target = target, Weight = weight };
+    }
+
+    /// <summary>Counts the further requests of a connection for a token; null for none.</summary>
+    public void SetToken(ConnectionActivity connection, string? token)
+    {
         if (!ReferenceEquals(connection.Token, token))
         {
             // A proxy can use one connection for several clients. Requests that still run count for the next one.
@@ -91,9 +99,44 @@ internal sealed class RequestActivity : IRequestActivity
                 connection.Token = token;
             }
         }
+    }
 
-        int weight = (kind == RequestKind.Write ? _writeRate : _readRate).Next();
-        return request with { Kind = kind, Target = target, Weight = weight };
+    /// <summary>Counts a command of the Redis protocol: as one write, or as a read of each key.</summary>
+    public void OnCommand(ConnectionActivity connection, bool isWrite, string[] keys, long startedAt, bool isForwarded, bool hasFailed)
+    {
+        if (hasFailed)
+        {
+            connection.AddError();
+        }
+
+        if (isWrite)
+        {
+            connection.AddWrite();
+        }
+        else
+        {
+            connection.AddReads(1);
+            connection.AddForwarded(isForwarded ? Math.Max(1, keys.Length) : 0);
+        }
+
+        if (!isWrite && keys.Length > 1)
+        {
+            OnKeys(connection, keys);
+        }
+
+        if ((isWrite ? _writeRate : _readRate).Next() is > 0 and var weight)
+        {
+            Record(isWrite, !isWrite && keys is [var key] ? key : null, weight, _time.GetElapsedTime(startedAt));
+        }
+    }
+
+    /// <summary>Collects the counts of all connections if that is due. Call it after the requests of a connection have ended.</summary>
+    public void OnEnded(TrackedConnection connection)
+    {
+        if (connection.LastEndedAt - Volatile.Read(ref _collectedAt) >= _time.TimestampFrequency)
+        {
+            TryAdvance();
+        }
     }
 
     /// <summary>Counts the keys of a request that reads many. The request itself counts as one read.</summary>
@@ -123,11 +166,7 @@ internal sealed class RequestActivity : IRequestActivity
             return;
         }
 
-        if (connection.LastEndedAt - Volatile.Read(ref _collectedAt) >= _time.TimestampFrequency)
-        {
-            TryAdvance();
-        }
-
+        OnEnded(connection);
         int status = context.Response.StatusCode;
         if (request.Kind == RequestKind.Write)
         {
@@ -180,13 +219,18 @@ internal sealed class RequestActivity : IRequestActivity
 
         // A refused key may be of any length.
         string? key = !isWrite && status is < 400 or 404 && request.Target.KeyStart >= 0 && request.Target.TryGetKey(out string read, out _) ? read : null;
+        Record(isWrite, key, request.Weight, latency);
+    }
+
+    private void Record(bool isWrite, string? key, int weight, TimeSpan latency)
+    {
         lock (_lock)
         {
             (isWrite ? _writeRate : _readRate).OnSample();
-            (isWrite ? _writeLatencies : _readLatencies).Add(latency, request.Weight);
+            (isWrite ? _writeLatencies : _readLatencies).Add(latency, weight);
             if (key is not null)
             {
-                AddKey(key, request.Weight);
+                AddKey(key, weight);
             }
         }
     }

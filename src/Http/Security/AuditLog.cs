@@ -20,37 +20,45 @@ internal sealed partial class AuditLog(DiststoreHttpOptions options, TimeProvide
     private readonly ILogger _logger = loggers.CreateLogger(Category);
     private readonly RefusalLimit _refusals = new(time, RefusalPeriod);
 
+    /// <summary>Whether each written key is logged.</summary>
+    public bool IncludesWrites => options.AuditsWrites;
+
     /// <summary>Returns whether successful requests are logged too.</summary>
-    public bool Includes(Route route) => route.Role == TokenRole.Admin || (options.AuditsWrites && route.Role == TokenRole.Write);
+    public bool Includes(Route route) => route.Role == TokenRole.Admin || (IncludesWrites && route.Role == TokenRole.Write);
 
     /// <summary>Logs a request that has been served, if that is due.</summary>
     public void Record(HttpContext context, Route route, RequestTarget target, TokenPrincipal? principal, RequestAccess access)
     {
         int status = context.Response.StatusCode;
-        IPAddress address = context.Connection.RemoteIpAddress ?? IPAddress.None;
-        string outcome = access.Problem is null ? $"{status}" : $"{status}/{access.Problem}";
-        string token = principal?.Name ?? None;
-        string method = context.Request.Method;
-        string path = route.Path.Length > 0 ? route.Path : None;
-        if (status is StatusCodes.Status401Unauthorized or StatusCodes.Status403Forbidden or StatusCodes.Status421MisdirectedRequest)
-        {
-            if (_refusals.TryAdmit(address, out int suppressed))
-            {
-                LogRefused(token, address, method, path, access.Keys.FirstOrDefault(None), outcome, suppressed);
-            }
-            else if (suppressed == 0)
-            {
-                _ = LogSuppressedAsync(address);
-            }
-        }
-        else if (path != None && Includes(route))
+        bool isRefused = status is StatusCodes.Status401Unauthorized or StatusCodes.Status403Forbidden or StatusCodes.Status421MisdirectedRequest;
+        if (isRefused || (route.Path.Length > 0 && Includes(route)))
         {
             // The parameters of an administrative request say what it does.
-            path += route.Role == TokenRole.Admin && !target.Query.IsEmpty ? $"?{Visible(target.Query)}" : "";
-            foreach (string key in access.Keys.DefaultIfEmpty(None))
+            string query = !isRefused && route.Role == TokenRole.Admin && !target.Query.IsEmpty ? $"?{Visible(target.Query)}" : "";
+            string outcome = access.Problem is null ? $"{status}" : $"{status}/{access.Problem}";
+            IPAddress address = context.Connection.RemoteIpAddress ?? IPAddress.None;
+            Record(address, principal, context.Request.Method, route.Path.Length > 0 ? route.Path + query : None, access.Keys, outcome, isRefused);
+        }
+    }
+
+    /// <summary>Logs a line for each of the encoded keys. Of refusals, logs one a second for each address.</summary>
+    public void Record(IPAddress address, TokenPrincipal? principal, string method, string route, IReadOnlyList<string> keys, string outcome, bool isRefused)
+    {
+        string token = principal?.Name ?? None;
+        if (!isRefused)
+        {
+            foreach (string key in keys.DefaultIfEmpty(None))
             {
-                LogServed(token, address, method, path, key, outcome);
+                LogServed(token, address, method, route, key, outcome);
             }
+        }
+        else if (_refusals.TryAdmit(address, out int suppressed))
+        {
+            LogRefused(token, address, method, route, keys.Count > 0 ? keys[0] : None, outcome, suppressed);
+        }
+        else if (suppressed == 0)
+        {
+            _ = LogSuppressedAsync(address);
         }
     }
 

@@ -20,6 +20,9 @@ internal sealed class RequestAccess(string? prefix)
     /// <summary>The <see cref="ProblemType"/> of the response; null if it is not an error.</summary>
     public string? Problem { get; set; }
 
+    /// <summary>Returns a key as the audit log has it.</summary>
+    public static string Encode(string key) => Uri.EscapeDataString(key).Replace("%2F", "/", StringComparison.Ordinal);
+
     /// <summary>Returns the access of a request; null if it can use all keys and is not audited.</summary>
     public static RequestAccess? Of(HttpContext context) => context.Features.Get<RequestAccess>();
 
@@ -77,8 +80,6 @@ internal sealed class RequestAccess(string? prefix)
         : null;
 
     private string? Prefix => prefix;
-
-    private static string Encode(string key) => Uri.EscapeDataString(key).Replace("%2F", "/", StringComparison.Ordinal);
 
     private static ApiProblem Forbidden(string detail) => new(StatusCodes.Status403Forbidden, ProblemType.Forbidden, detail);
 

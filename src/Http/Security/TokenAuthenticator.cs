@@ -41,7 +41,8 @@ internal sealed class TokenAuthenticator(DiststoreHttpOptions options)
                 $"this needs a token with the role {Word(needed)}, but the request's token has the role {Word(principal.Role)}");
     }
 
-    private TokenPrincipal? Find(StringValues authorization) =>
+    /// <summary>Returns the owner of the token in an <c>Authorization</c> header; null if it is not valid.</summary>
+    public TokenPrincipal? Find(StringValues authorization) =>
         BearerTokens.DigestOf(authorization) is { } digest ? _tokens.Find(digest) ?? _file?.Tokens.Find(digest) : null;
 
     private static string Word(TokenRole role) => role switch

@@ -62,6 +62,9 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
     /// <summary>Returns an awaitable that continues on this scheduler.</summary>
     public QueueSlot SwitchTo() => _slot;
 
+    /// <summary>Returns an awaitable that continues on this scheduler, after the work that waits.</summary>
+    public QueueSlot GiveWay() => _end;
+
     /// <summary>
     /// Queues a work item. If this queue and that of the pool are empty, the item runs on the calling thread. That is
     /// faster than waking another one.

@@ -78,6 +78,15 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
         }
     }
 
+    /// <summary>Requires the minimum rate again after <see cref="StopEnforcingRate"/>. The measurement begins anew.</summary>
+    public void ResumeEnforcingRate()
+    {
+        if (_tooSlow is not null)
+        {
+            memory.SetRateEnforced(this, isEnforced: true);
+        }
+    }
+
     /// <inheritdoc/>
     public void Dispose()
     {

@@ -1,11 +1,9 @@
-using System.Net;
 using System.Net.Security;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Https;
-using Microsoft.Extensions.Logging;
 
 namespace Diststore.Http.Tls;
 
@@ -13,14 +11,8 @@ namespace Diststore.Http.Tls;
 /// Begins TLS on HTTP connections. Offers HTTP/2 while fewer than <paramref name="maxHttp2"/> connections use it, and
 /// only HTTP/1.1 to further clients.
 /// </summary>
-internal sealed partial class HttpsConnections(
-    CertificateFiles certificates, int maxHttp2, HttpScheduler scheduler, TimeProvider time, ILogger<HttpsConnections> logger)
+internal sealed class HttpsConnections(CertificateFiles certificates, int maxHttp2, HttpScheduler scheduler, TimeProvider time, TlsRefusals refusals)
 {
-    private readonly ILogger _logger = logger;
-
-    // Otherwise clients without a certificate could fill the log.
-    private readonly RefusalLimit _refusals = new(time, TimeSpan.FromMinutes(1));
-
     private int _http2; // connections that use HTTP/2 or were offered it; interlocked
 
     /// <summary>Adds TLS to the connections of an endpoint.</summary>
@@ -60,7 +52,7 @@ internal sealed partial class HttpsConnections(
 
     private SslServerAuthenticationOptions OptionsFor(ConnectionContext connection)
     {
-        SslServerAuthenticationOptions options = certificates.ForServer(problem => OnRefused(connection.RemoteEndPoint, problem));
+        SslServerAuthenticationOptions options = certificates.ForServer(problem => refusals.Log(connection.RemoteEndPoint, problem));
         options.AllowRenegotiation = false; // RFC 9113, section 9.2.1
         options.ApplicationProtocols = TryBeginHttp2(connection)
             ? [SslApplicationProtocol.Http2, SslApplicationProtocol.Http11]
@@ -88,18 +80,6 @@ internal sealed partial class HttpsConnections(
             Interlocked.Decrement(ref _http2);
         }
     }
-
-    private void OnRefused(EndPoint? client, string problem)
-    {
-        // All clients share one line.
-        if (_refusals.TryAdmit(IPAddress.None, out _))
-        {
-            LogRefused(client, problem);
-        }
-    }
-
-    [LoggerMessage(1022, LogLevel.Warning, "The HTTPS client {Client} is refused: {Problem}. Other refusals are not logged for a minute.")]
-    private partial void LogRefused(EndPoint? client, string problem);
 
     // A feature of the connections that _http2 counts.
     private sealed class Http2Offer;

@@ -29,6 +29,7 @@ internal static class NodeHostFactory
         builder.UseOrleans(silo => AddSilo(silo, settings, store, clustering, fault));
         AddNode(builder.Services, settings);
         AddHttp(builder, settings);
+        settings.ListenForRedis(builder, static services => services.GetRequiredService<Node>());
         builder.Services.AddHostedService(_ => new PortHandover(outage));
 
         WebApplication app = builder.Build();

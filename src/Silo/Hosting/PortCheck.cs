@@ -20,6 +20,11 @@ internal static class PortCheck
             Try(settings, "Https:Port", settings.HttpsPort, SocketType.Stream);
         }
 
+        foreach ((string name, int port) in settings.RedisPorts)
+        {
+            Try(settings, name, port, SocketType.Stream, settings.RedisAddress);
+        }
+
         Try(settings, "Silo:Port", settings.SiloPort, SocketType.Stream);
         Try(settings, "Silo:Port", settings.SiloPort, SocketType.Dgram);
         Try(settings, "Silo:GatewayPort", settings.GatewayPort, SocketType.Stream);
@@ -45,25 +50,26 @@ internal static class PortCheck
         }
     }
 
-    private static void Try(SiloSettings settings, string name, int port, SocketType type)
+    private static void Try(SiloSettings settings, string name, int port, SocketType type, IPAddress? address = null)
     {
+        address ??= settings.Address;
         string kind = type == SocketType.Stream ? "TCP" : "UDP";
         try
         {
             using var socket = new Socket(AddressFamily.InterNetwork, type, type == SocketType.Stream ? ProtocolType.Tcp : ProtocolType.Udp);
-            socket.Bind(new IPEndPoint(settings.Address, port));
+            socket.Bind(new IPEndPoint(address, port));
         }
         catch (SocketException exception)
         {
             throw exception.SocketErrorCode switch
             {
                 SocketError.AddressAlreadyInUse => new ConfigurationException(
-                    $"{settings.NodeName} cannot use {kind} port {port} on {settings.Address}: it is in use. "
+                    $"{settings.NodeName} cannot use {kind} port {port} on {address}: it is in use. "
                     + $"Stop the other process, or change Diststore:{name}."),
                 SocketError.AddressNotAvailable => new ConfigurationException(
                     $"Diststore:Node:Address takes an IPv4 address of this machine, not {settings.Address}."),
                 _ => new ConfigurationException(
-                    $"{settings.NodeName} cannot use {kind} port {port} on {settings.Address} (Diststore:{name}): {exception.Message}."),
+                    $"{settings.NodeName} cannot use {kind} port {port} on {address} (Diststore:{name}): {exception.Message}."),
             };
         }
     }

@@ -49,6 +49,7 @@ internal static class SettingsReader
     public const int MaxNodes = 32;
 
     private const string Section = CommandLine.Section;
+    private const int FirstTrialRedisPort = 6381;
     private const string NodesArgument = "nodes";
     private const string DryRunArgument = "dry-run";
 
@@ -120,9 +121,13 @@ internal static class SettingsReader
     /// <summary>Returns the settings of each node. <paramref name="nodes"/> is the value of <c>--nodes</c>.</summary>
     public static IReadOnlyList<SiloSettings> Read(IConfiguration configuration, string? nodes)
     {
-        var settings = new SiloSettings();
-        Table.Apply(configuration, settings);
         int? count = nodes is null ? null : ParseNodes(nodes);
+
+        // A trial has ports for Redis clients beside its usual HTTP ports. With other ones, a second trial may run on this machine.
+        SiloSettings settings = count is not null && configuration[$"{Section}:Http:Port"] is null
+            ? new SiloSettings { RedisPort = FirstTrialRedisPort, RedisCopiesPort = FirstTrialRedisPort + Math.Max(10, count.Value) }
+            : new SiloSettings();
+        Table.Apply(configuration, settings);
         CheckName(configuration, count);
         IReadOnlyList<SiloSettings> all = settings.Nodes(count);
         CheckTogether(settings, all.Count);
@@ -145,6 +150,7 @@ internal static class SettingsReader
             ("Http:Port", settings.HttpPort),
             .. settings.Https is null ? [] : new[] { ("Https:Port", settings.HttpsPort) },
             .. settings.Join.Count > 0 ? new[] { ("Cluster:Port", settings.VoterPort) } : [],
+            .. settings.RedisPorts,
             ("Silo:Port", settings.SiloPort),
         ];
         string names = string.Join(", ", used.Select(static one => one.Name));

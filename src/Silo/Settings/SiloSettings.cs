@@ -4,6 +4,7 @@ using System.Net.Sockets;
 using System.Text;
 using Diststore.Connections;
 using Diststore.Hosting;
+using Diststore.Redis;
 using Diststore.Settings;
 using Diststore.Voters;
 
@@ -137,6 +138,7 @@ internal sealed record SiloSettings : CommonSettings
         Warnings = () => CurrentWarnings,
         Version = ProductVersion.Text,
         RequiresToken = HasTokens,
+        Commands = CommandEvaluator.Instance,
         MaxStaleness = MaxStaleness,
         ClusterKeys = [.. ClusterKeys.Select(static key => (ReadOnlyMemory<byte>)Encoding.UTF8.GetBytes(key))],
     };
@@ -167,6 +169,8 @@ internal sealed record SiloSettings : CommonSettings
             HttpsPort = HttpsPort + i,
             SiloPort = SiloPort + i,
             GatewayPort = GatewayPort + i,
+            RedisPort = RedisPort == 0 ? 0 : RedisPort + i,
+            RedisCopiesPort = RedisCopiesPort == 0 ? 0 : RedisCopiesPort + i,
         })];
 
     private SiloSettings Named(string name) => this with { NodeName = name, DataPath = Path.GetFullPath(Path.Combine(DataPath ?? DataFolder, name)) };

@@ -1,0 +1,34 @@
+using System.Text;
+
+namespace Diststore.Redis;
+
+/// <summary>The texts of errors. Clients decide by the first word, and some by the rest, so those of Redis are kept.</summary>
+internal static class Errors
+{
+    public const string Syntax = "ERR syntax error";
+    public const string NoInteger = "ERR value is not an integer or out of range";
+    public const string NoDatabase = "ERR DB index is out of range";
+    public const string OutOfMemory = "OOM command not allowed when used memory > 'maxmemory': the data has reached 90 % of Data:MaxBytes";
+    public const string NoMemory = "LOADING nothing was done: Limits:MaxBytesInFlight is reached; try again";
+    public const string EarlierFailed = "LOADING nothing was done: the cluster has failed an earlier command of this connection; try again";
+    public const string ReplyLost = "ERR done, but the reply was lost";
+    public const string TooLarge = "ERR the values and replies of this command come to more than 4 MiB; use several commands";
+
+    private const int MaxQuotedBytes = 128;
+
+    public static string NothingDone(string? reason) => $"LOADING nothing was done: {reason?.Replace("nothing was done: ", "", StringComparison.Ordinal)}";
+
+    public static string Unknown(string? reason) => $"UNKNOWN the write may have taken effect: {reason}";
+
+    public static string Arity(string command) => $"ERR wrong number of arguments for '{command}' command";
+
+    public static string UnknownCommand(byte[][] arguments) =>
+        $"ERR unknown command '{Quote(arguments[0])}', with args beginning with: "
+        + string.Concat(arguments.Skip(1).Take(4).Select(static argument => $"'{Quote(argument)}' "));
+
+    public static string UnknownSubcommand(byte[][] arguments) =>
+        $"ERR unknown subcommand '{Quote(arguments[1])}' or wrong number of arguments for '{Quote(arguments[0]).ToLowerInvariant()}' command";
+
+    /// <summary>Returns the beginning of an argument as text.</summary>
+    public static string Quote(byte[] argument) => Encoding.UTF8.GetString(argument.AsSpan(0, Math.Min(argument.Length, MaxQuotedBytes)));
+}

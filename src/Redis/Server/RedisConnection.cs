@@ -1,0 +1,306 @@
+using System.Buffers;
+using System.IO.Pipelines;
+using System.Net;
+using System.Text;
+using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Connections.Features;
+using Microsoft.AspNetCore.Http.Features;
+using ReadResult = System.IO.Pipelines.ReadResult;
+
+namespace Diststore.Redis;
+
+/// <summary>
+/// Serves one connection: reads commands, lets its <see cref="Session"/> execute them, and sends the replies. While the client does not read,
+/// replies gather up to 1 MiB, because some clients send a whole pipeline first. Then the connection waits for it. Not thread-safe.
+/// </summary>
+internal sealed class RedisConnection : IClient, IAsyncDisposable
+{
+    // The bytes of commands, and of replies, for which no memory is reserved. They are about those of the transport's buffers.
+    private const int FreeBytes = 32 * 1024;
+
+    private readonly ConnectionContext _connection;
+    private readonly RedisServices _services;
+    private readonly TrackedConnection _tracked;
+    private readonly RespReader _reader;
+    private readonly Session _session;
+    private MemoryLease? _commandMemory;
+    private MemoryLease? _replyMemory;
+    private Task _sending = Task.CompletedTask;
+    private TokenPrincipal? _principal;
+    private CancellationTokenRegistration _revoked;
+    private bool _hasInputEnded;
+    private long _receivedAt; // timestamp
+
+    public RedisConnection(ConnectionContext connection, RedisServices services, bool readsCopies)
+    {
+        (_connection, _services, _tracked) = (connection, services, connection.Features.GetRequiredFeature<TrackedConnection>());
+        _session = new Session(services.Backend, this, readsCopies);
+        _reader = new RespReader(services.Backend.MaxValueBytes, bytes => TryHold(ref _commandMemory, _session.HeldBytes + bytes, MemoryUse.SmallBody));
+        Use(null);
+    }
+
+    public string Address => $"{_connection.RemoteEndPoint}";
+
+    public Rights Rights { get; private set; }
+
+    public string Prefix => _principal?.Prefix ?? "";
+
+    private PipeReader Input => _connection.Transport.Input;
+
+    /// <summary>Serves the client until it has gone, or the host stops. Commands that have arrived are executed even then.</summary>
+    public async Task RunAsync()
+    {
+        CancellationToken stopping = _connection.Features.GetRequiredFeature<IConnectionLifetimeNotificationFeature>().ConnectionClosedRequested;
+        await using CancellationTokenRegistration stops = stopping.UnsafeRegister(static input => ((PipeReader)input!).CancelPendingRead(), Input);
+        try
+        {
+            while (!_hasInputEnded && !_session.IsClosing)
+            {
+                ValueTask<ReadResult> read = Input.ReadAsync();
+                Receive(await (read.IsCompleted || _session.Replies.Length == 0 ? read : SendWhileReadingAsync(read.AsTask())));
+                if (_session.HasCommands)
+                {
+                    await ExecuteAsync();
+                }
+            }
+
+            await _sending;
+            await SendAsync();
+            await _sending;
+        }
+        catch (Exception exception) when (exception is IOException or OperationCanceledException)
+        {
+            // The client has gone, or the connection was aborted: it was too slow, its token was revoked, or another one needs its place.
+        }
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        if (!_sending.IsCompleted)
+        {
+            _connection.Abort();
+        }
+
+        await _sending.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _revoked.DisposeAsync();
+        _commandMemory?.Dispose();
+        _replyMemory?.Dispose();
+    }
+
+    public bool TryAuthenticate(string name, string token)
+    {
+        TokenPrincipal? principal = _services.Tokens.Find($"Bearer {token}");
+        bool isValid = _services.Tokens.IsOpen || (principal is not null && (name == "default" || name == principal.Name));
+        if (isValid)
+        {
+            Use(principal);
+        }
+
+        return isValid;
+    }
+
+    public void LogOut() => Use(null);
+
+    public bool TryHoldReplies(int bytes) => TryHold(ref _replyMemory, bytes, MemoryUse.Response);
+
+    public void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded)
+    {
+        string? code = reply is [(byte)'-', .. var text] ? Encoding.ASCII.GetString(text[..text.IndexOfAny(" \r"u8)]) : null;
+        bool isRefused = code is "NOAUTH" or "NOPERM" or "WRONGPASS", isWrite = info.Writes || (info.Name == "exec" && keys.Length > 0);
+        _services.Instruments.OnCommand(info, code is not null);
+        if (isRefused || (isWrite && (info.Kind == CommandKind.Scan || _services.Audit.IncludesWrites)))
+        {
+            IPAddress address = (_connection.RemoteEndPoint as IPEndPoint)?.Address ?? IPAddress.None;
+            _services.Audit.Record(address, _principal, "REDIS", info.Name.ToUpperInvariant(), [.. keys.Select(RequestAccess.Encode)], code ?? "OK", isRefused);
+        }
+
+        if (!isRefused && (isWrite || info.Kind != CommandKind.Session))
+        {
+            _services.Activity.OnCommand(_tracked.Activity, isWrite, keys, _receivedAt, isForwarded, hasFailed: code is "LOADING" or "UNKNOWN");
+        }
+    }
+
+    public void TakeArrivedCommands()
+    {
+        if (!_hasInputEnded && !_session.IsClosing && Input.TryRead(out ReadResult read))
+        {
+            Receive(read);
+        }
+    }
+
+    public async ValueTask YieldAsync() => await _services.Scheduler.GiveWay();
+
+    private void Use(TokenPrincipal? principal)
+    {
+        _principal = principal;
+        Rights = _services.Tokens.IsOpen ? Rights.Admin : principal?.Role switch
+        {
+            null => Rights.None,
+            TokenRole.Read => Rights.Read,
+            TokenRole.Write => Rights.Write,
+            _ => Rights.Admin,
+        };
+        _reader.IsTrusted = _tracked.IsKnown = Rights != Rights.None;
+        _services.Activity.SetToken(_tracked.Activity, principal?.Name);
+        _revoked.Unregister();
+        _revoked = principal?.Revoked.UnsafeRegister(static connection => ((ConnectionContext)connection!).Abort(), _connection) ?? default;
+    }
+
+    // Takes all commands that have arrived, up to the size of a run.
+    private void Receive(ReadResult read)
+    {
+        _receivedAt = _services.Backend.Time.GetTimestamp();
+        while (true)
+        {
+            long taken = Take(read.Buffer);
+            bool isAllTaken = taken == read.Buffer.Length;
+            Input.AdvanceTo(read.Buffer.GetPosition(taken));
+            _commandMemory?.Progress(taken);
+            _tracked.Activity.AddBytes(taken);
+            _hasInputEnded = read.IsCanceled || (read.IsCompleted && isAllTaken);
+            if (_hasInputEnded || !isAllTaken || !_session.HasCommands || !Input.TryRead(out read))
+            {
+                return;
+            }
+        }
+    }
+
+    private long Take(in ReadOnlySequence<byte> buffer)
+    {
+        long taken = 0;
+        foreach (ReadOnlyMemory<byte> segment in buffer)
+        {
+            ReadOnlySpan<byte> rest = segment.Span;
+            while (!rest.IsEmpty && HasRoom())
+            {
+                if (_reader.Read(ref rest) is { } request)
+                {
+                    _session.Add(request);
+                }
+            }
+
+            taken += segment.Length - rest.Length;
+            if (!rest.IsEmpty)
+            {
+                break;
+            }
+        }
+
+        return taken;
+    }
+
+    // Before the client has authenticated, each command runs before the next one is read: it may be AUTH.
+    private bool HasRoom() => !_session.HasCommands
+        || (_reader.IsTrusted && _session.WaitingBytes < Pipeline.MaxBytes
+            && TryHold(ref _commandMemory, _session.HeldBytes + _reader.HeldBytes + RespReader.MaxLineBytes, MemoryUse.SmallBody));
+
+    private async ValueTask ExecuteAsync()
+    {
+        if (!_tracked.TryBegin())
+        {
+            throw new ConnectionAbortedException("this idle connection is replaced by a new one");
+        }
+
+        try
+        {
+            while (true)
+            {
+                _principal?.Revoked.ThrowIfCancellationRequested();
+
+                // The wait for the cluster is not the client's delay. Otherwise a long pipeline would be disconnected as too slow.
+                ValueTask executing = _session.ExecuteAsync();
+                MemoryLease? waiting = executing.IsCompleted ? null : _commandMemory;
+                waiting?.StopEnforcingRate();
+                await executing;
+                waiting?.ResumeEnforcingRate();
+                await SendAsync();
+                if (!_session.HasCommands)
+                {
+                    break;
+                }
+
+                await YieldAsync();
+            }
+        }
+        finally
+        {
+            _tracked.End();
+        }
+
+        _services.Activity.OnEnded(_tracked);
+        long needed = _session.HeldBytes + _reader.HeldBytes - FreeBytes;
+        if (needed <= 0)
+        {
+            _commandMemory?.Dispose();
+            _commandMemory = null;
+        }
+        else if (_commandMemory?.Held > needed)
+        {
+            _commandMemory.Release(_commandMemory.Held - needed);
+        }
+    }
+
+    // Begins to send the replies. Leaves them for later if earlier ones are still being sent, and there is room for more.
+    // A client without a token gets no room: it could take all memory from the others.
+    private async ValueTask SendAsync()
+    {
+        RespWriter replies = _session.Replies;
+        if (replies.Length == 0
+            || (!_sending.IsCompleted && _reader.IsTrusted && replies.Length < Pipeline.MaxBytes && TryHoldReplies(replies.Length + FreeBytes)))
+        {
+            return;
+        }
+
+        await _sending;
+        _sending = WriteAsync(replies.Written, _replyMemory);
+        _replyMemory = null;
+        replies.Clear();
+    }
+
+    // The first piece is copied before this returns, and longer replies leave their buffer to this method.
+    private async Task WriteAsync(ReadOnlyMemory<byte> replies, MemoryLease? memory)
+    {
+        using (memory)
+        {
+            while (!replies.IsEmpty)
+            {
+                ReadOnlyMemory<byte> piece = replies[..Math.Min(replies.Length, DiststoreHttp.ResponseBufferBytes)];
+                replies = replies[piece.Length..];
+                if ((await _connection.Transport.Output.WriteAsync(piece)).IsCompleted)
+                {
+                    return; // the client has gone
+                }
+
+                memory?.Progress(piece.Length);
+            }
+        }
+    }
+
+    private async ValueTask<ReadResult> SendWhileReadingAsync(Task<ReadResult> read)
+    {
+        while (!read.IsCompleted && _session.Replies.Length > 0)
+        {
+            await Task.WhenAny(read, _sending);
+            await SendAsync();
+        }
+
+        return await read;
+    }
+
+    // If memory is scarce, a client that holds some and transfers too little is disconnected.
+    private bool TryHold(ref MemoryLease? lease, long bytes, MemoryUse use)
+    {
+        if (bytes - FreeBytes <= (lease?.Held ?? 0))
+        {
+            return true;
+        }
+
+        if (lease is null)
+        {
+            lease = _services.Memory.Open(use);
+            lease.EnforceMinimumRate().UnsafeRegister(static connection => ((ConnectionContext)connection!).Abort(), _connection);
+        }
+
+        return lease.TryHold(bytes); // more than is needed, so that the next commands take no lock
+    }
+}

@@ -1,0 +1,138 @@
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Redis;
+
+/// <summary>The cluster as all sessions of a process use it. No call takes longer than <see cref="MaxWait"/>. Thread-safe.</summary>
+/// <param name="store">The node or the gateway.</param>
+/// <param name="time">The clock.</param>
+/// <param name="random">Creates tokens. Thread-safe if sessions run on several threads.</param>
+/// <param name="logger">The log.</param>
+internal sealed class Backend(IDiststore store, TimeProvider time, Random random, ILogger logger)
+{
+    /// <summary>The longest wait for a reply. After some 5 s, clients repeat a command themselves, and it could be done twice.</summary>
+    public static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(3);
+
+    /// <summary>The pause before an attempt is repeated.</summary>
+    public static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
+
+    private const string TooSlow = "no primary answered in time";
+
+    // No attempt begins later. A run that was never sent then ends in time to say that nothing was done.
+    private static readonly TimeSpan LastAttempt = MaxWait - TimeSpan.FromMilliseconds(250);
+
+    private static readonly byte[] NoFingerprint = new byte[32];
+
+    private int _sessions; // interlocked
+
+    /// <summary>The maximum length of a value, in bytes.</summary>
+    public required int MaxValueBytes { get; init; }
+
+    /// <summary>Whether clients may delete all keys of database 0.</summary>
+    public bool AllowsFlush { get; init; }
+
+    /// <summary>Ends the work in the background.</summary>
+    public CancellationToken Stopping { get; init; }
+
+    /// <summary>Limits the flushes in progress. A further one is refused.</summary>
+    public SemaphoreSlim Flushes { get; } = new(Databases.Count);
+
+    public IDiststore Store => store;
+
+    public TimeProvider Time => time;
+
+    public ILogger Logger => logger;
+
+    /// <summary>Returns the id of a new session.</summary>
+    public int NextId() => Interlocked.Increment(ref _sessions);
+
+    /// <summary>Sends a run to the primary. Repeats it under its token after a failover.</summary>
+    /// <param name="commands">At least one command.</param>
+    /// <param name="mayWrite">Whether one of them may write.</param>
+    /// <param name="unsettled">The token of an earlier run of this client that may still be on its way.</param>
+    public async Task<RunOutcome> RunAsync(Command[] commands, bool mayWrite, IdempotencyToken? unsettled = null)
+    {
+        long began = time.GetTimestamp();
+        using var attempts = new CancellationTokenSource(LastAttempt, time);
+
+        // An empty run uses up that token. Otherwise the earlier run could arrive later, and overwrite this one.
+        if (mayWrite && unsettled is not null)
+        {
+            Transaction empty = Transaction.OfRun([CommandEvaluator.Literal([])], unsettled, MaxValueBytes) with { IsRepeat = true };
+            if ((await SendAsync(empty, began, attempts.Token)).Result is null)
+            {
+                return new RunOutcome(null, Errors.NothingDone(TooSlow), unsettled);
+            }
+        }
+
+        RunOutcome outcome = await SendAsync(Transaction.OfRun(commands, mayWrite ? NewToken() : null, MaxValueBytes), began, attempts.Token);
+        return mayWrite ? outcome : outcome with { Unsettled = unsettled };
+    }
+
+    /// <summary>Reads a key.</summary>
+    public ValueTask<ReadResult> GetAsync(string key, bool isStrong)
+    {
+        ValueTask<ReadResult> read = store.GetAsync(key, OptionsOf(isStrong));
+        return read.IsCompletedSuccessfully ? read : WithinAsync(read, time.GetTimestamp(), new ReadResult(ReadOutcome.Unavailable, null, "", TooSlow));
+    }
+
+    /// <summary>Reads the first of many keys, at least one. A strong read returns them from one state.</summary>
+    public ValueTask<MultiGetResult> GetManyAsync(string[] keys, bool isStrong) => WithinAsync(
+        store.ReadManyAsync(new MultiGetRequest(keys, OptionsOf(isStrong))),
+        time.GetTimestamp(),
+        new MultiGetResult(new ReadResult(ReadOutcome.Unavailable, null, "", TooSlow), [], null));
+
+    /// <summary>Lists a page of keys for a command that <paramref name="began"/> at that timestamp.</summary>
+    public ValueTask<ListResult> ListAsync(ListQuery query, long began) =>
+        WithinAsync(store.ListAsync(query), began, new ListResult(false, [], null, default, "", TooSlow));
+
+    // The port for the newest values never reads a copy, so it keeps none.
+    private static ReadOptions OptionsOf(bool isStrong) => new(IsStrong: isStrong, NoStore: isStrong);
+
+    private async ValueTask<RunOutcome> SendAsync(Transaction run, long began, CancellationToken attempts)
+    {
+        while (true)
+        {
+            WriteResult result = await WithinAsync(store.WriteAsync(run, attempts), began, new WriteResult(WriteOutcome.Unknown, default, "", TooSlow));
+            if (result.Run is not null)
+            {
+                return new RunOutcome(result.Run);
+            }
+
+            run = run with { IsRepeat = run.IsRepeat || (run.IdempotencyToken is not null && result.Outcome == WriteOutcome.Unknown) };
+            if (result.Outcome == WriteOutcome.ConditionFailed || time.GetElapsedTime(began) + RetryPause >= LastAttempt)
+            {
+                string reason = result.Detail ?? "the primary does not know commands; upgrade it";
+                return run.IsRepeat ? new RunOutcome(null, Errors.Unknown(reason), run.IdempotencyToken) : new RunOutcome(null, Errors.NothingDone(reason));
+            }
+
+            await Task.Delay(RetryPause, time, CancellationToken.None);
+        }
+    }
+
+    private IdempotencyToken NewToken()
+    {
+        Span<byte> hash = stackalloc byte[32];
+        random.NextBytes(hash);
+        return new IdempotencyToken(InternalKeys.IdempotencyRecord(hash), NoFingerprint, MaxWait);
+    }
+
+    private async ValueTask<T> WithinAsync<T>(ValueTask<T> call, long began, T late)
+    {
+        if (call.IsCompleted)
+        {
+            return await call;
+        }
+
+        Task<T> result = call.AsTask();
+        TimeSpan left = MaxWait - time.GetElapsedTime(began);
+        await ((Task)result).WaitAsync(left > TimeSpan.Zero ? left : TimeSpan.Zero, time)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        return result.IsCompleted ? await result : late;
+    }
+}
+
+/// <summary>How a run has ended.</summary>
+/// <param name="Result">Its result, if the primary has answered.</param>
+/// <param name="Error">Otherwise the error. It begins with UNKNOWN if the run may take effect, and else with LOADING.</param>
+/// <param name="Unsettled">The token of a run that may still take effect. Pass it with the client's next run.</param>
+internal readonly record struct RunOutcome(RunResult? Result, string? Error = null, IdempotencyToken? Unsettled = null);

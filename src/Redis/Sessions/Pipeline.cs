@@ -1,0 +1,208 @@
+namespace Diststore.Redis;
+
+/// <summary>A command of a client that waits for its turn.</summary>
+/// <param name="Info">Its row in the table; null for an unknown command.</param>
+/// <param name="Command">The command, if it has to be evaluated.</param>
+/// <param name="Reply">Otherwise its reply, which is known already.</param>
+/// <param name="SizeBytes">Its approximate memory.</param>
+/// <param name="Kind">Where it runs.</param>
+/// <param name="IsStrong">Whether a read needs the newest values.</param>
+internal readonly record struct Step(
+    CommandInfo? Info, Command? Command, byte[]? Reply, int SizeBytes, CommandKind Kind = CommandKind.Session, bool IsStrong = false);
+
+/// <summary>
+/// Executes the commands of one client in their order. Reads use the entries that the port returns. A write goes to the primary in one run with
+/// all commands behind it. The next run waits for the answer; otherwise it could overtake the first. Not thread-safe.
+/// </summary>
+internal sealed class Pipeline(Backend backend, IClient client, RespWriter replies)
+{
+    /// <summary>The bytes of commands in one run, and of replies after which the caller has to send them.</summary>
+    public const int MaxBytes = 1 << 20;
+
+    /// <summary>The number of commands after which a connection gives way to others.</summary>
+    public const int MaxCommandsAtOnce = 100;
+
+    // Shorter replies need no reserved memory.
+    private const int FreeReplyBytes = 1024;
+
+    private readonly Queue<Step> _steps = new();
+    private IdempotencyToken? _unsettled;
+
+    /// <summary>
+    /// Whether the cluster has failed a command. All waiting ones then fail at once. Otherwise their waits would add up, and a write could
+    /// take effect long after its client has repeated it.
+    /// </summary>
+    public bool HasFailed { get; set; }
+
+    /// <summary>The number of waiting commands.</summary>
+    public int Count => _steps.Count;
+
+    /// <summary>Their approximate memory, in bytes.</summary>
+    public int SizeBytes { get; private set; }
+
+    /// <summary>Called with the versions of the keys of WATCH; with null if they are unknown.</summary>
+    public required Action<IEnumerable<KeyVersion>?> OnWatched { get; init; }
+
+    public void Add(in Step step)
+    {
+        _steps.Enqueue(step);
+        SizeBytes += step.SizeBytes;
+    }
+
+    /// <summary>Prepares for the next commands, after all waiting ones have their replies.</summary>
+    public void Rest()
+    {
+        HasFailed = false;
+        if (_steps.Capacity > MaxCommandsAtOnce * 2)
+        {
+            _steps.TrimExcess();
+        }
+    }
+
+    /// <summary>Executes the first command, and perhaps some behind it.</summary>
+    public ValueTask ExecuteAsync()
+    {
+        Step first = _steps.Peek();
+        if (first.Command is not { } command)
+        {
+            Finish(first.Reply);
+            return default;
+        }
+
+        return HasFailed || first.Kind != CommandKind.Read || command.Keys.Length > MultiGetRequest.MaxKeys ? new ValueTask(RunAsync(int.MaxValue))
+            : first.Info!.Name == "get" && (!first.IsStrong || _steps.Count == 1) ? GetAsync(command.Keys[0], first.IsStrong)
+            : new ValueTask(ReadAsync(first.IsStrong));
+    }
+
+    private async ValueTask GetAsync(string key, bool isStrong)
+    {
+        ReadResult read = await backend.GetAsync(key, isStrong);
+        if (MultiGetResult.IsKnown(read))
+        {
+            FinishGet(read.Entry?.Value, isForwarded: read.Forwarding != Forwarding.None);
+        }
+        else
+        {
+            HasFailed = true;
+            Finish(RespWriter.ErrorOf(Errors.NothingDone(read.Detail)));
+        }
+    }
+
+    // Strong reads that follow each other come from one state. Separate calls could be answered in another order.
+    private async Task ReadAsync(bool isStrong)
+    {
+        var keys = new List<string>();
+        foreach (Step step in _steps)
+        {
+            if (step.Kind != CommandKind.Read || step.IsStrong != isStrong || (keys.Count > 0 && keys.Count + step.Command!.Keys.Length > MaxCommandsAtOnce))
+            {
+                break;
+            }
+
+            keys.AddRange(step.Command!.Keys);
+        }
+
+        MultiGetResult read = await backend.GetManyAsync([.. keys], isStrong);
+        if (read.Read.Outcome != ReadOutcome.Found)
+        {
+            HasFailed = true;
+            Finish(RespWriter.ErrorOf(Errors.NothingDone(read.Read.Detail)));
+        }
+        else if (read.Entries.Count < _steps.Peek().Command!.Keys.Length)
+        {
+            await RunAsync(1); // the primary loads only the values that are needed
+        }
+        else
+        {
+            FinishReads(read.Entries, isForwarded: read.Read.Forwarding != Forwarding.None);
+        }
+    }
+
+    // The entries are those of the keys of the first commands, in their order.
+    private void FinishReads(IReadOnlyList<Entry?> entries, bool isForwarded)
+    {
+        (int next, long work) = (0, 0);
+        while (next < entries.Count && _steps.Peek() is { Command: { } command } step && next + command.Keys.Length <= entries.Count
+            && (next == 0 || replies.Length + work < MaxBytes))
+        {
+            if (step.Info!.Name == "get")
+            {
+                FinishGet(entries[next++]?.Value, isForwarded);
+                continue;
+            }
+
+            var states = new Dictionary<string, KeyState>(command.Keys.Length, StringComparer.Ordinal);
+            foreach (string key in command.Keys)
+            {
+                states[key] = entries[next++] is { } entry ? KeyState.Of(entry) : default;
+            }
+
+            var space = new KeySpace(states, now: default, backend.MaxValueBytes);
+            Finish(CommandEvaluator.Instance.Evaluate(command, space), isForwarded);
+            work += space.UsedBytes;
+        }
+    }
+
+    // Most commands end here. It copies the value once.
+    private void FinishGet(byte[]? value, bool isForwarded)
+    {
+        bool fits = CanHold(value?.Length ?? 0);
+        if (fits)
+        {
+            replies.BulkOrNull(value);
+        }
+
+        Finish(fits ? [] : RespWriter.ErrorOf(Errors.NoMemory), isForwarded);
+    }
+
+    private async Task RunAsync(int maxCommands)
+    {
+        var commands = new List<Command>();
+        (int bytes, int keys, bool mayWrite) = (0, 0, false);
+        foreach (Step step in _steps.Where(static step => step.Command is not null).Take(maxCommands))
+        {
+            (bytes, keys) = (bytes + step.SizeBytes, keys + step.Command!.KeyCount);
+            if (commands.Count > 0 && (bytes > MaxBytes || keys > MultiGetRequest.MaxKeys))
+            {
+                break;
+            }
+
+            commands.Add(step.Command);
+            mayWrite |= step.Kind == CommandKind.Write;
+        }
+
+        (RunResult? result, string? error, _unsettled) = HasFailed
+            ? new RunOutcome(null, Errors.EarlierFailed, _unsettled)
+            : await backend.RunAsync([.. commands], mayWrite, _unsettled);
+        HasFailed = result is null;
+        byte[]? failure = error is null ? null : RespWriter.ErrorOf(error);
+        for (int i = 0; i < (result?.Replies.Length ?? commands.Count);)
+        {
+            Step step = _steps.Peek();
+            byte[] reply = step.Reply ?? failure ?? result!.Replies[i] ?? RespWriter.ErrorOf(Errors.ReplyLost);
+            i += step.Command is null ? 0 : 1;
+            if (step is { Info.Name: "watch", Command.Keys: { } watched })
+            {
+                // Its keys come last, because the session adds nothing behind it.
+                OnWatched(reply is [(byte)'+', ..] ? result!.Versions.TakeLast(watched.Length) : null);
+            }
+
+            Finish(reply, isForwarded: true);
+        }
+    }
+
+    // Writes the reply of the first command, and removes it.
+    private void Finish(ReadOnlySpan<byte> reply, bool isForwarded = false)
+    {
+        Step step = _steps.Dequeue();
+        SizeBytes -= step.SizeBytes;
+        reply = CanHold(reply.Length) ? reply : RespWriter.ErrorOf(step.Kind == CommandKind.Write ? Errors.ReplyLost : Errors.NoMemory);
+        replies.Raw(reply);
+        if (step.Command is { } command)
+        {
+            client.OnCommand(step.Info!, command.Parts is null ? command.Keys : [.. command.Parts.SelectMany(static part => part.Keys)], reply, isForwarded);
+        }
+    }
+
+    private bool CanHold(int replyBytes) => replyBytes <= FreeReplyBytes || client.TryHoldReplies(replies.Length + replyBytes);
+}

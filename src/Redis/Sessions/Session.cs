@@ -1,0 +1,344 @@
+using System.Text;
+
+namespace Diststore.Redis;
+
+/// <summary>
+/// The state of one client: its database, its transaction and its watched keys. It checks each command and passes it to the
+/// <see cref="Pipeline"/>. Knows no sockets. Not thread-safe.
+/// </summary>
+internal sealed class Session
+{
+    private static readonly byte[] Queued = "+QUEUED\r\n"u8.ToArray();
+
+    private readonly Backend _backend;
+    private readonly IClient _client;
+    private readonly bool _readsCopies;
+    private readonly Pipeline _pipeline;
+    private readonly ServerCommands _server;
+    private readonly RespWriter _known = new(); // a reply that is known before those of earlier commands
+    private readonly Queue<Request> _requests = new();
+    private readonly Dictionary<string, LogPosition> _watched = new(StringComparer.Ordinal);
+    private int _requestBytes;
+    private int _watchedBytes;
+    private bool _isWatching; // WATCH is in the pipeline; what follows needs its result
+    private bool _hasWatchFailed;
+    private Multi? _multi;
+
+    /// <param name="backend">The cluster.</param>
+    /// <param name="client">The connection.</param>
+    /// <param name="readsCopies">Whether reads return what this machine has, and not the newest value.</param>
+    public Session(Backend backend, IClient client, bool readsCopies)
+    {
+        (_backend, _client, _readsCopies) = (backend, client, readsCopies);
+        _pipeline = new Pipeline(backend, client, Replies) { OnWatched = OnWatched };
+        _server = new ServerCommands(backend, client, _known);
+    }
+
+    /// <summary>The replies that are not sent yet. The connection sends and clears them.</summary>
+    public RespWriter Replies { get; } = new();
+
+    /// <summary>Whether a command waits for <see cref="ExecuteAsync"/>.</summary>
+    public bool HasCommands => _requests.Count + _pipeline.Count > 0;
+
+    /// <summary>Whether the connection ends after the waiting commands.</summary>
+    public bool IsClosing { get; private set; }
+
+    /// <summary>The approximate memory of the waiting commands, in bytes.</summary>
+    public int WaitingBytes => _requestBytes + _pipeline.SizeBytes;
+
+    /// <summary>The same with the open transaction and the watched keys.</summary>
+    public int HeldBytes => WaitingBytes + _watchedBytes + (_multi?.SizeBytes ?? 0);
+
+    public void Add(in Request request)
+    {
+        _requests.Enqueue(request);
+        _requestBytes += request.SizeBytes + Command.ArgumentOverheadBytes;
+    }
+
+    /// <summary>Executes at least one waiting command. Returns after a hundred, or when there are many replies.</summary>
+    public async ValueTask ExecuteAsync()
+    {
+        for (int i = 0; i < Pipeline.MaxCommandsAtOnce && HasCommands && (i == 0 || Replies.Length < Pipeline.MaxBytes); i++)
+        {
+            bool hadFailed = _pipeline.HasFailed;
+            if (Translate() is var (info, arguments))
+            {
+                await ScanAsync(info, arguments);
+                i = Pipeline.MaxCommandsAtOnce;
+            }
+            else if (_pipeline.Count > 0)
+            {
+                await _pipeline.ExecuteAsync();
+            }
+
+            if (_pipeline.HasFailed && !hadFailed)
+            {
+                _client.TakeArrivedCommands(); // they have waited too
+            }
+        }
+
+        if (!HasCommands)
+        {
+            _pipeline.Rest();
+            if (_requests.Capacity > Pipeline.MaxCommandsAtOnce * 2)
+            {
+                _requests.TrimExcess();
+            }
+        }
+    }
+
+    private async Task ScanAsync(CommandInfo info, byte[][] arguments)
+    {
+        int before = Replies.Length;
+        var scans = new KeyScans(_backend, _client, _server.Database, Replies);
+        if ((_pipeline.HasFailed ? Errors.EarlierFailed : await scans.ExecuteAsync(info.Name, arguments)) is { } error)
+        {
+            _pipeline.HasFailed = error.Split(' ')[0] is "LOADING" or "UNKNOWN";
+            Replies.Error(error);
+        }
+
+        string[] audited = info.Name == "flushdb" && _server.Database > 0 ? [Databases.PrefixOf(_server.Database)] : [];
+        _client.OnCommand(info, audited, Replies.Written.Span[before..], isForwarded: true);
+    }
+
+    // Moves requests to the pipeline, up to one that depends on the results of earlier ones. Returns a scan whose turn it is.
+    private (CommandInfo, byte[][])? Translate()
+    {
+        while (!_isWatching && _pipeline.SizeBytes < Pipeline.MaxBytes && _requests.TryPeek(out Request request))
+        {
+            CommandInfo? info = request.Error is null ? CommandTable.Find(request.Arguments[0]) : null;
+            if (_pipeline.Count > 0 && info is ({ Kind: CommandKind.Scan } or { Name: "auth" or "hello" or "reset" }))
+            {
+                break;
+            }
+
+            _requests.Dequeue();
+            _requestBytes -= request.SizeBytes + Command.ArgumentOverheadBytes;
+            string[] keys = [];
+            if ((FindError(request, info) ?? ReadKeys(info!, request.Arguments, out keys)) is { } error)
+            {
+                Refuse(request, info, keys, error);
+            }
+            else if (info!.Kind == CommandKind.Scan)
+            {
+                return (info, request.Arguments);
+            }
+            else if (info.Kind == CommandKind.Session)
+            {
+                ExecuteHere(info, request.Arguments);
+            }
+            else
+            {
+                AddCommand(info, request, keys);
+            }
+        }
+
+        return null;
+    }
+
+    private string? FindError(in Request request, CommandInfo? info) =>
+        info is null ? request.Error ?? Errors.UnknownCommand(request.Arguments)
+        : !info.Takes(request.Arguments.Length) ? Errors.Arity(info.Name)
+        : _client.Rights == Rights.None && info.Name is not ("auth" or "hello" or "quit" or "reset") ? "NOAUTH Authentication required."
+        : _client.Rights < Rights.Write && info.Writes ? $"NOPERM this token has no permissions to run the '{info.Name}' command"
+        : _multi is not null && info is ({ Kind: CommandKind.Scan } or { Name: "auth" or "hello" or "select" or "save" or "shutdown" })
+            ? "ERR Command not allowed inside a transaction"
+        : info.CountKeys(request.Arguments.Length) + (info.Name == "watch" || _multi is not null ? _watched.Count + (_multi?.KeyCount ?? 0) : 0)
+            > Command.MaxKeys ? $"ERR a command or a transaction may have at most {Command.MaxKeys} keys"
+        : _multi?.SizeBytes + request.SizeBytes > Command.MaxBytes && info.Name is not ("exec" or "discard" or "reset" or "quit")
+            ? "ERR a transaction may have at most 4 MiB"
+        : null;
+
+    private string? ReadKeys(CommandInfo info, byte[][] arguments, out string[] keys)
+    {
+        keys = info.LastKey == 0 ? [] : new string[info.CountKeys(arguments.Length)];
+        int? other = null;
+        if (info.Name == "copy")
+        {
+            _ = KeyCommands.ReadCopyOptions(arguments, out other, out _); // the primary reports an error
+        }
+
+        for (int i = 0; i < keys.Length; i++)
+        {
+            string? key = Databases.ToStored(i == 1 ? other ?? _server.Database : _server.Database, arguments[1 + (i * info.KeyStep)]);
+            if (key is null || !key.StartsWith(_client.Prefix, StringComparison.Ordinal))
+            {
+                keys = key is null ? [] : [key];
+                return key is null
+                    ? $"ERR the key is longer than {KeyRules.MaxBytes} bytes as it is stored, with the prefix of its database and with escaped bytes"
+                    : $"NOPERM this token is only for keys that begin with '{_client.Prefix}', and this key is stored as '{key}'";
+            }
+
+            keys[i] = key;
+        }
+
+        return null;
+    }
+
+    private void Refuse(in Request request, CommandInfo? info, string[] keys, string error)
+    {
+        if (_multi is not null && info?.Name == "exec")
+        {
+            error = $"EXECABORT Transaction discarded because of: {error}";
+            EndTransaction();
+        }
+
+        byte[] reply = RespWriter.ErrorOf(error);
+        _multi?.Abort();
+        AddReply(info, reply);
+        if (info is not null)
+        {
+            _client.OnCommand(info, keys, reply);
+        }
+
+        // A web page can make a browser send a request whose body has commands.
+        if (request.ErrorCloses || (request.Arguments is [byte[] name, ..] && Call.Option(name) is "POST" or "HOST:"))
+        {
+            Close();
+        }
+    }
+
+    private void AddCommand(CommandInfo info, in Request request, string[] keys)
+    {
+        byte[][] arguments = request.Arguments;
+        bool readsValues = info.ReadsValues
+            || (info.Name == "set" && arguments.Length > 3 && arguments.Skip(3).Any(static option => Ascii.EqualsIgnoreCase(option, "GET"u8)));
+        var command = new Command(arguments, keys, readsValues, _known.Protocol);
+        int bytes = request.SizeBytes;
+        foreach (string key in keys)
+        {
+            bytes += Entry.OverheadBytes + (2 * key.Length);
+        }
+
+        if (_multi is null)
+        {
+            _isWatching = info.Name == "watch";
+            _pipeline.Add(new Step(info, command, null, bytes, info.Kind, IsStrong: !_readsCopies || _watched.Count > 0));
+        }
+        else if (info.Name == "watch")
+        {
+            AddReply(info, RespWriter.ErrorOf("ERR WATCH inside MULTI is not allowed"));
+        }
+        else
+        {
+            _multi.Add(command, bytes, info.Kind);
+            AddReply(info, Queued);
+        }
+    }
+
+    private void ExecuteHere(CommandInfo info, byte[][] arguments)
+    {
+        switch (info.Name, _multi)
+        {
+            case ("exec", { IsAborted: false } multi):
+                AddTransaction(info, multi);
+                return;
+            case ("exec", not null):
+                _known.Error("EXECABORT Transaction discarded because of previous errors.");
+                EndTransaction();
+                break;
+            case ("multi", not null):
+                _known.Error("ERR MULTI calls can not be nested");
+                break;
+            case ("exec" or "discard", null):
+                _known.Error($"ERR {info.Name.ToUpperInvariant()} without MULTI");
+                break;
+            case ("multi", null):
+                _multi = new Multi();
+                _known.Ok();
+                break;
+            case ("discard", not null) or ("unwatch", null):
+                EndTransaction();
+                _known.Ok();
+                break;
+            case ("quit", _):
+                _known.Ok();
+                Close();
+                break;
+            case ("reset", _):
+                EndTransaction();
+                _server.Execute(info.Name, arguments);
+                break;
+            case (_, { } multi):
+                _server.Execute(info.Name, arguments);
+                int bytes = _known.Length + Entry.OverheadBytes;
+                multi.Add(CommandEvaluator.Literal(_known.Take()), bytes, CommandKind.Session);
+                _known.Raw(Queued);
+                break;
+            default:
+                _server.Execute(info.Name, arguments);
+                break;
+        }
+
+        Replies.Protocol = _known.Protocol;
+        _client.OnCommand(info, [], _known.Written.Span);
+        AddReply(info, _known.Take());
+    }
+
+    private void AddTransaction(CommandInfo exec, Multi multi)
+    {
+        // Without the versions of the watched keys, they must count as changed.
+        if (_hasWatchFailed)
+        {
+            _known.NullArray();
+            AddReply(exec, _known.Take());
+        }
+        else
+        {
+            var command = new Command(["EXEC"u8.ToArray()], [.. _watched.Keys], false, _known.Protocol, [.. multi.Parts], [.. _watched.Values]);
+            _pipeline.Add(new Step(exec, command, null, multi.SizeBytes + _watchedBytes + Entry.OverheadBytes, multi.Kind));
+        }
+
+        EndTransaction();
+    }
+
+    private void AddReply(CommandInfo? info, byte[] reply) => _pipeline.Add(new Step(info, null, reply, reply.Length + Command.ArgumentOverheadBytes));
+
+    private void OnWatched(IEnumerable<KeyVersion>? versions)
+    {
+        _isWatching = false;
+        _hasWatchFailed |= versions is null;
+        foreach ((string key, LogPosition version) in versions ?? [])
+        {
+            _watchedBytes += _watched.TryAdd(key, version) ? Entry.OverheadBytes + (2 * key.Length) : 0;
+        }
+    }
+
+    private void EndTransaction()
+    {
+        _watched.Clear();
+        _watched.TrimExcess();
+        (_multi, _watchedBytes, _hasWatchFailed) = (null, 0, false);
+    }
+
+    private void Close()
+    {
+        _requests.Clear();
+        (_requestBytes, IsClosing) = (0, true);
+    }
+
+    // The commands since MULTI. After an error it keeps none.
+    private sealed class Multi
+    {
+        public List<Command> Parts { get; private set; } = [];
+
+        public int SizeBytes { get; private set; }
+
+        public int KeyCount { get; private set; }
+
+        public CommandKind Kind { get; private set; } = CommandKind.ReadAtPrimary;
+
+        public bool IsAborted { get; private set; }
+
+        public void Add(Command part, int bytes, CommandKind kind)
+        {
+            if (!IsAborted)
+            {
+                Parts.Add(part);
+                (SizeBytes, KeyCount, Kind) = (SizeBytes + bytes, KeyCount + part.Keys.Length, kind == CommandKind.Write ? kind : Kind);
+            }
+        }
+
+        public void Abort() => (Parts, SizeBytes, KeyCount, IsAborted) = ([], 0, 0, true);
+    }
+}

@@ -1,0 +1,60 @@
+using System.Text;
+using Diststore.Redis;
+
+namespace Diststore.Fuzz;
+
+/// <summary>The reader of the Redis protocol, and the commands behind it.</summary>
+internal static class RedisTargets
+{
+    private const int MaxValueBytes = 256;
+
+    /// <summary>The bytes of a connection. They give the same commands however they are split, and no command throws.</summary>
+    public static bool ParseCommands(byte[] input)
+    {
+        List<Redis.Request> whole = Read([input]), pieces = Read(input.Chunk(3));
+        Assert.Equal(whole.Select(Describe), pieces.Select(Describe));
+        var states = new Dictionary<string, KeyState>();
+        var space = new KeySpace(states, DateTimeOffset.UnixEpoch.AddYears(50), MaxValueBytes);
+        foreach (byte[][] arguments in whole.Where(static request => request.Error is null).Select(static request => request.Arguments))
+        {
+            if (CommandTable.Find(arguments[0]) is { Evaluate: not null } info && info.Takes(arguments.Length))
+            {
+                string[] keys = [.. Enumerable.Range(0, info.CountKeys(arguments.Length)).Select(i => Store(arguments[1 + (i * info.KeyStep)]))];
+                byte[] reply = CommandEvaluator.Instance.Evaluate(new Command(arguments, keys), space);
+                Assert.False(Encoding.Latin1.GetString(reply).StartsWith($"-{CommandEvaluator.InternalError}", StringComparison.Ordinal));
+            }
+        }
+
+        return whole.Count > 0 && whole.All(static request => request.Error is null);
+
+        string Store(byte[] key)
+        {
+            string? stored = Databases.ToStored(0, key);
+            Assert.True(stored is null || (KeyRules.FindError(stored) is null && Databases.FromStored(0, stored).SequenceEqual(key)), stored);
+            _ = Glob.Matches(key.AsSpan(0, Math.Min(key.Length, Glob.MaxBytes)), "a[b]c"u8);
+            states.TryAdd(stored ?? "", default);
+            return stored ?? "";
+        }
+    }
+
+    private static string Describe(Redis.Request request) => request.Error ?? string.Join(' ', request.Arguments.Select(Convert.ToHexString));
+
+    private static List<Redis.Request> Read(IEnumerable<byte[]> pieces)
+    {
+        var reader = new RespReader(MaxValueBytes, static _ => true) { IsTrusted = true };
+        var requests = new List<Redis.Request>();
+        foreach (byte[] piece in pieces)
+        {
+            for (ReadOnlySpan<byte> rest = piece; reader.Read(ref rest) is { } request;)
+            {
+                requests.Add(request);
+                if (request is { Error: not null, ErrorCloses: true })
+                {
+                    return requests;
+                }
+            }
+        }
+
+        return requests;
+    }
+}

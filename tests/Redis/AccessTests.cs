@@ -1,0 +1,132 @@
+using System.Net.Security;
+using System.Security.Cryptography.X509Certificates;
+using Diststore.Cli;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace Diststore.Redis.Tests;
+
+/// <summary>Tokens, the audit log, TLS and browsers.</summary>
+public sealed class AccessTests : IDisposable
+{
+    private const int Served = 1030; // event ids of the log
+    private const int Refused = 1031;
+
+    private readonly TokenFileFolder _tokens = new(
+        TokenFileFolder.Line("reader", "read", "r"), TokenFileFolder.Line("shop", "write", "s") + " shop/", TokenFileFolder.Line("root", "admin", "a"));
+
+    public void Dispose() => _tokens.Dispose();
+
+    [Fact]
+    public async Task A_token_gives_its_role_and_its_prefix()
+    {
+        await using TestServer server = await StartAsync();
+        using Wire client = await server.ConnectAsync();
+
+        Assert.Equal(["-NOAUTH", "-NOAUTH", "-WRONGPASS", "-WRONGPASS"], await CodesAsync(client, "GET a", "HELLO 3", "AUTH x", "AUTH reader a"));
+        Assert.Equal(["+OK", "+OK", "+OK"], await CodesAsync(client, "AUTH default a", "SET other 1", "SET shop/a 1"));
+        Assert.Equal(["+OK", "1", "-NOPERM", "-NOPERM"], await CodesAsync(client, "AUTH r", "GET other", "SET other 2", "FLUSHDB"));
+        Assert.StartsWith("%[server redis version 7.4.0 proto :3", await client.AskAsync("HELLO 3 AUTH shop s"), StringComparison.Ordinal);
+        Assert.Equal(
+            ["1", "-NOPERM", "-NOPERM", "-NOPERM", "[shop/a]", ":1", "-NOPERM"],
+            await CodesAsync(client, "GET shop/a", "MGET shop/a other", "RENAME shop/a b", "COPY shop/a shop/b DB 1", "KEYS *", "DBSIZE", "FLUSHALL"));
+        Assert.Equal("[0 [shop/a]]", await client.AskAsync("SCAN 0"));
+        Assert.Equal(["+OK", "-NOPERM", "-EXECABORT", "+RESET", "-NOAUTH"], await CodesAsync(client, "MULTI", "DEL other", "EXEC", "RESET", "GET shop/a"));
+
+        Assert.Contains("token=- address=127.0.0.1 method=REDIS route=GET key=- outcome=NOAUTH", server.Log.AllOf(Refused)[0], StringComparison.Ordinal);
+        Assert.Contains("token=root address=127.0.0.1 method=REDIS route=SET key=shop/a outcome=OK", server.Log.AllOf(Served));
+        ProcessActivity activity = server.Services.GetRequiredService<IRequestActivity>().Read(ActivityDetail.Clients | ActivityDetail.Keys);
+        Assert.Contains(activity.Clients, static one => one is { Token: "root", Rates.Writes: > 0 });
+        Assert.Contains(activity.Keys, static key => key.Key == "other");
+    }
+
+    [Fact]
+    public async Task Only_the_connections_of_a_revoked_token_are_closed()
+    {
+        TokensFile file = TokensFile.Open(_tokens.File);
+        await using TestServer server = await TestServer.StartAsync(options => options.TokensFile = file);
+        using Wire revoked = await server.ConnectAsync(), other = await server.ConnectAsync();
+        await Task.WhenAll(revoked.AskAsync("AUTH s"), other.SendAsync("AUTH s", "AUTH r"));
+
+        _tokens.Replace(TokenFileFolder.Line("reader", "read", "r"));
+        var time = new TestTime();
+        file.Reload(time);
+        time.AdvanceSeconds(1);
+        file.Reload(time);
+
+        Assert.Null(await revoked.ReadAsync());
+        Assert.Equal("+PONG", await other.AskAsync("PING"));
+    }
+
+    [Fact]
+    public async Task Before_it_authenticates_a_client_cannot_send_much()
+    {
+        await using TestServer server = await StartAsync();
+        using Wire stranger = await server.ConnectAsync(), known = await server.ConnectAsync();
+        await stranger.WriteAsync("*3\r\n$3\r\nSET\r\n$1\r\na\r\n$100000\r\n");
+
+        Assert.Equal("-ERR Protocol error: unauthenticated bulk length", await stranger.ReadAsync());
+        Assert.Null(await stranger.ReadAsync());
+        Assert.Equal(["+OK", "+OK"], await known.SendAsync("AUTH a", $"SET a {new string('x', 100_000)}"));
+    }
+
+    [Theory]
+    [InlineData("POST / HTTP/1.1\r\nHost: localhost\r\n\r\n")]
+    [InlineData("GET / HTTP/1.1\r\n\r\n")]
+    [InlineData("*1\r\n$5\r\nHost:\r\n")]
+    [InlineData("ECHO \"a\r\n")]
+    public async Task The_request_of_a_browser_ends_the_connection_before_its_body(string start)
+    {
+        await using TestServer server = await TestServer.StartAsync(allowsFlush: true);
+        using Wire client = await server.ConnectAsync();
+        await client.WriteAsync("SET 'a b' \"\\x41\\n\"\nGET \"a b\"\r\n");
+        Assert.Equal(("+OK", "A\n"), (await client.ReadAsync(), await client.ReadAsync()));
+
+        await client.WriteAsync($"{start}FLUSHALL\r\n");
+
+        Assert.StartsWith("-ERR ", await client.ReadAsync(), StringComparison.Ordinal);
+        Assert.Null(await client.ReadAsync());
+        Assert.Single(await server.KeysAsync());
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_port_has_the_TLS_of_HTTPS(bool isStrict)
+    {
+        using TrialAuthority authority = CertificateFolder.NewAuthority();
+        using var folder = new CertificateFolder(authority);
+        await using TestServer server = await TestServer.StartAsync(certificates: folder.Open(checksPeers: isStrict), requiresTls: isStrict);
+        using X509Certificate2 own = CertificateFolder.WithKey(CertificateFolder.Issue(authority));
+        using X509Certificate2 expected = X509Certificate2.CreateFromPem(File.ReadAllText(folder.Certificate.Path));
+        using Wire plain = await server.ConnectAsync();
+
+        Assert.StartsWith(isStrict ? "-ERR this port requires TLS" : "+PONG", await plain.AskAsync("PING"), StringComparison.Ordinal);
+        Assert.Equal("+PONG", await PingAsync([own]));
+        Assert.Equal(isStrict ? null : "+PONG", await PingAsync([]));
+
+        async Task<string?> PingAsync(X509CertificateCollection certificates)
+        {
+            using Wire client = await server.ConnectAsync();
+            try
+            {
+                await client.BeginTlsAsync(new SslClientAuthenticationOptions
+                {
+                    TargetHost = "localhost",
+                    ClientCertificates = certificates,
+                    RemoteCertificateValidationCallback = (_, certificate, _, _) => expected.Equals(certificate),
+                });
+                return await client.AskAsync("PING");
+            }
+            catch (IOException)
+            {
+                return null;
+            }
+        }
+    }
+
+    private static async Task<IEnumerable<string>> CodesAsync(Wire client, params string[] commands) =>
+        (await client.SendAsync(commands)).Select(static reply => reply.Split(' ')[0]);
+
+    private Task<TestServer> StartAsync() =>
+        TestServer.StartAsync(options => (options.TokensFile, options.AuditsWrites) = (TokensFile.Open(_tokens.File), true));
+}

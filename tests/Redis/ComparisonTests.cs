@@ -1,0 +1,79 @@
+using System.Diagnostics;
+using System.Net;
+using System.Net.Sockets;
+
+namespace Diststore.Redis.Tests;
+
+/// <summary>Sends random pipelines, valid and invalid, to a node and to a real Redis. Every reply must be the same.</summary>
+public sealed class ComparisonTests
+{
+    private const string Server = "/usr/bin/redis-server";
+
+    // K is a key, V a value, N a number, T a time that is far away or past, and a word in lower case an option that may be missing.
+    private static readonly string[] Forms =
+    [
+        "GET K", "GET K", "MGET K K K", "STRLEN K", "GETRANGE K N N", "EXISTS K K", "TOUCH K", "TYPE K", "PEXPIRETIME K", "EXPIRETIME K",
+        "SET K V", "SET K V", "SET K N nx xx get keepttl", "SET K V get EXAT T keepttl", "SET K V PXAT T000 nx", "SET K V EX", "SETNX K V", "GETSET K V",
+        "GETDEL K", "GETEX K persist", "GETEX K EXAT T persist", "MSET K V K V", "MSETNX K V K V", "MSET K V K V v", "APPEND K V", "SETRANGE K O V",
+        "INCR K", "DECR K", "INCRBY K N", "DECRBY K N", "SETEX K -1 V", "DEL K K", "UNLINK K", "RENAME K K", "RENAMENX K K", "COPY K K replace",
+        "COPY K K DB 1 replace", "EXPIREAT K T nx xx gt lt", "PEXPIREAT K T000 gt", "EXPIRE K -5", "PERSIST K", "PING v", "ECHO V", "GET", "NOSUCH N",
+        "GETBIT K N", "SETBIT K O N", "LCS K K len idx withmatchlen", "LCS K K IDX MINMATCHLEN N",
+        "MULTI", "EXEC", "EXEC", "EXEC", "DISCARD", "WATCH K", "UNWATCH",
+    ];
+
+    [SkippableTheory]
+    [InlineData(2, false)]
+    [InlineData(3, true)]
+    public async Task Random_commands_get_the_replies_of_Redis(int protocol, bool readsCopies)
+    {
+        Skip.IfNot(File.Exists(Server), "redis-server is not installed");
+        using var folder = new TempDirectory();
+        int port = FreePort();
+        using Process process = Process.Start(new ProcessStartInfo(
+            Server, ["--bind", "127.0.0.1", "--port", $"{port}", "--save", "", "--dir", folder.Path, "--logfile", "log"]))!;
+        try
+        {
+            await Eventually.TrueAsync(() => File.Exists(folder["log"]) && File.ReadAllText(folder["log"]).Contains("Ready", StringComparison.Ordinal));
+            await using TestServer server = await TestServer.StartAsync();
+            using Wire ours = await server.ConnectAsync(readsCopies), theirs = await Wire.ConnectAsync(port);
+            await Task.WhenAll(ours.AskAsync($"HELLO {protocol}"), theirs.AskAsync($"HELLO {protocol}"));
+            var random = new Random(protocol);
+            var history = new List<string>();
+            while (history.Count < 10_000)
+            {
+                string[] commands = [.. Enumerable.Range(0, random.Next(1, 12)).Select(_ => Draw(random))];
+                foreach ((string command, string expected, string actual) in commands.Zip(await theirs.SendAsync(commands), await ours.SendAsync(commands)))
+                {
+                    history.Add($"{command} -> {expected}");
+                    Assert.True(expected == actual, expected == actual ? null : $"{string.Join('\n', history.TakeLast(15))}\nbut: {actual}");
+                }
+            }
+        }
+        finally
+        {
+            process.Kill();
+        }
+    }
+
+    private static int FreePort()
+    {
+        using var listener = new TcpListener(IPAddress.Loopback, 0);
+        listener.Start();
+        return ((IPEndPoint)listener.LocalEndpoint).Port;
+    }
+
+    private static string Draw(Random random)
+    {
+        return string.Join(' ', Pick(Forms).Split(' ').Where(word => !char.IsLower(word[0]) || random.Next(3) == 0).Select(word => word switch
+        {
+            "K" => Pick("a", "b", "c", "", "\u00ff\0", "redis/1/a"),
+            "V" => Pick("", "x", "hello", "7", "-1", "07", "\r\n\u0080"),
+            "N" => Pick("0", "1", "-1", "3", "-4", "x", "+1", "9223372036854775807", "-9223372036854775808"),
+            "O" => Pick("0", "2", "9", "-1", "x"),
+            "T" or "T000" => Pick("4000000000", "4000000001", "3999999999", "0", "x") + word[1..],
+            _ => word,
+        }));
+
+        string Pick(params string[] words) => words[random.Next(words.Length)];
+    }
+}

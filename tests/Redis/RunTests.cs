@@ -1,0 +1,134 @@
+namespace Diststore.Redis.Tests;
+
+/// <summary>How commands reach the primary, and what a client learns if that fails.</summary>
+public sealed class RunTests
+{
+    [Fact]
+    public async Task A_pipeline_is_one_run_with_one_entry_for_each_key()
+    {
+        var runs = new List<WriteResult>();
+        await using TestServer server = await StartAsync(async (node, run) =>
+        {
+            runs.Add(await node.WriteAsync(run));
+            return runs[^1];
+        });
+        using Wire client = await server.ConnectAsync();
+
+        string[] replies = await client.SendAsync([.. Enumerable.Repeat("INCR n", 100), "MULTI", "APPEND n x", "INCR n", "EXEC", "GET n"]);
+
+        Assert.Equal([":100", "+OK", "+QUEUED", "+QUEUED", "[:4 -ERR value is not an integer or out of range]", "100x"], replies[99..]);
+        Assert.Equal(1, Assert.Single(runs).Version.Sequence);
+    }
+
+    [Theory]
+    [InlineData(10, "x")]
+    [InlineData(5000, "-ERR done, but the reply was lost")]
+    public async Task A_run_whose_answer_was_lost_is_repeated_and_counts_once(int valueBytes, string expected)
+    {
+        await using TestServer server = await StartAsync(static async (node, run) =>
+            await node.WriteAsync(run) is var result && run.IsRepeat ? result : new WriteResult(WriteOutcome.Unknown, default, ""));
+        await server.Node.WriteAsync(new Write("value", [.. Enumerable.Repeat((byte)'x', valueBytes)]));
+        using Wire client = await server.ConnectAsync();
+
+        Assert.StartsWith(expected, (await client.SendAsync("INCR n", "GET value"))[1], StringComparison.Ordinal);
+        Assert.Equal("1", await client.AskAsync("GET n"));
+    }
+
+    [Fact]
+    public async Task An_attempt_that_arrives_after_its_repeat_does_nothing()
+    {
+        Transaction? late = null;
+        await using TestServer server = await StartAsync(async (node, run) =>
+            run.IsRepeat ? await node.WriteAsync(run) : new WriteResult(WriteOutcome.Unknown, default, (late = run).ToString()));
+        await server.Node.WriteAsync(new Write("lock", [1]));
+        using Wire client = await server.ConnectAsync();
+        Assert.Equal(":0", await client.AskAsync("SETNX lock mine"));
+        await server.Node.WriteAsync(new Write("lock", null));
+
+        Assert.True((await server.Node.WriteAsync(late!)).IsReplay);
+        Assert.Empty(await server.KeysAsync());
+    }
+
+    [Fact, Trait("Category", "long")]
+    public async Task A_write_with_an_unknown_outcome_cannot_overwrite_the_next_one()
+    {
+        Transaction? late = null;
+        await using TestServer server = await StartAsync((node, run) =>
+            (late ??= run) == run ? new TaskCompletionSource<WriteResult>().Task : node.WriteAsync(run).AsTask());
+        using Wire client = await server.ConnectAsync();
+        Assert.StartsWith("-UNKNOWN", await client.AskAsync("SET a old"), StringComparison.Ordinal);
+        Assert.Equal(":-2", await client.AskAsync("TTL a"));
+        Assert.Equal("+OK", await client.AskAsync("SET a new"));
+
+        await server.Node.WriteAsync(late!);
+
+        Assert.Equal("new", await client.AskAsync("GET a"));
+    }
+
+    [Fact]
+    public async Task After_a_failure_the_waiting_commands_fail_at_once_and_later_ones_run()
+    {
+        int runs = 0;
+        await using TestServer server = await StartAsync(async (node, run) => await node.WriteAsync(++runs == 1 ? run with { Commands = null } : run));
+        using Wire client = await server.ConnectAsync();
+
+        string[] replies = await client.SendAsync("SET a 1", "DBSIZE", "GET a", "PING", "SET b 1");
+
+        Assert.Equal(["-LOADING", "-LOADING", "-LOADING", "+PONG", "-LOADING"], replies.Select(static reply => reply.Split(' ')[0]));
+        Assert.Equal(1, runs);
+        Assert.Equal("+OK", await client.AskAsync("SET b 1"));
+    }
+
+    [Theory, Trait("Category", "long")]
+    [InlineData(false, "-LOADING nothing was done: no master")]
+    [InlineData(true, "-UNKNOWN the write may have taken effect")]
+    public async Task Without_a_primary_the_client_learns_whether_anything_was_done(bool hangs, string expected)
+    {
+        await using TestServer server = await StartAsync((_, _) => hangs
+            ? new TaskCompletionSource<WriteResult>().Task
+            : Task.FromResult(new WriteResult(WriteOutcome.Unavailable, default, "", "no master")));
+        using Wire client = await server.ConnectAsync();
+
+        Assert.StartsWith(expected, await client.AskAsync("INCR n"), StringComparison.Ordinal);
+        Assert.Equal(["+OK", "+QUEUED", "*-1"], (await client.SendAsync("WATCH n", "MULTI", "INCR n", "EXEC"))[1..]);
+    }
+
+    [Fact]
+    public async Task A_node_that_does_not_know_commands_refuses_a_run()
+    {
+        await using TestServer server = await StartAsync(static async (node, run) => await node.WriteAsync(run with { Commands = null }));
+        using Wire client = await server.ConnectAsync();
+
+        Assert.Contains("does not know commands", await client.AskAsync("SET a 1"), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_watched_key_that_was_set_and_deleted_prevents_the_transaction()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await server.ConnectAsync(), other = await server.ConnectAsync();
+        await client.AskAsync("WATCH a");
+        await other.AskAsync("SET a 1");
+        await other.AskAsync("DEL a");
+
+        Assert.Equal("*-1", (await client.SendAsync("MULTI", "SET b 1", "EXEC"))[^1]);
+        Assert.Equal("[+OK]", (await client.SendAsync("WATCH a", "MULTI", "SET b 1", "EXEC"))[^1]);
+    }
+
+    [Fact]
+    public async Task At_nine_tenths_of_the_quota_only_other_clients_can_store_more()
+    {
+        await using TestServer server = await TestServer.StartAsync(settings: static usual => usual with { DataMaxBytes = 100_000 });
+        using Wire client = await server.ConnectAsync();
+        Assert.Equal("+OK", await client.AskAsync($"SET cache {new string('x', 91_000)}"));
+
+        Assert.StartsWith("-OOM ", await client.AskAsync("SET more 1"), StringComparison.Ordinal);
+        Assert.StartsWith("-EXECABORT ", (await client.SendAsync("MULTI", "DEL cache", "INCR n", "EXEC"))[^1], StringComparison.Ordinal);
+        Assert.True((await server.Node.WriteAsync(new Write("configuration", [1]))).IsAcknowledged);
+        Assert.Equal(":1", await client.AskAsync("DEL cache"));
+        Assert.Equal("+OK", await client.AskAsync("SET more 1"));
+    }
+
+    private static Task<TestServer> StartAsync(Func<Node, Transaction, Task<WriteResult>> write) =>
+        TestServer.StartAsync(store: node => new SlowStore(node) { OnWrite = run => write(node, run) });
+}

@@ -1,0 +1,31 @@
+namespace Diststore.Redis.Tests;
+
+/// <summary>A node whose listings can be held back, and whose answers to writes can be replaced.</summary>
+internal sealed class SlowStore(Node node) : IDiststore
+{
+    public Func<ListQuery, Task?>? BeforeList { get; init; }
+
+    public Func<Transaction, Task<WriteResult>>? OnWrite { get; init; }
+
+    public async ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellation = default)
+    {
+        await (BeforeList?.Invoke(query) ?? Task.CompletedTask);
+        return await node.ListAsync(query, cancellation);
+    }
+
+    public ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellation = default) =>
+        OnWrite is null ? node.WriteAsync(transaction, cancellation) : new(OnWrite(transaction));
+
+    public ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellation = default) =>
+        node.GetAsync(key, options, cancellation);
+
+    public ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellation = default) => node.ReadManyAsync(query, cancellation);
+
+    public ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete asked, CancellationToken cancellation = default) => node.DeleteAsync(asked, cancellation);
+
+    public ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellation = default) =>
+        node.ReadChangesAsync(query, cancellation);
+
+    public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellation = default) =>
+        node.GetInvalidationsAsync(request, cancellation);
+}

@@ -1,0 +1,184 @@
+using System.Globalization;
+using System.Text;
+using Diststore.Redis;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Diststore.Simulation;
+
+/// <summary>
+/// Clients that send pipelines and transactions to sessions of the Redis protocol, and never repeat one. Each pipeline counts as one
+/// operation on a number, so the checker finds a run that was reordered, split or done twice. A new key is used every few seconds.
+/// </summary>
+internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, History history)
+{
+    private const int MaxAmount = 9999;
+    private const int MaxPauseMilliseconds = 150;
+
+    private static readonly TimeSpan KeyLifetime = TimeSpan.FromSeconds(3);
+
+    private long _values;
+
+    public bool IsStopped { get; set; }
+
+    /// <summary>Pipelines that have written.</summary>
+    public int Runs { get; private set; }
+
+    /// <summary>Transactions that were done, and those that WATCH has prevented.</summary>
+    public (int Done, int Prevented) Transactions { get; private set; }
+
+    public void Start(int number)
+    {
+        var scheduler = new SimScheduler(pump, $"redis-{number}", 260 + number);
+        var clock = new SimClock(pump, scheduler, 1, TimeSpan.Zero);
+        scheduler.Post(async () =>
+        {
+            while (!IsStopped)
+            {
+                await Task.Delay(TimeSpan.FromMilliseconds(pump.Random.Next(1, MaxPauseMilliseconds)), clock);
+                if (nodes.Where(static node => node.IsResponsive).ToList() is not { Count: > 0 } candidates)
+                {
+                    continue;
+                }
+
+                var backend = new Backend(pump.Pick(candidates).Node!, clock, pump.Random, NullLogger.Instance) { MaxValueBytes = 1 << 20 };
+                string key = $"number-{pump.Now / KeyLifetime.Ticks}";
+                int kind = pump.Random.Next(10);
+                var session = new Session(backend, new Client(), readsCopies: kind >= 2);
+                await (kind switch
+                {
+                    < 2 => ReadAsync(session, key),
+                    < 5 => AddAsync(session, key),
+                    < 6 => ReplaceAsync(session, key),
+                    < 7 => ExpireAsync(session, $"expiring-{number}"),
+                    _ => WatchAsync(session, key),
+                });
+            }
+        });
+    }
+
+    private static long NumberOf(string reply) => reply.Length == 0 ? 0 : long.Parse(reply.TrimStart(':'), CultureInfo.InvariantCulture);
+
+    // Returns the lines of the replies without the lengths of values; an empty one for a missing value.
+    private static async Task<string[]> SendAsync(Session session, params string[] commands)
+    {
+        foreach (string command in commands)
+        {
+            session.Add(new Request([.. command.Split(' ').Select(Encoding.ASCII.GetBytes)], command.Length));
+        }
+
+        while (session.HasCommands)
+        {
+            await session.ExecuteAsync();
+        }
+
+        IEnumerable<string> lines = Encoding.ASCII.GetString(session.Replies.Take()).Split("\r\n", StringSplitOptions.RemoveEmptyEntries);
+        return [.. lines.Where(static line => line == "$-1" || line[0] != '$').Select(static line => line == "$-1" ? "" : line)];
+    }
+
+    private async Task ReadAsync(Session session, string key)
+    {
+        long began = pump.Now;
+        string[] replies = await SendAsync(session, [.. Enumerable.Repeat($"GET {key}", pump.Random.Next(1, 3))]);
+        if (IsAnswered(replies))
+        {
+            pump.Require(replies[0] == replies[^1], $"reads of one pipeline differ: {string.Join(' ', replies)}");
+            history.Add(key, new Operation(OperationKind.Read, NumberOf(replies[0]), 0, OperationOutcome.Existed, began, pump.Now));
+        }
+    }
+
+    private async Task AddAsync(Session session, string key)
+    {
+        (long began, int amount) = (pump.Now, pump.Random.Next(1, MaxAmount));
+        string[] replies = await SendAsync(session, $"INCRBY {key} {amount}", $"GET {key}", $"INCR {key}");
+        if (IsAnswered(replies, key, OperationKind.Add, amount + 1, began))
+        {
+            long sum = NumberOf(replies[0]);
+            pump.Require(NumberOf(replies[1]) == sum && NumberOf(replies[2]) == sum + 1, $"a run was split: {string.Join(' ', replies)}");
+            history.Add(key, new Operation(OperationKind.Add, amount + 1, sum + 1, OperationOutcome.Existed, began, pump.Now));
+            Runs++;
+        }
+    }
+
+    // Long and short writes have queues of their own at the primary.
+    private async Task ReplaceAsync(Session session, string key)
+    {
+        (long began, long value) = (pump.Now, ++_values << 32);
+        string[] replies = await SendAsync(session, $"SET {key} {new string('x', Write.LongBytes + 1)} GET", $"SET {key} {value}", $"GET {key}");
+        if (IsAnswered(replies, key, OperationKind.Put, value, began))
+        {
+            pump.Require(replies[2] == $"{value}" && !replies[0].StartsWith('x'), $"a short SET has overtaken a long one to {key}");
+            history.Add(key, new Operation(OperationKind.Swap, value, NumberOf(replies[0]), OperationOutcome.Existed, began, pump.Now));
+            Runs++;
+        }
+    }
+
+    private async Task ExpireAsync(Session session, string key)
+    {
+        string[] replies = await SendAsync(session, $"SET {key} 1", $"EXPIRE {key} 2", $"PTTL {key}");
+        pump.Require(!IsAnswered(replies) || replies is ["+OK", ":1", ":2000"], $"the expiry of {key} is wrong: {string.Join(' ', replies)}");
+    }
+
+    private async Task WatchAsync(Session session, string key)
+    {
+        (long began, int amount) = (pump.Now, pump.Random.Next(1, MaxAmount));
+        _ = await SendAsync(session, $"GET {key}"); // leaves a copy
+        string[] read = await SendAsync(session, $"WATCH {key}", $"GET {key}");
+        if (!IsAnswered(read))
+        {
+            return;
+        }
+
+        long sum = NumberOf(read[1]) + amount;
+        string[] replies = await SendAsync(session, "MULTI", $"SET {key} {sum}", "EXEC");
+        if (IsAnswered(replies, key, OperationKind.Swap, sum, began, sum - amount))
+        {
+            bool isDone = replies[^1] == "+OK";
+            pump.Require(isDone || replies[^1] == "*-1", $"EXEC returned {string.Join(' ', replies)}");
+            Transactions = (Transactions.Done + (isDone ? 1 : 0), Transactions.Prevented + (isDone ? 0 : 1));
+            if (isDone)
+            {
+                history.Add(key, new Operation(OperationKind.Swap, sum, sum - amount, OperationOutcome.Existed, began, pump.Now));
+            }
+        }
+    }
+
+    // After LOADING nothing was done, so nothing is recorded.
+    private bool IsAnswered(string[] replies, string? key = null, OperationKind kind = default, long value = 0, long began = 0, long expected = 0)
+    {
+        string? error = Array.Find(replies, static reply => reply.StartsWith('-'));
+        pump.Require(error is null || error.Split(' ')[0] is "-LOADING" or "-UNKNOWN", $"a command failed: {error}");
+        if (key is not null && error?.StartsWith("-UNKNOWN", StringComparison.Ordinal) == true)
+        {
+            history.Add(key, new Operation(kind, value, expected, OperationOutcome.Unknown, began, long.MaxValue));
+        }
+
+        return error is null;
+    }
+
+    private sealed class Client : IClient
+    {
+        public string Address => "";
+
+        public Rights Rights => Rights.Admin;
+
+        public string Prefix => "";
+
+        public bool TryAuthenticate(string name, string token) => true;
+
+        public void LogOut()
+        {
+        }
+
+        public bool TryHoldReplies(int bytes) => true;
+
+        public void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded)
+        {
+        }
+
+        public void TakeArrivedCommands()
+        {
+        }
+
+        public ValueTask YieldAsync() => default;
+    }
+}
