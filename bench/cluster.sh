@@ -274,6 +274,9 @@ node_with() {
   done
 }
 
+# host_with ROLE: prints the IP address of that node.
+host_with() { node_with "$1" | sed -E 's|http://(.*):.*|\1|'; }
+
 # until_complete NUMBER NODES: waits until a node reaches so many nodes, and two of them report to be masters.
 until_complete() {
   local deadline=$((SECONDS + 120)) state
