@@ -7,7 +7,8 @@ namespace Diststore.SystemTests;
 public sealed class BoundsTests
 {
     // The free ports depend on the machine. MinInSync=2 refuses writes until two masters are in sync.
-    private static readonly string[] Excluded = ["Http:Port", "Silo:Port", "Silo:GatewayPort", "Cluster:Port", "Multicast:Port", "Masters:MinInSync"];
+    private static readonly string[] Excluded =
+        ["Http:Port", "Redis:Port", "Redis:CopiesPort", "Silo:Port", "Silo:GatewayPort", "Cluster:Port", "Multicast:Port", "Masters:MinInSync"];
 
     [SkippableTheory]
     [InlineData(false)]
