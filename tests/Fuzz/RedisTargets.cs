@@ -21,7 +21,7 @@ internal static class RedisTargets
             {
                 string[] keys = [.. Enumerable.Range(0, info.CountKeys(arguments.Length)).Select(i => Store(arguments[1 + (i * info.KeyStep)]))];
                 byte[] reply = CommandEvaluator.Instance.Evaluate(new Command(arguments, keys), space);
-                Assert.False(Encoding.Latin1.GetString(reply).StartsWith($"-{CommandEvaluator.InternalError}", StringComparison.Ordinal));
+                Assert.False(Encoding.Latin1.GetString(reply).StartsWith("-ERR internal error", StringComparison.Ordinal));
             }
         }
 

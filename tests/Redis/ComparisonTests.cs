@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
+using System.Text.RegularExpressions;
 
 namespace Diststore.Redis.Tests;
 
@@ -9,7 +10,8 @@ public sealed class ComparisonTests
 {
     private const string Server = "/usr/bin/redis-server";
 
-    // K is a key, V a value, N a number, T a time that is far away or past, and a word in lower case an option that may be missing.
+    // K is a key, F a field, V a value, N, I and O numbers, T a time that is far away or past,
+    // and a word of lower-case letters an option that may be missing.
     private static readonly string[] Forms =
     [
         "GET K", "GET K", "MGET K K K", "STRLEN K", "GETRANGE K N N", "EXISTS K K", "TOUCH K", "TYPE K", "PEXPIRETIME K", "EXPIRETIME K",
@@ -18,6 +20,10 @@ public sealed class ComparisonTests
         "INCR K", "DECR K", "INCRBY K N", "DECRBY K N", "SETEX K -1 V", "DEL K K", "UNLINK K", "RENAME K K", "RENAMENX K K", "COPY K K replace",
         "COPY K K DB 1 replace", "EXPIREAT K T nx xx gt lt", "PEXPIREAT K T000 gt", "EXPIRE K -5", "PERSIST K", "PING v", "ECHO V", "GET", "NOSUCH N",
         "GETBIT K N", "SETBIT K O N", "LCS K K len idx withmatchlen", "LCS K K IDX MINMATCHLEN N",
+        "HSET K F V", "HSET K F V F V", "HSET K F V v", "HMSET K F V", "HSETNX K F V", "HGET K F", "HMGET K F F", "HGETALL K", "HKEYS K", "HVALS K",
+        "HLEN K", "HEXISTS K F", "HSTRLEN K F", "HDEL K F F", "HINCRBY K F N", "HINCRBYFLOAT K F I", "HSCAN K 0", "HSCAN K 0 MATCH F*", "HRANDFIELD K 0",
+        "EVAL return(redis.pcall('append',KEYS[1],7)) 1 K", "EVAL return{redis.pcall('hgetall',KEYS[1]),redis.pcall('get',KEYS[2]),ARGV} 2 K K V",
+        "EVAL return{redis.pcall('hset',KEYS[1],ARGV[1],#ARGV[2]/2),redis.call('set',KEYS[2],ARGV[2],'XX')} 2 K K F V", "EVAL return(ARGV[1]) N K",
         "MULTI", "EXEC", "EXEC", "EXEC", "DISCARD", "WATCH K", "UNWATCH",
     ];
 
@@ -45,7 +51,8 @@ public sealed class ComparisonTests
                 foreach ((string command, string expected, string actual) in commands.Zip(await theirs.SendAsync(commands), await ours.SendAsync(commands)))
                 {
                     history.Add($"{command} -> {expected}");
-                    Assert.True(expected == actual, expected == actual ? null : $"{string.Join('\n', history.TakeLast(15))}\nbut: {actual}");
+                    bool isSame = expected == actual || DiffersOnlyByWrongType(expected, actual);
+                    Assert.True(isSame, isSame ? null : $"{string.Join('\n', history.TakeLast(15))}\nbut: {actual}");
                 }
             }
         }
@@ -54,6 +61,10 @@ public sealed class ComparisonTests
             process.Kill();
         }
     }
+
+    // If the type of the key and an argument are both wrong, Redis names the argument for some commands. Here the type comes first.
+    private static bool DiffersOnlyByWrongType(string expected, string actual) => Regex.IsMatch(
+        expected, $"^{string.Join("-(ERR|WRONGTYPE) .*?", actual.Split($"-{Errors.WrongType}").Select(Regex.Escape))}$", RegexOptions.Singleline);
 
     private static int FreePort()
     {
@@ -64,11 +75,13 @@ public sealed class ComparisonTests
 
     private static string Draw(Random random)
     {
-        return string.Join(' ', Pick(Forms).Split(' ').Where(word => !char.IsLower(word[0]) || random.Next(3) == 0).Select(word => word switch
+        return string.Join(' ', Pick(Forms).Split(' ').Where(word => !word.All(char.IsLower) || random.Next(3) == 0).Select(word => word switch
         {
             "K" => Pick("a", "b", "c", "", "\u00ff\0", "redis/1/a"),
             "V" => Pick("", "x", "hello", "7", "-1", "07", "\r\n\u0080"),
             "N" => Pick("0", "1", "-1", "3", "-4", "x", "+1", "9223372036854775807", "-9223372036854775808"),
+            "F" or "F*" => Pick("f", "g", "", "\u00fe") + word[1..],
+            "I" => Pick("1", "0.5", "-2.25", "x"),
             "O" => Pick("0", "2", "9", "-1", "x"),
             "T" or "T000" => Pick("4000000000", "4000000001", "3999999999", "0", "x") + word[1..],
             _ => word,

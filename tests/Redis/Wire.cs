@@ -9,6 +9,8 @@ namespace Diststore.Redis.Tests;
 /// <summary>A client that shows the replies as they are. Each character of its texts is one byte.</summary>
 internal sealed class Wire(TcpClient socket) : IDisposable
 {
+    private const char QuotedSpace = '\u2423';
+
     private Stream _stream = socket.GetStream();
     private StreamReader _reader = new(socket.GetStream(), Encoding.Latin1, detectEncodingFromByteOrderMarks: false);
 
@@ -21,7 +23,11 @@ internal sealed class Wire(TcpClient socket) : IDisposable
 
     /// <summary>Encodes a command whose arguments have single spaces between them.</summary>
     public static string Encode(string command) =>
-        $"*{command.Count(' ') + 1}\r\n{string.Concat(command.Split(' ').Select(static argument => $"${argument.Length}\r\n{argument}\r\n"))}";
+        $"*{command.Count(' ') + 1}\r\n{string.Concat(command.Split(' ').Select(static argument => $"${argument.Length}\r\n{argument}\r\n"))}"
+            .Replace(QuotedSpace, ' ');
+
+    /// <summary>Returns an argument that keeps its spaces.</summary>
+    public static string Quote(string argument) => argument.Replace(' ', QuotedSpace);
 
     public async Task BeginTlsAsync(SslClientAuthenticationOptions options)
     {

@@ -11,7 +11,7 @@ public sealed class KeySpace
 
     private readonly Dictionary<string, KeyState> _stored;
     private readonly Dictionary<string, KeyState> _changed = new(StringComparer.Ordinal);
-    private readonly List<(string Key, KeyState? Before)> _undo = []; // of the current command
+    private readonly Dictionary<string, KeyState?> _undo = new(StringComparer.Ordinal); // the states before the current command
     private HashSet<string>? _read; // keys whose stored value is counted
 
     internal KeySpace(Dictionary<string, KeyState> stored, DateTimeOffset now, long maxValueBytes, bool isNearlyFull = false) =>
@@ -28,6 +28,9 @@ public sealed class KeySpace
 
     /// <summary>The bytes of the values that were read, of the changed entries, and of the work on them.</summary>
     public long UsedBytes { get; private set; }
+
+    /// <summary>The state of each key before the run.</summary>
+    internal Dictionary<string, KeyState> Stored => _stored;
 
     /// <summary>The final state of each changed key.</summary>
     internal Dictionary<string, KeyState> Changes => _changed;
@@ -74,7 +77,7 @@ public sealed class KeySpace
     /// <summary>Takes back the changes of the current command, with all its parts.</summary>
     public void Undo()
     {
-        foreach ((string key, KeyState? before) in Enumerable.Reverse(_undo))
+        foreach ((string key, KeyState? before) in _undo)
         {
             _changed.Remove(key);
             if (before is { } state)
@@ -93,7 +96,7 @@ public sealed class KeySpace
 
     private void Set(Entry entry)
     {
-        _undo.Add((entry.Key, _changed.TryGetValue(entry.Key, out KeyState before) ? before : null));
+        _undo.TryAdd(entry.Key, _changed.TryGetValue(entry.Key, out KeyState before) ? before : null);
         int replaced = before.Value?.Length ?? 0;
         _changed[entry.Key] = KeyState.Of(entry);
         UsedBytes += entry.SizeBytes - (replaced - (replaced / CopyDiscount));

@@ -19,7 +19,7 @@ function pathOf(key) {
 }
 
 async function read(key) {
-  const get = headers => send(pathOf(key), { headers });
+  const get = headers => send(pathOf(key), { headers: { Accept: 'application/json, */*', ...headers } }); // a hash comes as JSON
   const range = { Range: `bytes=0-${shownBytes - 1}` };
   let isOld = false;
   const response = await get(range).catch(error => {
@@ -160,7 +160,7 @@ export function Value({ name, canWrite, onChanged, onClosed }) {
   };
 
   const edit = () => setDraft({ text: value.text, type: value.type, ttl: value.expiresIn ?? '', etag: value.etag });
-  const canEdit = canWrite && value && value.text !== null && value.size <= shownBytes;
+  const canEdit = canWrite && value && value.text !== null && value.size <= shownBytes && !value.type.startsWith('application/vnd.diststore.');
   const isGone = error?.status === 404;
   return html`
     <section class="card value" aria-label="Value">

@@ -1,6 +1,7 @@
 using System.Globalization;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Primitives;
+using Microsoft.Net.Http.Headers;
 
 namespace Diststore.Http.Responses;
 
@@ -40,13 +41,18 @@ internal sealed class ReadResponseWriter(DiststoreHttpOptions options)
         Entry entry = result.Entry!;
         ReadOnlyMemory<byte> body = entry.Value!;
         HttpRequest request = context.Request;
-        if (request.Headers.Range.Count > 0 && request.IsGet() && !ByteRange.TryApply(request.Headers, entry, context.Response, ref body))
+        string mediaType = KnownHeaders.MediaTypeOf(entry.ContentType);
+        if (ToJsonIfAccepted(context, entry) is { } json)
+        {
+            (body, mediaType) = (json, $"{mediaType}+json");
+        }
+        else if (request.Headers.Range.Count > 0 && request.IsGet() && !ByteRange.TryApply(request.Headers, entry, context.Response, ref body))
         {
             return Problems.WriteAsync(context, ApiProblem.Range(body.Length) with { Read = result });
         }
 
         IHeaderDictionary headers = context.Response.Headers;
-        headers.ContentType = KnownHeaders.MediaTypeOf(entry.ContentType);
+        headers.ContentType = mediaType;
         headers.AcceptRanges = KnownHeaders.Bytes;
         ResponseWriter.SetValueHeaders(headers);
         SetRead(context, result);
@@ -60,6 +66,21 @@ internal sealed class ReadResponseWriter(DiststoreHttpOptions options)
         context.Response.StatusCode = StatusCodes.Status304NotModified;
         SetRead(context, result);
         return Task.CompletedTask;
+    }
+
+    // Returns null for a string, and for malformed bytes: the client gets them as they are.
+    private static byte[]? ToJsonIfAccepted(HttpContext context, Entry entry)
+    {
+        ValueKind kind = CollectionValues.KindOf(entry.ContentType);
+        if (kind == ValueKind.String)
+        {
+            return null;
+        }
+
+        context.Response.Headers.Append(HeaderNames.Vary, HeaderNames.Accept);
+        return context.Request.GetTypedHeaders().Accept.Any(static type => type.Quality != 0 && (type.SubType == "json" || type.Suffix == "json"))
+            ? CollectionValues.ToJson(kind, entry.Value!)
+            : null;
     }
 
     private void SetRead(HttpContext context, in ReadResult result)

@@ -14,6 +14,9 @@ internal enum TimeUnit
 /// <summary>A command while it is evaluated. The methods that write a reply return null, so that a command can end with them.</summary>
 internal readonly record struct Call(CommandInfo Info, Command Command, KeySpace Keys, RespWriter Reply)
 {
+    // The work to decode an item, in the bytes of KeySpace.UsedBytes.
+    private const int ItemCost = 8;
+
     /// <summary>The first key.</summary>
     public string Key => Command.Keys[0];
 
@@ -68,6 +71,73 @@ internal readonly record struct Call(CommandInfo Info, Command Command, KeySpace
     {
         EntryHead? head = Keys.Find(Key);
         Keys.Put(Key, value, head is null ? typeIfNew : head.ContentType, head?.ExpiresAt);
+    }
+
+    /// <summary>Returns an argument as an item of a collection.</summary>
+    public string Text(int index) => Encoding.Latin1.GetString(this[index]);
+
+    /// <summary>Returns the arguments from an index on as items.</summary>
+    public IEnumerable<string> Texts(int first) => Command.Arguments.Skip(first).Select(Encoding.Latin1.GetString);
+
+    /// <summary>Returns the type of a key; a missing one is a string.</summary>
+    public ValueKind KindOf(string key) => CollectionValues.KindOf(Keys.Find(key)?.ContentType);
+
+    /// <summary>Returns the items of the first key; none if it does not exist, and null if its value is malformed.</summary>
+    public List<string>? Items()
+    {
+        byte[]? value = Keys.ValueOf(Key);
+        List<string>? items = value is null ? [] : CollectionValues.Decode(Info.Type!.Value, value);
+        Keys.Spend((ItemCost * (items?.Count ?? 0)) + ((value?.Length ?? 0) / 16));
+        return items;
+    }
+
+    /// <summary>Replaces the items of the first key, and deletes it if there are none. Returns the error, or null.</summary>
+    public string? Store(IReadOnlyCollection<string> items)
+    {
+        ValueKind kind = Info.Type!.Value;
+        long maxBytes = Math.Min(CollectionValues.MaxBytes, Keys.MaxValueBytes);
+        switch (CollectionValues.Encode(items, maxBytes))
+        {
+            case null:
+                return $"ERR a {CollectionValues.NameOf(kind)} may have at most {maxBytes} bytes, with {CollectionValues.LengthBytes} for each item";
+            case []:
+                Keys.Delete(Key);
+                return null;
+            case var value:
+                Update(value, CollectionValues.MediaTypeOf(kind));
+                return null;
+        }
+    }
+
+    /// <summary>Returns whether an item matches a pattern.</summary>
+    public bool Matches(byte[] pattern, string item)
+    {
+        Keys.Spend((long)pattern.Length * item.Length / 16);
+        return Glob.Matches(pattern, Encoding.Latin1.GetBytes(item));
+    }
+
+    public string? ItemOrNull(string? item)
+    {
+        Reply.Item(item);
+        return null;
+    }
+
+    /// <summary>Writes items, or returns the error if they are too long: a client can ask for the same one many times.</summary>
+    public string? Array(IReadOnlyCollection<string?> items, bool inPairs = false)
+    {
+        if (items.Sum(static item => (long)(item?.Length ?? 0)) > Command.MaxBytes)
+        {
+            return Errors.TooLarge;
+        }
+
+        Reply.Array(inPairs ? items.Count / 2 : items.Count);
+        foreach ((int i, string? item) in items.Index())
+        {
+            Reply.Raw(inPairs && i % 2 == 0 ? "*2\r\n"u8 : []);
+            Reply.Item(item);
+        }
+
+        return null;
     }
 
     public string? Ok()

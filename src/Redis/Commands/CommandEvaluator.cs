@@ -3,9 +3,6 @@ namespace Diststore.Redis;
 /// <summary>Evaluates Redis commands: entries in, entries and a reply out. Thread-safe.</summary>
 public sealed class CommandEvaluator : ICommandEvaluator
 {
-    /// <summary>The beginning of the reply if a command throws. That is a bug.</summary>
-    internal const string InternalError = "ERR internal error";
-
     private CommandEvaluator()
     {
     }
@@ -18,18 +15,24 @@ public sealed class CommandEvaluator : ICommandEvaluator
     {
         ArgumentNullException.ThrowIfNull(command);
         ArgumentNullException.ThrowIfNull(keys);
+        return Evaluate(command, keys, lua: null);
+    }
+
+    /// <summary>Evaluates a command. Only with an interpreter can it be a script, or have some.</summary>
+    internal static byte[] Evaluate(Command command, KeySpace keys, LuaSandbox? lua)
+    {
         var reply = new RespWriter(command.Protocol);
         string? error;
         try
         {
             error = !keys.HasValuesFor(command) ? Errors.TooLarge
-                : command.Parts is { } parts ? EvaluateTransaction(command, parts, keys, reply)
-                : Evaluate(command, keys, reply);
+                : command.Parts is { } parts ? EvaluateTransaction(command, parts, keys, reply, lua)
+                : Evaluate(command, keys, reply, lua);
         }
         catch (Exception exception)
         {
             // Otherwise one command could end the primary, and then the next one, to which it is repeated.
-            error = $"{InternalError}: {exception.GetType().Name}: {exception.Message}";
+            error = Errors.Internal(exception);
         }
 
         if (error is null)
@@ -41,34 +44,26 @@ public sealed class CommandEvaluator : ICommandEvaluator
         return RespWriter.ErrorOf(error);
     }
 
-    /// <summary>Returns a part of a transaction whose reply is known already, such as that of PING.</summary>
-    internal static Command Literal(byte[] reply) => new([[], reply], []);
-
-    /// <summary>Returns a command that deletes those keys that still have these versions.</summary>
-    internal static Command DeleteUnchanged(string[] keys, LogPosition[] versions) => new([[]], keys, Versions: versions);
-
-    private static string? Evaluate(Command command, KeySpace keys, RespWriter reply)
+    /// <summary>Evaluates a command that is no transaction. Writes its reply, or returns the error.</summary>
+    internal static string? Evaluate(Command command, KeySpace keys, RespWriter reply, LuaSandbox? lua)
     {
-        switch (command)
+        if (InternalCommands.TryEvaluate(command, keys, reply))
         {
-            case { Arguments: [[], byte[] literal] }:
-                reply.Raw(literal);
-                return null;
-            case { Arguments: [[]], Versions: { } versions }:
-                reply.Integer(command.Keys.Where((key, i) => keys.VersionOf(key) == versions[i]).Count(keys.Delete));
-                return null;
+            return null;
         }
 
         // The session has checked the command, but it may run another release.
-        int arguments = command.Arguments.Length;
-        return CommandTable.Find(command.Arguments[0]) is not { Evaluate: { } evaluate } info ? Errors.UnknownCommand(command.Arguments)
-            : !info.Takes(arguments) || info.CountKeys(arguments) != command.Keys.Length ? Errors.Arity(info.Name)
+        CommandInfo? info = CommandTable.Find(command.Arguments[0]);
+        Func<Call, string?>? evaluate = lua is not null && info?.Kind == CommandKind.Script ? lua.Evaluate : info?.Evaluate;
+        return info is null || evaluate is null ? Errors.UnknownCommand(command.Arguments)
+            : !info.Takes(command.Arguments.Length) || info.CountKeys(command.Arguments) != command.Keys.Length ? Errors.Arity(info.Name)
             : info.Grows && keys.IsNearlyFull ? Errors.OutOfMemory
+            : info.Type is { } type && keys.Find(command.Keys[0]) is { } head && CollectionValues.KindOf(head.ContentType) != type ? Errors.WrongType
             : evaluate(new Call(info, command, keys, reply));
     }
 
     // The keys of EXEC itself are the watched ones. As in Redis, a part that fails does not stop the others.
-    private static string? EvaluateTransaction(Command exec, Command[] parts, KeySpace keys, RespWriter reply)
+    private static string? EvaluateTransaction(Command exec, Command[] parts, KeySpace keys, RespWriter reply, LuaSandbox? lua)
     {
         if (keys.IsNearlyFull && parts.Any(static part => CommandTable.Find(part.Arguments[0]) is { Grows: true }))
         {
@@ -85,8 +80,13 @@ public sealed class CommandEvaluator : ICommandEvaluator
         reply.Array(parts.Length);
         foreach (Command part in parts)
         {
-            if (Evaluate(part, keys, reply) is { } error)
+            if (Evaluate(part, keys, reply, lua) is { } error)
             {
+                if (error.StartsWith(LuaSandbox.Stopped, StringComparison.Ordinal))
+                {
+                    return $"EXECABORT Transaction discarded because of: {error}";
+                }
+
                 reply.Error(error);
             }
 

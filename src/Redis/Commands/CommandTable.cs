@@ -18,8 +18,11 @@ internal enum CommandKind
     /// <summary>It concerns the connection or the server, and the session runs it.</summary>
     Session = 3,
 
-    /// <summary>It lists or deletes many keys, page by page.</summary>
-    Scan = 4,
+    /// <summary>It needs several calls to the cluster, such as one for each page of keys.</summary>
+    Alone = 4,
+
+    /// <summary>It is a script, and runs in this process on keys that were loaded from the primary.</summary>
+    Script = 5,
 }
 
 /// <summary>A row of the <see cref="CommandTable"/>.</summary>
@@ -29,7 +32,10 @@ internal enum CommandKind
 /// <param name="Evaluate">Evaluates a command with keys. It returns an error before it changes or writes anything, or null.</param>
 internal sealed record CommandInfo(string Name, int Arity, CommandKind Kind, Func<Call, string?>? Evaluate = null)
 {
-    /// <summary>The position of the last key; -1 for the last argument, 0 without keys. The first key follows the name.</summary>
+    /// <summary>The type that the first key must have if it exists; null for any.</summary>
+    public ValueKind? Type { get; init; }
+
+    /// <summary>The position of the last key; -1 for the last argument, 0 without keys and for scripts. The first key follows the name.</summary>
     public int LastKey { get; init; } = Evaluate is null ? 0 : 1;
 
     /// <summary>The distance between two keys.</summary>
@@ -42,13 +48,19 @@ internal sealed record CommandInfo(string Name, int Arity, CommandKind Kind, Fun
     public bool Grows { get; init; }
 
     /// <summary>Whether it needs the right to write.</summary>
-    public bool Writes { get; } = Kind == CommandKind.Write || Name is "flushdb" or "flushall";
+    public bool Writes { get; } = Kind is CommandKind.Write or CommandKind.Script || Name is "flushdb" or "flushall" or "script";
 
     /// <summary>Returns whether a command has a valid number of arguments.</summary>
     public bool Takes(int arguments) => Arity > 0 ? arguments == Arity : arguments >= -Arity;
 
     /// <summary>Returns the number of keys of a command.</summary>
-    public int CountKeys(int arguments) => LastKey >= 0 ? LastKey : (arguments - 1) / KeyStep;
+    public int CountKeys(byte[][] arguments) =>
+        Kind == CommandKind.Script ? (Numbers.TryParse(arguments[2], out long count) && count > 0 && count <= arguments.Length - 3 ? (int)count : 0)
+        : LastKey >= 0 ? LastKey
+        : (arguments.Length - 1) / KeyStep;
+
+    /// <summary>Returns the position of a key among the arguments.</summary>
+    public int PositionOfKey(int index) => Kind == CommandKind.Script ? 3 + index : 1 + (index * KeyStep);
 }
 
 /// <summary>All commands. <c>docs/redis.md</c> lists them.</summary>
@@ -61,12 +73,12 @@ internal static class CommandTable
 
     public static IReadOnlyList<CommandInfo> All { get; } =
     [
-        new("get", 2, Read, StringCommands.Get) { ReadsValues = true },
+        Text("get", 2, Read, StringCommands.Get),
         new("mget", -2, Read, StringCommands.GetMany) { ReadsValues = true, LastKey = -1 },
-        new("strlen", 2, Read, StringCommands.Length),
-        new("getrange", 4, Read, StringCommands.GetRange) { ReadsValues = true },
-        new("substr", 4, Read, StringCommands.GetRange) { ReadsValues = true },
-        new("getbit", 3, Read, StringCommands.GetBit) { ReadsValues = true },
+        Text("strlen", 2, Read, StringCommands.Length) with { ReadsValues = false },
+        Text("getrange", 4, Read, StringCommands.GetRange),
+        Text("substr", 4, Read, StringCommands.GetRange),
+        Text("getbit", 3, Read, StringCommands.GetBit),
         new("lcs", -3, Read, CommonSubsequence.Evaluate) { ReadsValues = true, LastKey = 2 },
         new("set", -3, Write, StringCommands.Set) { Grows = true },
         new("setex", 4, Write, static call => StringCommands.SetExpiring(call, TimeUnit.Seconds)) { Grows = true },
@@ -74,17 +86,34 @@ internal static class CommandTable
         new("setnx", 3, Write, StringCommands.SetManyIfAbsent) { Grows = true },
         new("mset", -3, Write, StringCommands.SetMany) { Grows = true, LastKey = -1, KeyStep = 2 },
         new("msetnx", -3, Write, StringCommands.SetManyIfAbsent) { Grows = true, LastKey = -1, KeyStep = 2 },
-        new("getset", 3, Write, StringCommands.GetAndSet) { ReadsValues = true, Grows = true },
-        new("getdel", 2, Write, StringCommands.GetAndDelete) { ReadsValues = true },
-        new("getex", -2, Write, StringCommands.GetAndExpire) { ReadsValues = true },
-        new("append", 3, Write, StringCommands.Append) { ReadsValues = true, Grows = true },
-        new("setrange", 4, Write, StringCommands.SetRange) { ReadsValues = true, Grows = true },
-        new("setbit", 4, Write, StringCommands.SetBit) { ReadsValues = true, Grows = true },
-        new("incr", 2, Write, static call => StringCommands.Add(call, 1)) { ReadsValues = true, Grows = true },
-        new("decr", 2, Write, static call => StringCommands.Add(call, -1)) { ReadsValues = true, Grows = true },
-        new("incrby", 3, Write, static call => StringCommands.Add(call, 1)) { ReadsValues = true, Grows = true },
-        new("decrby", 3, Write, static call => StringCommands.Add(call, -1)) { ReadsValues = true, Grows = true },
-        new("incrbyfloat", 3, Write, StringCommands.AddFloat) { ReadsValues = true, Grows = true },
+        Text("getset", 3, Write, StringCommands.GetAndSet),
+        Text("getdel", 2, Write, StringCommands.GetAndDelete) with { Grows = false },
+        Text("getex", -2, Write, StringCommands.GetAndExpire) with { Grows = false },
+        Text("append", 3, Write, StringCommands.Append),
+        Text("setrange", 4, Write, StringCommands.SetRange),
+        Text("setbit", 4, Write, StringCommands.SetBit),
+        Text("incr", 2, Write, static call => StringCommands.Add(call, 1)),
+        Text("decr", 2, Write, static call => StringCommands.Add(call, -1)),
+        Text("incrby", 3, Write, static call => StringCommands.Add(call, 1)),
+        Text("decrby", 3, Write, static call => StringCommands.Add(call, -1)),
+        Text("incrbyfloat", 3, Write, StringCommands.AddFloat),
+
+        Hash("hget", 3, Read, HashCommands.Get),
+        Hash("hmget", -3, Read, HashCommands.GetMany),
+        Hash("hgetall", 2, Read, HashCommands.GetAll),
+        Hash("hkeys", 2, Read, HashCommands.Names),
+        Hash("hvals", 2, Read, HashCommands.Values),
+        Hash("hlen", 2, Read, HashCommands.Count),
+        Hash("hexists", 3, Read, HashCommands.Exists),
+        Hash("hstrlen", 3, Read, HashCommands.Length),
+        Hash("hrandfield", -2, Read, HashCommands.Draw),
+        Hash("hscan", -3, Read, HashCommands.Scan),
+        Hash("hset", -4, Write, HashCommands.Set),
+        Hash("hmset", -4, Write, HashCommands.Set),
+        Hash("hsetnx", 4, Write, HashCommands.SetIfAbsent),
+        Hash("hincrby", 4, Write, HashCommands.Add),
+        Hash("hincrbyfloat", 4, Write, HashCommands.AddFloat),
+        Hash("hdel", -3, Write, HashCommands.Delete) with { Grows = false },
 
         new("exists", -2, Read, KeyCommands.Count) { LastKey = -1 },
         new("touch", -2, Read, KeyCommands.Count) { LastKey = -1 },
@@ -103,17 +132,21 @@ internal static class CommandTable
         new("pttl", 2, CommandKind.ReadAtPrimary, static call => KeyCommands.Expiry(call, TimeUnit.Milliseconds)),
         new("expiretime", 2, CommandKind.ReadAtPrimary, static call => KeyCommands.Expiry(call, TimeUnit.UnixSeconds)),
         new("pexpiretime", 2, CommandKind.ReadAtPrimary, static call => KeyCommands.Expiry(call, TimeUnit.UnixMilliseconds)),
-        new("scan", -2, CommandKind.Scan),
-        new("keys", 2, CommandKind.Scan),
-        new("dbsize", 1, CommandKind.Scan),
-        new("flushdb", -1, CommandKind.Scan),
-        new("flushall", -1, CommandKind.Scan),
+        new("scan", -2, CommandKind.Alone),
+        new("keys", 2, CommandKind.Alone),
+        new("dbsize", 1, CommandKind.Alone),
+        new("flushdb", -1, CommandKind.Alone),
+        new("flushall", -1, CommandKind.Alone),
 
         new("watch", -2, CommandKind.ReadAtPrimary, static call => call.Ok()) { LastKey = -1 },
         new("unwatch", 1, Session),
         new("multi", 1, Session),
         new("exec", 1, Session),
         new("discard", 1, Session),
+
+        new("eval", -3, CommandKind.Script) { ReadsValues = true },
+        new("evalsha", -3, CommandKind.Script) { ReadsValues = true },
+        new("script", -2, CommandKind.Alone),
 
         new("hello", -1, Session),
         new("auth", -2, Session),
@@ -143,4 +176,14 @@ internal static class CommandTable
             ? found
             : null;
     }
+
+    // Commands for the value of one key, which must have that type.
+    private static CommandInfo Typed(ValueKind type, string name, int arity, CommandKind kind, Func<Call, string?> evaluate) =>
+        new(name, arity, kind, evaluate) { Type = type, ReadsValues = true, Grows = kind == Write };
+
+    private static CommandInfo Text(string name, int arity, CommandKind kind, Func<Call, string?> evaluate) =>
+        Typed(ValueKind.String, name, arity, kind, evaluate);
+
+    private static CommandInfo Hash(string name, int arity, CommandKind kind, Func<Call, Dictionary<string, string>, string?> evaluate) =>
+        Typed(ValueKind.Hash, name, arity, kind, HashCommands.Of(evaluate));
 }

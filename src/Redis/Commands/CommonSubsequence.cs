@@ -8,6 +8,11 @@ internal static class CommonSubsequence
 
     public static string? Evaluate(Call call)
     {
+        if (call.Command.Keys.Any(key => call.KindOf(key) != ValueKind.String))
+        {
+            return "ERR The specified keys must contain string values";
+        }
+
         (bool wantsLength, bool wantsRanges, bool wantsRangeLengths, long minLength) = (false, false, false, 0);
         for (int i = 3; i < call.Count; i++)
         {

@@ -6,6 +6,9 @@ internal static class Glob
     /// <summary>The maximum length of a pattern, in bytes. A match takes at most so many steps for each byte of the text.</summary>
     public const int MaxBytes = 256;
 
+    /// <summary>Returns the error for a pattern that is too long, or null.</summary>
+    public static string? Check(byte[] pattern) => pattern.Length > MaxBytes ? $"ERR a pattern may have at most {MaxBytes} bytes" : null;
+
     /// <summary>Returns the bytes with which every match begins.</summary>
     public static ReadOnlySpan<byte> PrefixOf(ReadOnlySpan<byte> pattern) => pattern.IndexOfAny("*?[\\"u8) is >= 0 and int end ? pattern[..end] : pattern;
 

@@ -9,7 +9,7 @@ internal static class KeyCommands
 
     public static string? Type(Call call)
     {
-        call.Reply.Status(call.Keys.Find(call.Key) is null ? "none" : "string");
+        call.Reply.Status(call.Keys.Find(call.Key) is null ? "none" : CollectionValues.NameOf(call.KindOf(call.Key)));
         return null;
     }
 

@@ -17,7 +17,7 @@ internal static class StringCommands
         }
 
         call.Reply.Array(call.Command.Keys.Length);
-        Array.ForEach(call.Command.Keys, key => call.Reply.BulkOrNull(call.Keys.ValueOf(key)));
+        Array.ForEach(call.Command.Keys, key => call.Reply.BulkOrNull(call.KindOf(key) == ValueKind.String ? call.Keys.ValueOf(key) : null));
         return null;
     }
 
@@ -42,6 +42,11 @@ internal static class StringCommands
         if ((ReadOptions(call, first: 3, out Options options) ?? call.CheckLength(call[2].Length)) is { } error)
         {
             return error;
+        }
+
+        if (options.Gets && call.KindOf(call.Key) != ValueKind.String)
+        {
+            return Errors.WrongType;
         }
 
         EntryHead? head = call.Keys.Find(call.Key);
@@ -132,14 +137,13 @@ internal static class StringCommands
             return Errors.NoInteger;
         }
 
-        Int128 sum = number + ((Int128)sign * step);
-        if (sum < long.MinValue || sum > long.MaxValue)
+        if (Numbers.TryAdd(number, sign * step, out long sum) is { } error)
         {
-            return "ERR increment or decrement would overflow";
+            return error;
         }
 
-        call.Update(WholeNumber.Text((long)sum), NumberType);
-        return call.Integer((long)sum);
+        call.Update(WholeNumber.Text(sum), NumberType);
+        return call.Integer(sum);
     }
 
     public static string? AddFloat(Call call)

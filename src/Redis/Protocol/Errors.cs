@@ -8,6 +8,9 @@ internal static class Errors
     public const string Syntax = "ERR syntax error";
     public const string NoInteger = "ERR value is not an integer or out of range";
     public const string NoDatabase = "ERR DB index is out of range";
+    public const string WrongType = "WRONGTYPE Operation against a key holding the wrong kind of value";
+    public const string Malformed = "ERR the value does not have the format of its media type; an HTTP client has stored it, and DEL removes it";
+    public const string NoScript = "NOSCRIPT No matching script. Please use EVAL.";
     public const string OutOfMemory = "OOM command not allowed when used memory > 'maxmemory': the data has reached 90 % of Data:MaxBytes";
     public const string NoMemory = "LOADING nothing was done: Limits:MaxBytesInFlight is reached; try again";
     public const string EarlierFailed = "LOADING nothing was done: the cluster has failed an earlier command of this connection; try again";
@@ -19,6 +22,15 @@ internal static class Errors
     public static string NothingDone(string? reason) => $"LOADING nothing was done: {reason?.Replace("nothing was done: ", "", StringComparison.Ordinal)}";
 
     public static string Unknown(string? reason) => $"UNKNOWN the write may have taken effect: {reason}";
+
+    /// <summary>Returns the error for an exception. That is a bug.</summary>
+    public static string Internal(Exception exception) => $"ERR internal error: {exception.GetType().Name}: {exception.Message}";
+
+    /// <summary>Returns the error that a reply is, or null.</summary>
+    public static string? In(ReadOnlySpan<byte> reply) => reply is [(byte)'-', .. var text, _, _] ? Encoding.UTF8.GetString(text) : null;
+
+    /// <summary>Returns whether an error says that the cluster has failed, and not the command.</summary>
+    public static bool IsFailure(string? error) => error?.Split(' ', 2)[0] is "LOADING" or "UNKNOWN";
 
     public static string Arity(string command) => $"ERR wrong number of arguments for '{command}' command";
 

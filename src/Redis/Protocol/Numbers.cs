@@ -17,6 +17,13 @@ internal static class Numbers
         Utf8Parser.TryParse(text[..Math.Min(text.Length, MaxIntegerBytes)], out number, out int read) && read == text.Length
         && text is [(byte)'0'] or [>= (byte)'1', ..] or [(byte)'-', >= (byte)'1', ..];
 
+    /// <summary>Adds two integers. Returns the error, or null.</summary>
+    public static string? TryAdd(long left, long right, out long sum)
+    {
+        sum = unchecked(left + right);
+        return sum == (Int128)left + right ? null : "ERR increment or decrement would overflow";
+    }
+
     /// <summary>Adds two numbers with fractions. Returns the error, or null.</summary>
     public static string? TryAdd(ReadOnlySpan<byte> left, ReadOnlySpan<byte> right, out byte[] sum)
     {
@@ -40,7 +47,8 @@ internal static class Numbers
         return null;
     }
 
-    private static double? ParseFloat(ReadOnlySpan<byte> text) =>
+    /// <summary>Parses a number with a fraction, or an infinity. Returns null for another text.</summary>
+    public static double? ParseFloat(ReadOnlySpan<byte> text) =>
         text.Length > MaxFloatBytes || text.ContainsAny(" \0"u8) ? null
         : Ascii.EqualsIgnoreCase(text.TrimStart("+-"u8), "inf"u8) ? double.PositiveInfinity
         : double.TryParse(text, Float, CultureInfo.InvariantCulture, out double number) && !double.IsNaN(number) ? number

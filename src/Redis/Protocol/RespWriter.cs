@@ -62,6 +62,9 @@ internal sealed class RespWriter(int protocol = 2)
 
     public void Bulk(string text) => Bulk(Encoding.UTF8.GetBytes(text));
 
+    /// <summary>Writes an item of a collection, which has one character for each byte, or null.</summary>
+    public void Item(string? item) => BulkOrNull(item is null ? null : Encoding.Latin1.GetBytes(item));
+
     public void BulkOrNull(byte[]? value)
     {
         if (value is null)

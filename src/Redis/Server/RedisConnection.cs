@@ -1,7 +1,6 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using System.Net;
-using System.Text;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http.Features;
@@ -105,10 +104,10 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     public void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded)
     {
-        string? code = reply is [(byte)'-', .. var text] ? Encoding.ASCII.GetString(text[..text.IndexOfAny(" \r"u8)]) : null;
+        string? code = Errors.In(reply)?.Split(' ', 2)[0];
         bool isRefused = code is "NOAUTH" or "NOPERM" or "WRONGPASS", isWrite = info.Writes || (info.Name == "exec" && keys.Length > 0);
         _services.Instruments.OnCommand(info, code is not null);
-        if (isRefused || (isWrite && (info.Kind == CommandKind.Scan || _services.Audit.IncludesWrites)))
+        if (isRefused || (isWrite && (info.Name is "flushdb" or "flushall" || _services.Audit.IncludesWrites)))
         {
             IPAddress address = (_connection.RemoteEndPoint as IPEndPoint)?.Address ?? IPAddress.None;
             _services.Audit.Record(address, _principal, "REDIS", info.Name.ToUpperInvariant(), [.. keys.Select(RequestAccess.Encode)], code ?? "OK", isRefused);
@@ -116,7 +115,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
         if (!isRefused && (isWrite || info.Kind != CommandKind.Session))
         {
-            _services.Activity.OnCommand(_tracked.Activity, isWrite, keys, _receivedAt, isForwarded, hasFailed: code is "LOADING" or "UNKNOWN");
+            _services.Activity.OnCommand(_tracked.Activity, isWrite, keys, _receivedAt, isForwarded, hasFailed: Errors.IsFailure(code));
         }
     }
 

@@ -117,10 +117,16 @@ internal sealed class RedisInstruments
 {
     private readonly Dictionary<string, long[]> _counts = CommandTable.All.ToDictionary(static command => command.Name, static _ => new long[2]);
 
-    public RedisInstruments(IMeterFactory meters, IOptions<DiststoreHttpOptions> options)
+    public RedisInstruments(IMeterFactory meters, IOptions<DiststoreHttpOptions> options, Backend backend)
     {
         KeyValuePair<string, object?> node = NodeMeters.TagOf(options.Value.Name);
-        meters.CreateFor(options.Value.Name, "Diststore.Redis").CreateObservableCounter(
+        Meter meter = meters.CreateFor(options.Value.Name, "Diststore.Redis");
+        meter.CreateObservableCounter(
+            "diststore.redis.script.repeats",
+            () => new Measurement<long>(backend.ScriptRunner.Repeats, node),
+            "{script}",
+            "Scripts that ran again, because one of their keys had changed.");
+        meter.CreateObservableCounter(
             "diststore.redis.commands",
             () => _counts.SelectMany(command => command.Value
                 .Select((count, i) => new Measurement<long>(count, node, new("command", command.Key), new("outcome", i == 0 ? "ok" : "error")))

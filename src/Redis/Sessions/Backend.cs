@@ -36,6 +36,10 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     /// <summary>Limits the flushes in progress. A further one is refused.</summary>
     public SemaphoreSlim Flushes { get; } = new(Databases.Count);
 
+    public ScriptStore Scripts => field ??= new ScriptStore(this);
+
+    public ScriptRunner ScriptRunner => LazyInitializer.EnsureInitialized(ref field, () => new ScriptRunner(this));
+
     public IDiststore Store => store;
 
     public TimeProvider Time => time;
@@ -49,30 +53,44 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     /// <param name="commands">At least one command.</param>
     /// <param name="mayWrite">Whether one of them may write.</param>
     /// <param name="unsettled">The token of an earlier run of this client that may still be on its way.</param>
-    public async Task<RunOutcome> RunAsync(Command[] commands, bool mayWrite, IdempotencyToken? unsettled = null)
+    /// <param name="began">The timestamp at which the client's command began, if that was earlier.</param>
+    public async Task<RunOutcome> RunAsync(Command[] commands, bool mayWrite, IdempotencyToken? unsettled = null, long? began = null)
     {
-        long began = time.GetTimestamp();
-        using var attempts = new CancellationTokenSource(LastAttempt, time);
-
-        // An empty run uses up that token. Otherwise the earlier run could arrive later, and overwrite this one.
-        if (mayWrite && unsettled is not null)
+        began ??= time.GetTimestamp();
+        if (mayWrite && unsettled is not null && await SettleAsync(unsettled, began.Value) is { } failure)
         {
-            Transaction empty = Transaction.OfRun([CommandEvaluator.Literal([])], unsettled, MaxValueBytes) with { IsRepeat = true };
-            if ((await SendAsync(empty, began, attempts.Token)).Result is null)
-            {
-                return new RunOutcome(null, Errors.NothingDone(TooSlow), unsettled);
-            }
+            return failure;
         }
 
-        RunOutcome outcome = await SendAsync(Transaction.OfRun(commands, mayWrite ? NewToken() : null, MaxValueBytes), began, attempts.Token);
+        RunOutcome outcome = await SendAsync(Transaction.OfRun(commands, mayWrite ? NewToken() : null, MaxValueBytes), began.Value);
         return mayWrite ? outcome : outcome with { Unsettled = unsettled };
     }
 
+    /// <summary>The same for scripts, and for transactions with scripts.</summary>
+    public async Task<RunOutcome> RunScriptsAsync(Command[] commands, IdempotencyToken? unsettled)
+    {
+        long began = time.GetTimestamp();
+        if (unsettled is not null && await SettleAsync(unsettled, began) is { } failure)
+        {
+            return failure;
+        }
+
+        var resolved = new List<Command>(commands.Length);
+        foreach (Command command in commands)
+        {
+            resolved.Add(await Scripts.ResolveAsync(command, began));
+        }
+
+        return await ScriptRunner.RunAsync([.. resolved], began);
+    }
+
     /// <summary>Reads a key.</summary>
-    public ValueTask<ReadResult> GetAsync(string key, bool isStrong)
+    public ValueTask<ReadResult> GetAsync(string key, bool isStrong, long? began = null)
     {
         ValueTask<ReadResult> read = store.GetAsync(key, OptionsOf(isStrong));
-        return read.IsCompletedSuccessfully ? read : WithinAsync(read, time.GetTimestamp(), new ReadResult(ReadOutcome.Unavailable, null, "", TooSlow));
+        return read.IsCompletedSuccessfully
+            ? read
+            : WithinAsync(read, began ?? time.GetTimestamp(), new ReadResult(ReadOutcome.Unavailable, null, "", TooSlow));
     }
 
     /// <summary>Reads the first of many keys, at least one. A strong read returns them from one state.</summary>
@@ -85,14 +103,44 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     public ValueTask<ListResult> ListAsync(ListQuery query, long began) =>
         WithinAsync(store.ListAsync(query), began, new ListResult(false, [], null, default, "", TooSlow));
 
+    /// <summary>Returns the result of a call, or <paramref name="late"/> if the wait of a command that began at that timestamp ends first.</summary>
+    public async ValueTask<T> WithinAsync<T>(ValueTask<T> call, long began, T late)
+    {
+        if (call.IsCompleted)
+        {
+            return await call;
+        }
+
+        Task<T> result = call.AsTask();
+        TimeSpan left = MaxWait - time.GetElapsedTime(began);
+        await ((Task)result).WaitAsync(left > TimeSpan.Zero ? left : TimeSpan.Zero, time)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        return result.IsCompleted ? await result : late;
+    }
+
     // The port for the newest values never reads a copy, so it keeps none.
     private static ReadOptions OptionsOf(bool isStrong) => new(IsStrong: isStrong, NoStore: isStrong);
 
-    private async ValueTask<RunOutcome> SendAsync(Transaction run, long began, CancellationToken attempts)
+    // An empty run uses up the token of an earlier one. Otherwise that could arrive later, and overwrite the next one. Returns the failure, or null.
+    private async Task<RunOutcome?> SettleAsync(IdempotencyToken unsettled, long began)
     {
+        Transaction empty = Transaction.OfRun([InternalCommands.Literal([])], unsettled, MaxValueBytes) with { IsRepeat = true };
+        return (await SendAsync(empty, began)).Result is null ? new RunOutcome(null, Errors.NothingDone(TooSlow), unsettled) : null;
+    }
+
+    private async ValueTask<RunOutcome> SendAsync(Transaction run, long began)
+    {
+        TimeSpan left = LastAttempt - time.GetElapsedTime(began);
+        if (left <= TimeSpan.Zero)
+        {
+            return new RunOutcome(null, Errors.NothingDone(TooSlow));
+        }
+
+        using var attempts = new CancellationTokenSource(left, time);
         while (true)
         {
-            WriteResult result = await WithinAsync(store.WriteAsync(run, attempts), began, new WriteResult(WriteOutcome.Unknown, default, "", TooSlow));
+            WriteResult result = await WithinAsync(
+                store.WriteAsync(run, attempts.Token), began, new WriteResult(WriteOutcome.Unknown, default, "", TooSlow));
             if (result.Run is not null)
             {
                 return new RunOutcome(result.Run);
@@ -114,20 +162,6 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
         Span<byte> hash = stackalloc byte[32];
         random.NextBytes(hash);
         return new IdempotencyToken(InternalKeys.IdempotencyRecord(hash), NoFingerprint, MaxWait);
-    }
-
-    private async ValueTask<T> WithinAsync<T>(ValueTask<T> call, long began, T late)
-    {
-        if (call.IsCompleted)
-        {
-            return await call;
-        }
-
-        Task<T> result = call.AsTask();
-        TimeSpan left = MaxWait - time.GetElapsedTime(began);
-        await ((Task)result).WaitAsync(left > TimeSpan.Zero ? left : TimeSpan.Zero, time)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
-        return result.IsCompleted ? await result : late;
     }
 }
 

@@ -1,4 +1,3 @@
-using System.Buffers.Text;
 using System.Globalization;
 using System.Text;
 using Microsoft.Extensions.Logging;
@@ -6,8 +5,8 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Redis;
 
 /// <summary>
-/// One of the commands that list, count or delete the keys of a database. It reads pages from the primary, on both ports, and sees only the
-/// keys of its token's prefix.
+/// One of the commands that list, count or delete the keys of a database, or SCRIPT FLUSH. It reads pages from the primary, on both ports,
+/// and sees only the keys of its token's prefix.
 /// </summary>
 internal sealed partial class KeyScans(Backend backend, IClient client, int database, RespWriter reply)
 {
@@ -24,58 +23,33 @@ internal sealed partial class KeyScans(Backend backend, IClient client, int data
         "scan" => ScanAsync(arguments),
         "keys" => KeysAsync(arguments[1]),
         "dbsize" => CountAsync(),
-        _ => FlushAsync(arguments, isAll: name == "flushall"),
+        "script" => FlushScriptsAsync(arguments),
+        _ => FlushKeysAsync(arguments, isAll: name == "flushall"),
     };
 
     private static bool IsReserved(string key) => key.StartsWith(Databases.Reserved, StringComparison.Ordinal);
 
-    private static string? CheckPattern(byte[] pattern) => pattern.Length > Glob.MaxBytes ? $"ERR a pattern may have at most {Glob.MaxBytes} bytes" : null;
-
     // Pages are in the order of the keys, so the scan ends even if its keys are rewritten. The primary keeps the cursors, so they work at every node.
     private async Task<string?> ScanAsync(byte[][] arguments)
     {
-        if (!Utf8Parser.TryParse(arguments[1], out long cursor, out int read) || read < arguments[1].Length || cursor < 0)
-        {
-            return "ERR invalid cursor";
-        }
-
-        byte[] pattern = [(byte)'*'];
-        bool wantsStrings = true;
-        for (int i = 2; i < arguments.Length; i += 2)
-        {
-            switch (i + 1 < arguments.Length ? Call.Option(arguments[i]) : "")
-            {
-                case "MATCH":
-                    pattern = arguments[i + 1];
-                    break;
-                case "TYPE":
-                    wantsStrings = Call.Option(arguments[i + 1]) == "STRING";
-                    break;
-                case "COUNT" when !Numbers.TryParse(arguments[i + 1], out _):
-                    return Errors.NoInteger;
-                case "COUNT" when arguments[i + 1][0] >= '1':
-                    break;
-                default:
-                    return Errors.Syntax;
-            }
-        }
-
-        if (CheckPattern(pattern) is { } error)
+        if (ScanOptions.Read(arguments, cursorAt: 1, out ScanOptions options) is { } error)
         {
             return error;
         }
 
         var keys = new List<byte[]>();
         long? next = null;
-        if (wantsStrings && Narrow(database == 0 ? "" : Databases.Reserved) is { } prefix)
+        if (Narrow(database == 0 ? "" : Databases.Reserved) is { } prefix)
         {
-            ListResult page = await backend.ListAsync(new ListQuery(prefix, null, ListQuery.MaxLimit, IsStrong: true, Cursor: cursor), _began);
+            ListResult page = await backend.ListAsync(new ListQuery(prefix, null, ListQuery.MaxLimit, IsStrong: true, Cursor: options.Cursor), _began);
             if (!page.IsAvailable)
             {
                 return Errors.NothingDone(page.Detail);
             }
 
-            await MatchAsync(page, pattern, keys);
+            ListedKey[] typed = Array.FindAll(page.Keys, key => options.Type is null
+                || options.Type.Equals(CollectionValues.NameOf(CollectionValues.KindOf(key.ContentType)), StringComparison.OrdinalIgnoreCase));
+            await MatchAsync(typed, options.Pattern, keys);
             next = page.NextCursor;
         }
 
@@ -88,13 +62,13 @@ internal sealed partial class KeyScans(Backend backend, IClient client, int data
         byte[] start = [.. Glob.PrefixOf(pattern).ToArray().TakeWhile(static next => next is > 0 and < 128)];
         var keys = new List<byte[]>();
         long bytes = 0;
-        string? error = CheckPattern(pattern);
+        string? error = Glob.Check(pattern);
         foreach (string prefix in error is null ? PrefixesOf(Encoding.ASCII.GetString(start)) : [])
         {
             error ??= await ReadPagesAsync(prefix, ListFields.Keys, async page =>
             {
                 // The first prefix of database 0 may include the second.
-                bytes += await MatchAsync(page, pattern, keys, skipsReserved: !IsReserved(prefix));
+                bytes += await MatchAsync(page.Keys, pattern, keys, skipsReserved: !IsReserved(prefix));
                 return bytes > Command.MaxBytes ? "ERR the matching keys come to more than 4 MiB; use SCAN" : null;
             });
         }
@@ -131,17 +105,28 @@ internal sealed partial class KeyScans(Backend backend, IClient client, int data
     }
 
     // Database 0 also has the keys of HTTP clients, such as configuration and leases, and caches of frameworks flush theirs without a question.
-    private async Task<string?> FlushAsync(byte[][] arguments, bool isAll)
+    private async Task<string?> FlushKeysAsync(byte[][] arguments, bool isAll)
     {
-        if (arguments.Length > 2 || (arguments.Length == 2 && Call.Option(arguments[1]) is not ("SYNC" or "ASYNC")))
-        {
-            return Errors.Syntax;
-        }
-
         if ((isAll || database == 0) && (!backend.AllowsFlush || client.Rights < Rights.Admin))
         {
             return client.Rights < Rights.Admin ? "NOPERM FLUSHALL, and FLUSHDB in database 0, need the token of an admin"
                 : "ERR FLUSHALL, and FLUSHDB in database 0, also delete the keys of HTTP clients, so they need Redis:AllowFlush=true; or use another database";
+        }
+
+        return await (isAll
+            ? FlushAsync(arguments[1..], [_tokenPrefix], static key => !key.StartsWith(ScriptStore.Prefix, StringComparison.Ordinal))
+            : FlushAsync(arguments[1..], PrefixesOf(""), key => Databases.FromStored(database, key) is not null));
+    }
+
+    private async Task<string?> FlushScriptsAsync(byte[][] arguments) => _tokenPrefix == ""
+        ? await FlushAsync(arguments[2..], [ScriptStore.Prefix], static _ => true)
+        : "NOPERM all clients share the scripts, so SCRIPT FLUSH needs a token without a prefix";
+
+    private async Task<string?> FlushAsync(byte[][] options, string[] prefixes, Func<string, bool> includes)
+    {
+        if (options.Length > 1 || (options.Length == 1 && Call.Option(options[0]) is not ("SYNC" or "ASYNC")))
+        {
+            return Errors.Syntax;
         }
 
         if (!backend.Flushes.Wait(0))
@@ -149,10 +134,9 @@ internal sealed partial class KeyScans(Backend backend, IClient client, int data
             return Errors.NothingDone("too many flushes are in progress");
         }
 
-        Task<string?> flush = DeleteAsync(isAll ? [_tokenPrefix] : PrefixesOf(""), isAll);
-        await ((Task)flush).WaitAsync(Backend.MaxWait, backend.Time)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
-        string? error = flush.IsCompleted ? await flush : _hasDeleted ? null : Errors.Unknown("no key was deleted in time");
+        string late = Errors.Unknown("no key was deleted in time");
+        string? error = await backend.WithinAsync(new ValueTask<string?>(DeleteAsync(prefixes, includes)), _began, late);
+        error = error == late && _hasDeleted ? null : error;
         if (error is null)
         {
             reply.Ok();
@@ -162,7 +146,7 @@ internal sealed partial class KeyScans(Backend backend, IClient client, int data
     }
 
     // Deletes what is older than its first page. After the reply it goes on in the background, and repeats a page that fails.
-    private async Task<string?> DeleteAsync(string[] prefixes, bool isAll)
+    private async Task<string?> DeleteAsync(string[] prefixes, Func<string, bool> includes)
     {
         try
         {
@@ -174,8 +158,8 @@ internal sealed partial class KeyScans(Backend backend, IClient client, int data
                 {
                     ListResult page = await backend.ListAsync(query, backend.Time.GetTimestamp());
                     before ??= page.IsAvailable ? page.Position : null;
-                    ListedKey[] old = Array.FindAll(page.Keys, key => key.Version <= before && (isAll || Databases.FromStored(database, key.Key) is not null));
-                    Command delete = CommandEvaluator.DeleteUnchanged([.. old.Select(static key => key.Key)], [.. old.Select(static key => key.Version)]);
+                    ListedKey[] old = Array.FindAll(page.Keys, key => key.Version <= before && includes(key.Key));
+                    Command delete = InternalCommands.DeleteUnchanged([.. old.Select(static key => key.Key)], [.. old.Select(static key => key.Version)]);
                     string? error = !page.IsAvailable ? Errors.NothingDone(page.Detail)
                         : old.Length == 0 ? null
                         : (await backend.RunAsync([delete], mayWrite: true)).Error;
@@ -225,10 +209,10 @@ internal sealed partial class KeyScans(Backend backend, IClient client, int data
     }
 
     // Returns the memory of the added keys, in bytes.
-    private async ValueTask<long> MatchAsync(ListResult page, byte[] pattern, List<byte[]> keys, bool skipsReserved = false)
+    private async ValueTask<long> MatchAsync(ListedKey[] page, byte[] pattern, List<byte[]> keys, bool skipsReserved = false)
     {
         long bytes = 0;
-        foreach (ListedKey[] some in page.Keys.Chunk(Pipeline.MaxCommandsAtOnce))
+        foreach (ListedKey[] some in page.Chunk(Pipeline.MaxCommandsAtOnce))
         {
             await client.YieldAsync();
             foreach (string stored in some.Select(static key => key.Key).Where(key => !skipsReserved || !IsReserved(key)))
@@ -276,6 +260,6 @@ internal sealed partial class KeyScans(Backend backend, IClient client, int data
     private string? Narrow(string prefix) =>
         prefix.StartsWith(_tokenPrefix, StringComparison.Ordinal) ? prefix : _tokenPrefix.StartsWith(prefix, StringComparison.Ordinal) ? _tokenPrefix : null;
 
-    [LoggerMessage(1200, LogLevel.Warning, "FLUSHDB or FLUSHALL has ended before all keys were deleted: {Reason}")]
+    [LoggerMessage(1200, LogLevel.Warning, "A flush of a Redis client has ended before all keys were deleted: {Reason}")]
     private static partial void LogFlushFailed(ILogger logger, string reason);
 }

@@ -8,11 +8,18 @@ namespace Diststore.Redis;
 /// <param name="Kind">Where it runs.</param>
 /// <param name="IsStrong">Whether a read needs the newest values.</param>
 internal readonly record struct Step(
-    CommandInfo? Info, Command? Command, byte[]? Reply, int SizeBytes, CommandKind Kind = CommandKind.Session, bool IsStrong = false);
+    CommandInfo? Info, Command? Command, byte[]? Reply, int SizeBytes, CommandKind Kind = CommandKind.Session, bool IsStrong = false)
+{
+    /// <summary>Executes a command that runs alone. It writes the reply, or returns the error.</summary>
+    public Func<Task<string?>>? Work { get; init; }
+
+    /// <summary>The stored keys or prefixes that such a command changes, for the audit log.</summary>
+    public string[]? Keys { get; init; }
+}
 
 /// <summary>
 /// Executes the commands of one client in their order. Reads use the entries that the port returns. A write goes to the primary in one run with
-/// all commands behind it. The next run waits for the answer; otherwise it could overtake the first. Not thread-safe.
+/// all commands behind it, up to a script. The next run waits for the answer; otherwise it could overtake the first. Not thread-safe.
 /// </summary>
 internal sealed class Pipeline(Backend backend, IClient client, RespWriter replies)
 {
@@ -32,7 +39,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     /// Whether the cluster has failed a command. All waiting ones then fail at once. Otherwise their waits would add up, and a write could
     /// take effect long after its client has repeated it.
     /// </summary>
-    public bool HasFailed { get; set; }
+    public bool HasFailed { get; private set; }
 
     /// <summary>The number of waiting commands.</summary>
     public int Count => _steps.Count;
@@ -63,6 +70,11 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     public ValueTask ExecuteAsync()
     {
         Step first = _steps.Peek();
+        if (first.Work is not null)
+        {
+            return new ValueTask(RunAloneAsync(first));
+        }
+
         if (first.Command is not { } command)
         {
             Finish(first.Reply);
@@ -74,12 +86,22 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
             : new ValueTask(ReadAsync(first.IsStrong));
     }
 
+    private async Task RunAloneAsync(Step step)
+    {
+        string? error = HasFailed ? Errors.EarlierFailed : await step.Work!();
+        byte[] reply = error is null ? [] : RespWriter.ErrorOf(error);
+        HasFailed = Errors.IsFailure(error);
+        Finish(reply);
+        client.OnCommand(step.Info!, step.Keys!, reply, isForwarded: true);
+        await client.YieldAsync();
+    }
+
     private async ValueTask GetAsync(string key, bool isStrong)
     {
         ReadResult read = await backend.GetAsync(key, isStrong);
         if (MultiGetResult.IsKnown(read))
         {
-            FinishGet(read.Entry?.Value, isForwarded: read.Forwarding != Forwarding.None);
+            FinishGet(read.Entry, isForwarded: read.Forwarding != Forwarding.None);
         }
         else
         {
@@ -127,7 +149,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         {
             if (step.Info!.Name == "get")
             {
-                FinishGet(entries[next++]?.Value, isForwarded);
+                FinishGet(entries[next++], isForwarded);
                 continue;
             }
 
@@ -144,25 +166,29 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     }
 
     // Most commands end here. It copies the value once.
-    private void FinishGet(byte[]? value, bool isForwarded)
+    private void FinishGet(Entry? entry, bool isForwarded)
     {
-        bool fits = CanHold(value?.Length ?? 0);
-        if (fits)
+        string? error = CollectionValues.KindOf(entry?.ContentType) != ValueKind.String ? Errors.WrongType
+            : CanHold(entry?.Value?.Length ?? 0) ? null
+            : Errors.NoMemory;
+        if (error is null)
         {
-            replies.BulkOrNull(value);
+            replies.BulkOrNull(entry?.Value);
         }
 
-        Finish(fits ? [] : RespWriter.ErrorOf(Errors.NoMemory), isForwarded);
+        Finish(error is null ? [] : RespWriter.ErrorOf(error), isForwarded);
     }
 
     private async Task RunAsync(int maxCommands)
     {
         var commands = new List<Command>();
         (int bytes, int keys, bool mayWrite) = (0, 0, false);
-        foreach (Step step in _steps.Where(static step => step.Command is not null).Take(maxCommands))
+        bool isScript = _steps.Peek().Kind == CommandKind.Script;
+        foreach (Step step in _steps.Where(static step => step.Reply is null).Take(isScript ? MaxCommandsAtOnce : maxCommands))
         {
-            (bytes, keys) = (bytes + step.SizeBytes, keys + step.Command!.KeyCount);
-            if (commands.Count > 0 && (bytes > MaxBytes || keys > MultiGetRequest.MaxKeys))
+            (bytes, keys) = (bytes + step.SizeBytes, keys + (step.Command?.KeyCount ?? 0));
+            if (step.Command is null || isScript != (step.Kind == CommandKind.Script)
+                || (commands.Count > 0 && (bytes > MaxBytes || keys > MultiGetRequest.MaxKeys)))
             {
                 break;
             }
@@ -171,8 +197,8 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
             mayWrite |= step.Kind == CommandKind.Write;
         }
 
-        (RunResult? result, string? error, _unsettled) = HasFailed
-            ? new RunOutcome(null, Errors.EarlierFailed, _unsettled)
+        (RunResult? result, string? error, _unsettled) = HasFailed ? new RunOutcome(null, Errors.EarlierFailed, _unsettled)
+            : isScript ? await backend.RunScriptsAsync([.. commands], _unsettled)
             : await backend.RunAsync([.. commands], mayWrite, _unsettled);
         HasFailed = result is null;
         byte[]? failure = error is null ? null : RespWriter.ErrorOf(error);
@@ -196,7 +222,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     {
         Step step = _steps.Dequeue();
         SizeBytes -= step.SizeBytes;
-        reply = CanHold(reply.Length) ? reply : RespWriter.ErrorOf(step.Kind == CommandKind.Write ? Errors.ReplyLost : Errors.NoMemory);
+        reply = CanHold(reply.Length) ? reply : RespWriter.ErrorOf(step.Kind is CommandKind.Write or CommandKind.Script ? Errors.ReplyLost : Errors.NoMemory);
         replies.Raw(reply);
         if (step.Command is { } command)
         {

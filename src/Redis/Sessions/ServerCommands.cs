@@ -67,8 +67,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
                 reply.Status("RESET");
                 break;
             case ("time", _, _):
-                (long seconds, long ticks) = Math.DivRem((backend.Time.GetUtcNow() - DateTimeOffset.UnixEpoch).Ticks, TimeSpan.TicksPerSecond);
-                Texts(seconds.ToString(CultureInfo.InvariantCulture), (ticks / TimeSpan.TicksPerMicrosecond).ToString(CultureInfo.InvariantCulture));
+                WriteTime(reply, backend.Time.GetUtcNow());
                 break;
             case ("info", _, _):
                 Info([.. arguments.Skip(1).Select(Call.Option)]);
@@ -102,6 +101,15 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         }
     }
 
+    /// <summary>Writes the reply to TIME.</summary>
+    public static void WriteTime(RespWriter reply, DateTimeOffset now)
+    {
+        (long seconds, long ticks) = Math.DivRem((now - DateTimeOffset.UnixEpoch).Ticks, TimeSpan.TicksPerSecond);
+        reply.Array(2);
+        reply.Bulk(seconds.ToString(CultureInfo.InvariantCulture));
+        reply.Bulk((ticks / TimeSpan.TicksPerMicrosecond).ToString(CultureInfo.InvariantCulture));
+    }
+
     private static string? CheckName(byte[] name) => name.Length > MaxNameBytes || name.AsSpan().ContainsAnyExceptInRange((byte)'!', (byte)'~')
         ? $"ERR Client names cannot contain spaces, newlines or special characters, or more than {MaxNameBytes} bytes."
         : null;
@@ -110,12 +118,6 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     {
         reply.Ok();
         return null;
-    }
-
-    private void Texts(params string[] texts)
-    {
-        reply.Array(texts.Length);
-        Array.ForEach(texts, reply.Bulk);
     }
 
     private string? Authenticate(byte[]? name, byte[] token) =>
@@ -208,7 +210,8 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
                 reply.Integer(CommandTable.All.Count);
                 return null;
             case "LIST" when arguments.Length == 2:
-                Texts([.. CommandTable.All.Select(static command => command.Name)]);
+                reply.Array(CommandTable.All.Count);
+                Array.ForEach([.. CommandTable.All.Select(static command => command.Name)], reply.Bulk);
                 return null;
             case "INFO" when arguments.Length <= 2 + CommandTable.All.Count:
                 CommandInfo?[] commands = arguments.Length > 2 ? [.. arguments.Skip(2).Select(static name => CommandTable.Find(name))] : [.. CommandTable.All];

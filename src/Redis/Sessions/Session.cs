@@ -61,12 +61,8 @@ internal sealed class Session
         for (int i = 0; i < Pipeline.MaxCommandsAtOnce && HasCommands && (i == 0 || Replies.Length < Pipeline.MaxBytes); i++)
         {
             bool hadFailed = _pipeline.HasFailed;
-            if (Translate() is var (info, arguments))
-            {
-                await ScanAsync(info, arguments);
-                i = Pipeline.MaxCommandsAtOnce;
-            }
-            else if (_pipeline.Count > 0)
+            Translate();
+            if (_pipeline.Count > 0)
             {
                 await _pipeline.ExecuteAsync();
             }
@@ -87,27 +83,13 @@ internal sealed class Session
         }
     }
 
-    private async Task ScanAsync(CommandInfo info, byte[][] arguments)
-    {
-        int before = Replies.Length;
-        var scans = new KeyScans(_backend, _client, _server.Database, Replies);
-        if ((_pipeline.HasFailed ? Errors.EarlierFailed : await scans.ExecuteAsync(info.Name, arguments)) is { } error)
-        {
-            _pipeline.HasFailed = error.Split(' ')[0] is "LOADING" or "UNKNOWN";
-            Replies.Error(error);
-        }
-
-        string[] audited = info.Name == "flushdb" && _server.Database > 0 ? [Databases.PrefixOf(_server.Database)] : [];
-        _client.OnCommand(info, audited, Replies.Written.Span[before..], isForwarded: true);
-    }
-
-    // Moves requests to the pipeline, up to one that depends on the results of earlier ones. Returns a scan whose turn it is.
-    private (CommandInfo, byte[][])? Translate()
+    // Moves requests to the pipeline, up to one that depends on the results of earlier ones.
+    private void Translate()
     {
         while (!_isWatching && _pipeline.SizeBytes < Pipeline.MaxBytes && _requests.TryPeek(out Request request))
         {
             CommandInfo? info = request.Error is null ? CommandTable.Find(request.Arguments[0]) : null;
-            if (_pipeline.Count > 0 && info is ({ Kind: CommandKind.Scan } or { Name: "auth" or "hello" or "reset" }))
+            if (_pipeline.Count > 0 && info is { Name: "auth" or "hello" or "reset" })
             {
                 break;
             }
@@ -119,9 +101,9 @@ internal sealed class Session
             {
                 Refuse(request, info, keys, error);
             }
-            else if (info!.Kind == CommandKind.Scan)
+            else if (info!.Kind == CommandKind.Alone)
             {
-                return (info, request.Arguments);
+                AddAlone(info, request);
             }
             else if (info.Kind == CommandKind.Session)
             {
@@ -132,8 +114,6 @@ internal sealed class Session
                 AddCommand(info, request, keys);
             }
         }
-
-        return null;
     }
 
     private string? FindError(in Request request, CommandInfo? info) =>
@@ -141,9 +121,9 @@ internal sealed class Session
         : !info.Takes(request.Arguments.Length) ? Errors.Arity(info.Name)
         : _client.Rights == Rights.None && info.Name is not ("auth" or "hello" or "quit" or "reset") ? "NOAUTH Authentication required."
         : _client.Rights < Rights.Write && info.Writes ? $"NOPERM this token has no permissions to run the '{info.Name}' command"
-        : _multi is not null && info is ({ Kind: CommandKind.Scan } or { Name: "auth" or "hello" or "select" or "save" or "shutdown" })
+        : _multi is not null && info is ({ Kind: CommandKind.Alone } or { Name: "auth" or "hello" or "select" or "save" or "shutdown" })
             ? "ERR Command not allowed inside a transaction"
-        : info.CountKeys(request.Arguments.Length) + (info.Name == "watch" || _multi is not null ? _watched.Count + (_multi?.KeyCount ?? 0) : 0)
+        : info.CountKeys(request.Arguments) + (info.Name == "watch" || _multi is not null ? _watched.Count + (_multi?.KeyCount ?? 0) : 0)
             > Command.MaxKeys ? $"ERR a command or a transaction may have at most {Command.MaxKeys} keys"
         : _multi?.SizeBytes + request.SizeBytes > Command.MaxBytes && info.Name is not ("exec" or "discard" or "reset" or "quit")
             ? "ERR a transaction may have at most 4 MiB"
@@ -151,7 +131,7 @@ internal sealed class Session
 
     private string? ReadKeys(CommandInfo info, byte[][] arguments, out string[] keys)
     {
-        keys = info.LastKey == 0 ? [] : new string[info.CountKeys(arguments.Length)];
+        keys = info.CountKeys(arguments) is > 0 and int count ? new string[count] : [];
         int? other = null;
         if (info.Name == "copy")
         {
@@ -160,7 +140,7 @@ internal sealed class Session
 
         for (int i = 0; i < keys.Length; i++)
         {
-            string? key = Databases.ToStored(i == 1 ? other ?? _server.Database : _server.Database, arguments[1 + (i * info.KeyStep)]);
+            string? key = Databases.ToStored(i == 1 ? other ?? _server.Database : _server.Database, arguments[info.PositionOfKey(i)]);
             if (key is null || !key.StartsWith(_client.Prefix, StringComparison.Ordinal))
             {
                 keys = key is null ? [] : [key];
@@ -196,6 +176,18 @@ internal sealed class Session
         {
             Close();
         }
+    }
+
+    private void AddAlone(CommandInfo info, Request request)
+    {
+        (int database, byte[][] arguments) = (_server.Database, request.Arguments);
+        _pipeline.Add(new Step(info, null, null, request.SizeBytes, info.Kind)
+        {
+            Keys = info.Name == "flushdb" && database > 0 ? [Databases.PrefixOf(database)] : [],
+            Work = () => info.Name == "script" && Call.Option(arguments[1]) != "FLUSH"
+                ? _backend.Scripts.ExecuteAsync(arguments, Replies)
+                : new KeyScans(_backend, _client, database, Replies).ExecuteAsync(info.Name, arguments),
+        });
     }
 
     private void AddCommand(CommandInfo info, in Request request, string[] keys)
@@ -262,7 +254,7 @@ internal sealed class Session
             case (_, { } multi):
                 _server.Execute(info.Name, arguments);
                 int bytes = _known.Length + Entry.OverheadBytes;
-                multi.Add(CommandEvaluator.Literal(_known.Take()), bytes, CommandKind.Session);
+                multi.Add(InternalCommands.Literal(_known.Take()), bytes, CommandKind.Session);
                 _known.Raw(Queued);
                 break;
             default:
@@ -335,7 +327,8 @@ internal sealed class Session
             if (!IsAborted)
             {
                 Parts.Add(part);
-                (SizeBytes, KeyCount, Kind) = (SizeBytes + bytes, KeyCount + part.Keys.Length, kind == CommandKind.Write ? kind : Kind);
+                (SizeBytes, KeyCount) = (SizeBytes + bytes, KeyCount + part.Keys.Length);
+                Kind = kind is CommandKind.Write or CommandKind.Script && Kind != CommandKind.Script ? kind : Kind;
             }
         }
 
