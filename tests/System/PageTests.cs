@@ -54,6 +54,22 @@ public sealed class PageTests(PageTests.Machine machine) : IClassFixture<PageTes
         await page.CloseAsync();
     }
 
+    [SkippableFact, Trait("Category", "long")]
+    public async Task A_hash_is_shown_as_JSON_and_cannot_be_edited()
+    {
+        Skip.IfNot(Browser.Missing is null, Browser.Missing);
+        await machine.Api.PutUntilDoneAsync("hash", "first", machine.Cluster.Tails);
+        IPage page = await machine.OpenAsync("");
+        await page.EvaluateAsync(
+            "fetch('/v1/kv/hash', { method: 'PUT', body: '\\0\\0\\0\\x04name\\0\\0\\0\\x03Ann', headers: { 'Content-Type': 'application/vnd.diststore.hash' } })");
+
+        await page.EvaluateAsync("location.hash = '#/keys?key=hash'");
+
+        await page.GetByText("\"name\": \"Ann\"").WaitForAsync();
+        Assert.Equal(0, await page.GetByRole(AriaRole.Button, new() { Name = "Edit" }).CountAsync());
+        await page.CloseAsync();
+    }
+
     [SkippableFact, Trait("Category", "nightly")]
     public async Task Of_two_tabs_that_edit_a_key_the_second_is_told()
     {

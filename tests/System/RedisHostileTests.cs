@@ -32,6 +32,9 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
     // Each limit counts four times: values are copied, garbage stays until it is collected, and allocators keep free pages.
     private const int MaxGrowthMiB = 4 * (InFlightMiB + (2 * CacheMiB) + QueueMiB + BatchesMiB + WriteBuffersMiB);
 
+    // Four interpreters of 16 MiB, and for each 4 MiB of values. They count four times too.
+    private const int MaxScriptsGrowthMiB = 4 * 4 * (16 + 4);
+
     // The requests of each well-behaved client between two steps of the test.
     private const int RequestsPerStep = 20;
 
@@ -43,7 +46,12 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
     private int _unreadSent; // interlocked
 
     [Fact]
-    public async Task Other_clients_are_answered_and_memory_is_bounded()
+    public Task Other_clients_are_answered_and_memory_is_bounded() => CheckAsync(AttackAsync, MaxGrowthMiB);
+
+    [Fact]
+    public Task Hostile_scripts_end_with_their_reason_beside_other_clients() => CheckAsync(_ => RunScriptsAsync(), MaxScriptsGrowthMiB);
+
+    private async Task CheckAsync(Func<GoodClient[], Task> attack, int maxGrowthMiB)
     {
         // With AllowFlush, the browser's FLUSHALL would take effect if the node read it.
         string[] settings =
@@ -61,15 +69,15 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
         {
             await WaitForRequestsAsync(good);
             long before = MemoryMiB(node, "VmRSS");
-            await AttackAsync(good);
+            await attack(good);
             await stop.CancelAsync();
             await Task.WhenAll(good.Select(static client => client.Running));
 
             long peak = MemoryMiB(node, "VmHWM");
-            output.WriteLine($"resident memory: {before} MiB before, {peak} MiB at most, the bound is {before + MaxGrowthMiB} MiB");
+            output.WriteLine($"resident memory: {before} MiB before, {peak} MiB at most, the bound is {before + maxGrowthMiB} MiB");
             Array.ForEach(good, client => output.WriteLine($"{client}"));
             Assert.All(good, static client => Assert.Empty(client.Failures));
-            Assert.InRange(peak, 0, before + MaxGrowthMiB);
+            Assert.InRange(peak, 0, before + maxGrowthMiB);
             Assert.Equal(Kept, await wire.AskAsync("GET kept"));
             Assert.Equal(":0", await wire.AskAsync("EXISTS half"));
         }
@@ -140,6 +148,19 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
         unread.Dispose();
         await sending;
     }
+
+    // All at once, and each three times. A script that has waited too long for its turn is sent again.
+    private Task RunScriptsAsync() => Task.WhenAll(HostileScripts.All.Select(async (hostile, i) =>
+    {
+        Wire wire = await ConnectAsync();
+        for (int ended = 0, sent = 0; ended < 3; sent++)
+        {
+            string reply = await wire.AskAsync($"EVAL {Wire.Quote(hostile.Script)} 1 script-{i}");
+            bool hasRun = !reply.StartsWith("-LOADING ", StringComparison.Ordinal);
+            Assert.True(hasRun ? reply.Contains(hostile.Reason, StringComparison.Ordinal) : sent < 20, $"{hostile.Script}: {reply}");
+            ended += hasRun ? 1 : 0;
+        }
+    }));
 
     // The replies to all commands would take 1 GB.
     private async Task SendWithoutReadingAsync(Wire wire)

@@ -207,7 +207,7 @@ internal sealed class LuaSandbox
             case { Name: "time" }:
                 ServerCommands.WriteTime(_reply, keys.Now);
                 return null;
-            case { Name: "ping" }:
+            case { Name: "ping" } when arguments.Length == 1:
                 _reply.Status("PONG");
                 return null;
             case { Evaluate: null } or { Name: "watch" }:

@@ -121,7 +121,7 @@ local function encode(value, parts, null, depth)
   return parts
 end
 
-local redis = { sha1hex = function(text) return sha1hex(sub(text, 1)) end, LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3 }
+local redis = { sha1hex = function(text) return sha1hex(tostring(text)) end, LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3 }
 function redis.log() end
 function redis.replicate_commands() return true end
 function redis.status_reply(text) return { ok = text } end
