@@ -16,6 +16,7 @@ public sealed class ScriptTests
     [InlineData("return {pcall(redis.call, 'incrby', KEYS[1], 'x')}", "[$-1 ERR value is not an integer or out of range]")]
     [InlineData("return redis.error_reply('MY a\\r\\nb')", "-MY a  b")]
     [InlineData("return redis.sha1hex('')", "da39a3ee5e6b4b0d3255bfef95601890afd80709")]
+    [InlineData("return ('%d%% %5.2f %s %s'):format(7 / 2, 1.5, 10 / 2, ('a'):rep(2.5))", "3%  1.50 5 aa")]
     [InlineData("return #redis.call('time')", ":2")]
     [InlineData("return redis.call('get', 'other')", "-ERR a script may use only the keys that it gets in KEYS")]
     [InlineData("return redis.call('copy', KEYS[1], KEYS[1], 'db', 1)", "-ERR This Redis command is not allowed")]

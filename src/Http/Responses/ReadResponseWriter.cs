@@ -42,7 +42,8 @@ internal sealed class ReadResponseWriter(DiststoreHttpOptions options)
         ReadOnlyMemory<byte> body = entry.Value!;
         HttpRequest request = context.Request;
         string mediaType = KnownHeaders.MediaTypeOf(entry.ContentType);
-        if (ToJsonIfAccepted(context, entry) is { } json)
+        byte[]? json = ToJsonIfAccepted(context, entry);
+        if (json is not null)
         {
             (body, mediaType) = (json, $"{mediaType}+json");
         }
@@ -53,7 +54,7 @@ internal sealed class ReadResponseWriter(DiststoreHttpOptions options)
 
         IHeaderDictionary headers = context.Response.Headers;
         headers.ContentType = mediaType;
-        headers.AcceptRanges = KnownHeaders.Bytes;
+        headers.AcceptRanges = json is null ? KnownHeaders.Bytes : default(StringValues);
         ResponseWriter.SetValueHeaders(headers);
         SetRead(context, result);
         return ResponseWriter.SendAsync(context, body, isFree: false);

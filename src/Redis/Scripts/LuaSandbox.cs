@@ -201,7 +201,7 @@ internal sealed class LuaSandbox
         switch (CommandTable.Find(arguments[0]))
         {
             case null:
-                return "ERR Unknown Redis command called from script";
+                return $"ERR Unknown Redis command called from script: '{Errors.Quote(arguments[0])}'";
             case { } info when !info.Takes(arguments.Length):
                 return "ERR Wrong number of args calling Redis command from script";
             case { Name: "time" }:
@@ -214,8 +214,10 @@ internal sealed class LuaSandbox
             case { Name: "copy" } when KeyCommands.ReadCopyOptions(arguments, out int? database, out _) is null && database is not null:
                 return "ERR This Redis command is not allowed from script";
             case var info:
-                string?[] stored = [.. Enumerable.Range(0, info.CountKeys(arguments)).Select(i => _run.Find(arguments[info.PositionOfKey(i)]))];
-                return stored.Contains(null) ? "ERR a script may use only the keys that it gets in KEYS"
+                byte[][] named = [.. Enumerable.Range(0, info.CountKeys(arguments)).Select(i => arguments[info.PositionOfKey(i)])];
+                string?[] stored = Array.ConvertAll(named, _run.Find);
+                return Array.IndexOf(stored, null) is >= 0 and int other
+                    ? $"ERR a script may use only the keys that it gets in KEYS; pass '{Errors.Quote(named[other])}' there"
                     : CommandEvaluator.Evaluate(new Command(arguments, stored!), keys, _reply, lua: null);
         }
     }

@@ -7,6 +7,7 @@ local execute, is_stopped, sha1hex = ...
 local MAX_PATTERN_STEPS = 5e6 -- some 20 ms
 local MAX_ELEMENTS = 1e6      -- of a table with holes; a full one of this length exceeds the memory
 local MAX_REPLY_DEPTH = 100
+local MISSING = { bit = true, cjson = true, cmsgpack = true, struct = true, coroutine = true, setmetatable = true, xpcall = true }
 
 local find, gsub, sub, byte, format = string.find, string.gsub, string.sub, string.byte, string.format
 local concat, tointeger = table.concat, math.tointeger
@@ -20,6 +21,8 @@ local function pick(library, names)
   for name in names:gmatch('%S+') do picked[name] = library[name] end
   return picked
 end
+
+local function text_of(value) return math.type(value) == 'float' and format('%.14g', value) or tostring(value) end -- 5, not 5.0
 
 local function read_only(values)
   return setmetatable({}, { __index = values, __newindex = function() error('Attempt to modify a readonly table', 2) end })
@@ -37,7 +40,7 @@ local function steps_of(length, pattern)
   return steps
 end
 
-local strings = pick(string, 'byte char format len lower reverse sub upper')
+local strings = pick(string, 'byte char len lower reverse sub upper')
 for name, search in pairs(pick(string, 'find gmatch gsub match')) do
   strings[name] = function(text, pattern, ...)
     local length, items = string.len(text), sub(pattern, 1)
@@ -49,8 +52,18 @@ for name, search in pairs(pick(string, 'find gmatch gsub match')) do
   end
 end
 
-function strings.rep(text, count)
-  return text == '' and '' or string.rep(text, count)
+-- Lua 5.1 cuts a fraction off where it needs an integer. Lua 5.4 would fail.
+local function whole(number) return math.type(number) == 'float' and (math.modf(number)) or number end
+
+function strings.rep(text, count) return text == '' and '' or string.rep(text, whole(count)) end
+
+function strings.format(form, ...)
+  local values, i = table.pack(...), 0
+  for kind in string.gmatch(form, '%%[-+ #%d.]*(.?)') do
+    i = kind == '%' and i or i + 1
+    values[i] = find(kind, '[cdioxX]') and whole(values[i]) or kind == 's' and text_of(values[i]) or values[i]
+  end
+  return format(form, table.unpack(values, 1, values.n))
 end
 
 -- Tables and numbers ----------------------------------------------------------------------------------------------------------
@@ -123,6 +136,7 @@ end
 
 local redis = { sha1hex = function(text) return sha1hex(tostring(text)) end, LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3 }
 function redis.log() end
+function redis.set_repl() end
 function redis.replicate_commands() return true end
 function redis.status_reply(text) return { ok = text } end
 
@@ -167,12 +181,14 @@ end
 
 local globals = pick(_G, 'assert error ipairs next pairs rawequal rawget select tonumber type')
 globals.redis, globals.string, globals.table, globals.math = read_only(redis), read_only(strings), read_only(tables), read_only(maths)
-globals.unpack = table.unpack
+globals.unpack, globals.tostring = table.unpack, text_of
 function globals.pcall(...) return caught(pcall(...)) end
-function globals.tostring(value) return math.type(value) == 'float' and format('%.14g', value) or tostring(value) end -- 5, not 5.0
 
 local environment = read_only(setmetatable(globals, {
-  __index = function(_, name) error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2) end,
+  __index = function(_, name)
+    local hint = MISSING[name] and ', which Redis has, but Diststore has not' or ''
+    error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'" .. hint, 2)
+  end,
 }))
 globals._G = environment
 
@@ -191,7 +207,7 @@ return function(source, null, keys, arguments)
   check_limits()
   if not succeeded then
     local message = message_of(result)
-    result = { err = (message == result and 'ERR ' or '') .. tostring(message) .. ' script: ' .. sha1hex(source) }
+    result = { err = (message == result and 'ERR ' or '') .. tostring(message) .. ' (script: ' .. sha1hex(source) .. ')' }
   end
   return concat(encode(result, {}, null, 1))
 end
