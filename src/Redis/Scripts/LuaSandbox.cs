@@ -126,6 +126,12 @@ internal sealed class LuaSandbox
             return 0;
         }
 
+        // One comparison of such strings can take 100 ms. So the time is checked after each instruction from now on.
+        if (growth > MaxKeptBytes / 2 && block == 0 && formerSize == (nuint)LuaType.String && _lua.Hook is { } hook)
+        {
+            _lua.SetHook(hook, LuaHookMask.Count, 1);
+        }
+
         _bytes += growth;
         if (size == 0)
         {

@@ -47,7 +47,9 @@ internal sealed class ScriptRunner(Backend backend)
     public async Task<string?> CompileAsync(byte[] source, long began)
     {
         string? error = Errors.NothingDone(TooBusy);
-        return await InRoundAsync(began, async () => error = await LuaThreads.RunAsync(lua => lua.Compile(source))) ?? error;
+        return await InRoundAsync(began, async () => error = await backend.WithinAsync<string?>(new(LuaThreads.RunAsync(Compile)), began, error)) ?? error;
+
+        string? Compile(LuaSandbox lua) => lua.Compile(source);
     }
 
     // Returns the first commands of the first jobs, within the bounds of a run. After a failed round, only those that need no other keys
@@ -142,7 +144,12 @@ internal sealed class ScriptRunner(Backend backend)
             loaded = InternalCommands.ReadLoaded(keys, reply, backend.MaxValueBytes);
         }
 
-        List<byte[]> replies = await LuaThreads.RunAsync(lua => IsLate(first) ? [] : Evaluate(round, loaded, lua));
+        List<byte[]> replies = await backend.WithinAsync<List<byte[]>>(
+            new(LuaThreads.RunAsync(lua => IsLate(first) ? [] : Evaluate(round, loaded, lua))), first.Began, late: []);
+        if (replies.Count == 0)
+        {
+            return true;
+        }
 
         // Without changes, the scripts took effect when their keys were loaded.
         RunOutcome? failure = null;

@@ -16,6 +16,14 @@ local function check_limits()
   if is_stopped() then error('stopped') end
 end
 
+-- A function of C can call another one again and again, with no instruction in between.
+local function checked(call)
+  return function(...)
+    check_limits()
+    return call(...)
+  end
+end
+
 local function pick(library, names)
   local picked = {}
   for name in names:gmatch('%S+') do picked[name] = library[name] end
@@ -48,6 +56,8 @@ for name, search in pairs(pick(string, 'find gmatch gsub match')) do
       or steps_of(length, name == 'gmatch' and 'x' .. items or items) -- its ^ is no anchor
     if name == 'gsub' and type((...)) == 'string' then steps = steps + length * #(...) end
     if steps > MAX_PATTERN_STEPS then error('this pattern could take too long for a text of ' .. length .. ' bytes', 2) end
+    if name == 'gmatch' then return checked(search(text, pattern)) end
+    if name == 'gsub' and type((...)) == 'function' then return search(text, pattern, checked((...)), select(2, ...)) end
     return search(text, pattern, ...)
   end
 end
@@ -81,7 +91,7 @@ local tables = {
   insert = bounded(table.insert),
   remove = bounded(table.remove),
   sort = bounded(function(list, less)
-    table.sort(list, function(a, b) if less then return less(a, b) else return a < b end end)
+    table.sort(list, checked(less or function(a, b) return a < b end))
   end),
 }
 
@@ -134,7 +144,7 @@ local function encode(value, parts, null, depth)
   return parts
 end
 
-local redis = { sha1hex = function(text) return sha1hex(tostring(text)) end, LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3 }
+local redis = { sha1hex = function(text) return sha1hex(text_of(text)) end, LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3 }
 function redis.log() end
 function redis.set_repl() end
 function redis.replicate_commands() return true end
@@ -201,7 +211,7 @@ return function(source, null, keys, arguments)
   if not keys then return '' end
 
   globals.KEYS, globals.ARGV = keys, arguments
-  debug.sethook(check_limits, '', 25)
+  debug.sethook(check_limits, '', collectgarbage('count') > 1024 and 1 or 25) -- the comparison of long strings is slow
   local succeeded, result = pcall(script)
   globals.KEYS, globals.ARGV = nil, nil
   check_limits()
