@@ -9,6 +9,7 @@ public sealed class CollectionTests
     [InlineData("hash", Hash, "*/*", "hash", Hash)]
     [InlineData("hash", Hash, "application/json;q=0", "hash", Hash)]
     [InlineData("hash", Hash, "application/json", "hash+json", "{\"a\":\"\\u003C\\u0022\"}")]
+    [InlineData("list", Hash, "application/json", "list+json", "[\"a\",\"\\u003C\\u0022\"]")]
     [InlineData("hash", "\0\0\0\u0009a", "application/json", "hash", "\0\0\0\u0009a")]
     public async Task The_bytes_are_returned_unless_JSON_is_accepted_and_possible(string kind, string value, string accept, string type, string body)
     {

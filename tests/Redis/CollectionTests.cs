@@ -31,6 +31,31 @@ public sealed class CollectionTests
     }
 
     [Theory]
+    [InlineData("HRANDFIELD h -10000 WITHVALUES")]
+    [InlineData("HSCAN h 0 MATCH *xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxy")]
+    public async Task The_work_of_a_command_counts_for_its_transaction_although_it_fails(string command)
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+
+        string[] replies = await client.SendAsync($"HSET h {new string('x', 200_000)} 1", "MULTI", command, command, "EXEC");
+
+        Assert.StartsWith("-EXECABORT", replies[^1], StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_set_keeps_the_order_of_its_members_and_a_sorted_set_checks_its_scores()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+        await server.Node.WriteAsync(Transaction.Of(new Write("z", "\0\0\0\u0001a\0\0\0\u0001x"u8.ToArray(), "application/vnd.diststore.zset")));
+
+        Assert.Equal(
+            [":2", "[b a]", "[0 [a]]", "zset", $"-{Errors.Malformed}"],
+            (await client.SendAsync("SADD s b a b", "SMEMBERS s", "SSCAN s 0 MATCH a", "TYPE z", "ZRANGE z 0 -1")).Select(static reply => reply.TrimStart('+')));
+    }
+
+    [Theory]
     [InlineData("")]
     [InlineData("00")]
     [InlineData("0000000161")]

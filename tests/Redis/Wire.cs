@@ -67,7 +67,7 @@ internal sealed class Wire(TcpClient socket) : IDisposable
             return null; // the connection was reset
         }
 
-        if (line is not ['$' or '=' or '*' or '%', not '-', ..])
+        if (line is not ['$' or '=' or '*' or '%' or '~' or '>', not '-', ..])
         {
             return line;
         }
@@ -86,7 +86,7 @@ internal sealed class Wire(TcpClient socket) : IDisposable
             elements.Add(await ReadAsync());
         }
 
-        return $"{(line[0] == '%' ? "%" : "")}[{string.Join(' ', elements)}]";
+        return $"{(line[0] == '*' ? "" : line[0])}[{string.Join(' ', elements)}]";
     }
 
     public void Dispose()

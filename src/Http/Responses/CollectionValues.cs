@@ -11,6 +11,9 @@ internal enum ValueKind
 {
     String,
     Hash,
+    List,
+    Set,
+    SortedSet,
 }
 
 /// <summary>
@@ -31,13 +34,19 @@ internal static class CollectionValues
     public static ValueKind KindOf(string? mediaType) => mediaType switch
     {
         Prefix + "hash" => ValueKind.Hash,
+        Prefix + "list" => ValueKind.List,
+        Prefix + "set" => ValueKind.Set,
+        Prefix + "zset" => ValueKind.SortedSet,
         _ => ValueKind.String,
     };
 
     /// <summary>Returns the name of a type in Redis.</summary>
-    public static string NameOf(ValueKind kind) => kind.ToString().ToLowerInvariant();
+    public static string NameOf(ValueKind kind) => kind == ValueKind.SortedSet ? "zset" : kind.ToString().ToLowerInvariant();
 
     public static string MediaTypeOf(ValueKind kind) => Prefix + NameOf(kind);
+
+    /// <summary>Returns whether the items are pairs: a field and its value, or a member and its score.</summary>
+    public static bool HasPairs(ValueKind kind) => kind is ValueKind.Hash or ValueKind.SortedSet;
 
     /// <summary>Returns the items; <see langword="null"/> if the value is malformed. An HTTP client can store any bytes.</summary>
     public static List<string>? Decode(ValueKind kind, ReadOnlySpan<byte> value)
@@ -49,7 +58,7 @@ internal static class CollectionValues
             value = value[(LengthBytes + (int)length)..];
         }
 
-        return value.IsEmpty && items.Count > 0 && (kind != ValueKind.Hash || items.Count % 2 == 0) ? items : null;
+        return value.IsEmpty && items.Count > 0 && (!HasPairs(kind) || items.Count % 2 == 0) ? items : null;
     }
 
     /// <summary>Returns the value; <see langword="null"/> if it would be longer than <paramref name="maxBytes"/>.</summary>
@@ -83,14 +92,20 @@ internal static class CollectionValues
         var buffer = new ArrayBufferWriter<byte>();
         using (var json = new Utf8JsonWriter(buffer))
         {
-            json.WriteStartObject();
-            foreach (string[] pair in items.Chunk(2))
+            (HasPairs(kind) ? (Action)json.WriteStartObject : json.WriteStartArray)();
+            foreach ((int i, byte[] item) in items.Select(Encoding.Latin1.GetBytes).Index())
             {
-                json.WritePropertyName(Encoding.UTF8.GetString(Encoding.Latin1.GetBytes(pair[0])));
-                WriteItem(json, Encoding.Latin1.GetBytes(pair[1]));
+                if (HasPairs(kind) && i % 2 == 0)
+                {
+                    json.WritePropertyName(Encoding.UTF8.GetString(item));
+                }
+                else
+                {
+                    WriteItem(json, item);
+                }
             }
 
-            json.WriteEndObject();
+            (HasPairs(kind) ? (Action)json.WriteEndObject : json.WriteEndArray)();
         }
 
         return buffer.WrittenSpan.ToArray();

@@ -14,8 +14,8 @@ internal enum TimeUnit
 /// <summary>A command while it is evaluated. The methods that write a reply return null, so that a command can end with them.</summary>
 internal readonly record struct Call(CommandInfo Info, Command Command, KeySpace Keys, RespWriter Reply)
 {
-    // The work to decode an item, in the bytes of KeySpace.UsedBytes.
-    private const int ItemCost = 8;
+    /// <summary>The work to decode an item, in the bytes of <see cref="KeySpace.UsedBytes"/>.</summary>
+    public const int ItemCost = 8;
 
     /// <summary>The first key.</summary>
     public string Key => Command.Keys[0];
@@ -51,6 +51,15 @@ internal readonly record struct Call(CommandInfo Info, Command Command, KeySpace
         return milliseconds < long.MinValue || sum > long.MaxValue || (mustBePositive && number <= 0)
             ? $"ERR invalid expire time in '{Info.Name}' command"
             : null;
+    }
+
+    /// <summary>Reads the first and the last rank, which follow the key. Negative ones count from the end. Returns the error, or null.</summary>
+    public string? ReadRanks(int count, out Range range)
+    {
+        bool isValid = Numbers.TryParse(this[2], out long first) & Numbers.TryParse(this[3], out long last);
+        (first, last) = (Math.Max(0, first < 0 ? count + first : first), Math.Min(count - 1, last < 0 ? count + last : last));
+        range = first > last ? 0..0 : (int)first..((int)last + 1);
+        return isValid ? null : Errors.NoInteger;
     }
 
     /// <summary>Stores a value that expires at Unix milliseconds, or never. If that time has passed, deletes the key.</summary>
@@ -109,13 +118,6 @@ internal readonly record struct Call(CommandInfo Info, Command Command, KeySpace
         }
     }
 
-    /// <summary>Returns whether an item matches a pattern.</summary>
-    public bool Matches(byte[] pattern, string item)
-    {
-        Keys.Spend((long)pattern.Length * item.Length / 16);
-        return Glob.Matches(pattern, Encoding.Latin1.GetBytes(item));
-    }
-
     public string? ItemOrNull(string? item)
     {
         Reply.Item(item);
@@ -127,6 +129,7 @@ internal readonly record struct Call(CommandInfo Info, Command Command, KeySpace
     {
         if (items.Sum(static item => (long)(item?.Length ?? 0)) > Command.MaxBytes)
         {
+            Keys.Spend(Command.MaxBytes); // otherwise a transaction could repeat this work without end
             return Errors.TooLarge;
         }
 

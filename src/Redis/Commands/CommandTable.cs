@@ -115,6 +115,44 @@ internal static class CommandTable
         Hash("hincrbyfloat", 4, Write, HashCommands.AddFloat),
         Hash("hdel", -3, Write, HashCommands.Delete) with { Grows = false },
 
+        List("llen", 2, Read, ListCommands.Count),
+        List("lindex", 3, Read, ListCommands.Get),
+        List("lrange", 4, Read, ListCommands.GetRange),
+        List("lpush", -3, Write, ListCommands.Push),
+        List("rpush", -3, Write, ListCommands.Push),
+        List("lpushx", -3, Write, ListCommands.Push),
+        List("rpushx", -3, Write, ListCommands.Push),
+        List("lset", 4, Write, ListCommands.Set),
+        List("lpop", -2, Write, ListCommands.Pop) with { Grows = false },
+        List("rpop", -2, Write, ListCommands.Pop) with { Grows = false },
+        List("ltrim", 4, Write, ListCommands.Trim) with { Grows = false },
+        List("lrem", 4, Write, ListCommands.Remove) with { Grows = false },
+
+        Hash("scard", 2, Read, HashCommands.Count, ValueKind.Set),
+        Hash("smembers", 2, Read, HashCommands.Members, ValueKind.Set),
+        Hash("sismember", 3, Read, HashCommands.Exists, ValueKind.Set),
+        Hash("smismember", -3, Read, HashCommands.ExistEach, ValueKind.Set),
+        Hash("srandmember", -2, Read, HashCommands.Draw, ValueKind.Set),
+        Hash("sscan", -3, Read, HashCommands.Scan, ValueKind.Set),
+        Hash("sadd", -3, Write, HashCommands.AddMembers, ValueKind.Set),
+        Hash("srem", -3, Write, HashCommands.Delete, ValueKind.Set) with { Grows = false },
+
+        Hash("zcard", 2, Read, HashCommands.Count, ValueKind.SortedSet),
+        Hash("zscan", -3, Read, HashCommands.Scan, ValueKind.SortedSet),
+        Hash("zrem", -3, Write, HashCommands.Delete, ValueKind.SortedSet) with { Grows = false },
+        Sorted("zscore", 3, Read, SortedSetCommands.Score),
+        Sorted("zrank", 3, Read, SortedSetCommands.Rank),
+        Sorted("zrevrank", 3, Read, SortedSetCommands.Rank),
+        Sorted("zcount", 4, Read, SortedSetCommands.Count),
+        Sorted("zrange", -4, Read, SortedSetCommands.GetRange),
+        Sorted("zrevrange", -4, Read, SortedSetCommands.GetRange),
+        Sorted("zrangebyscore", -4, Read, SortedSetCommands.GetRange),
+        Sorted("zrevrangebyscore", -4, Read, SortedSetCommands.GetRange),
+        Sorted("zadd", -4, Write, SortedSetCommands.Add),
+        Sorted("zincrby", 4, Write, SortedSetCommands.Add),
+        Sorted("zremrangebyscore", 4, Write, SortedSetCommands.RemoveScores) with { Grows = false },
+        Sorted("zremrangebyrank", 4, Write, SortedSetCommands.RemoveRanks) with { Grows = false },
+
         new("exists", -2, Read, KeyCommands.Count) { LastKey = -1 },
         new("touch", -2, Read, KeyCommands.Count) { LastKey = -1 },
         new("type", 2, Read, KeyCommands.Type),
@@ -184,6 +222,13 @@ internal static class CommandTable
     private static CommandInfo Text(string name, int arity, CommandKind kind, Func<Call, string?> evaluate) =>
         Typed(ValueKind.String, name, arity, kind, evaluate);
 
-    private static CommandInfo Hash(string name, int arity, CommandKind kind, Func<Call, Dictionary<string, string>, string?> evaluate) =>
-        Typed(ValueKind.Hash, name, arity, kind, HashCommands.Of(evaluate));
+    private static CommandInfo Hash(
+        string name, int arity, CommandKind kind, Func<Call, Dictionary<string, string>, string?> evaluate, ValueKind type = ValueKind.Hash) =>
+        Typed(type, name, arity, kind, HashCommands.Of(evaluate));
+
+    private static CommandInfo List(string name, int arity, CommandKind kind, Func<Call, List<string>, string?> evaluate) =>
+        Typed(ValueKind.List, name, arity, kind, ListCommands.Of(evaluate));
+
+    private static CommandInfo Sorted(string name, int arity, CommandKind kind, Func<Call, List<SortedSetCommands.Member>, string?> evaluate) =>
+        Typed(ValueKind.SortedSet, name, arity, kind, SortedSetCommands.Of(evaluate));
 }

@@ -3,7 +3,10 @@ using System.Text;
 
 namespace Diststore.Redis;
 
-/// <summary>The commands for hashes. Each gets the fields of its key in the order in which they were added; none if it does not exist.</summary>
+/// <summary>
+/// The commands for hashes. Each gets the fields of its key in the order in which they were added; none if it does not exist.
+/// A set is a hash without values, and a sorted set one whose values are scores. So they use these commands too.
+/// </summary>
 internal static class HashCommands
 {
     /// <summary>Returns a command that decodes its hash first.</summary>
@@ -15,9 +18,9 @@ internal static class HashCommands
         }
 
         var fields = new Dictionary<string, string>(items.Count / 2, StringComparer.Ordinal);
-        for (int i = 0; i < items.Count; i += 2)
+        for (int i = 0; i < items.Count; i++)
         {
-            fields[items[i]] = items[i + 1];
+            fields[items[i]] = CollectionValues.HasPairs(call.Info.Type!.Value) ? items[++i] : "";
         }
 
         return command(call, fields);
@@ -57,7 +60,7 @@ internal static class HashCommands
             fields[call.Text(i)] = call.Text(i + 1);
         }
 
-        return call.Store(ItemsOf(fields)) ?? (call.Info.Name == "hmset" ? call.Ok() : call.Integer(fields.Count - before));
+        return Store(call, fields) ?? (call.Info.Name == "hmset" ? call.Ok() : call.Integer(fields.Count - before));
     }
 
     public static string? SetIfAbsent(Call call, Dictionary<string, string> fields) =>
@@ -66,7 +69,27 @@ internal static class HashCommands
     public static string? Delete(Call call, Dictionary<string, string> fields)
     {
         int count = call.Texts(2).Count(fields.Remove);
-        return (count > 0 ? call.Store(ItemsOf(fields)) : null) ?? call.Integer(count);
+        return (count > 0 ? Store(call, fields) : null) ?? call.Integer(count);
+    }
+
+    public static string? AddMembers(Call call, Dictionary<string, string> members)
+    {
+        int count = call.Texts(2).Count(member => members.TryAdd(member, ""));
+        return (count > 0 ? Store(call, members) : null) ?? call.Integer(count);
+    }
+
+    public static string? Members(Call call, Dictionary<string, string> members)
+    {
+        call.Reply.Set(members.Count);
+        Array.ForEach([.. members.Keys], call.Reply.Item);
+        return null;
+    }
+
+    public static string? ExistEach(Call call, Dictionary<string, string> members)
+    {
+        call.Reply.Array(call.Count - 2);
+        Array.ForEach([.. call.Texts(2).Select(members.ContainsKey)], call.Reply.Integer);
+        return null;
     }
 
     public static string? Add(Call call, Dictionary<string, string> fields)
@@ -87,7 +110,7 @@ internal static class HashCommands
         }
 
         fields[call.Text(2)] = sum.ToString(CultureInfo.InvariantCulture);
-        return call.Store(ItemsOf(fields)) ?? call.Integer(sum);
+        return Store(call, fields) ?? call.Integer(sum);
     }
 
     public static string? AddFloat(Call call, Dictionary<string, string> fields)
@@ -102,7 +125,7 @@ internal static class HashCommands
         }
 
         fields[call.Text(2)] = Encoding.ASCII.GetString(sum);
-        return call.Store(ItemsOf(fields)) ?? call.Value(sum);
+        return Store(call, fields) ?? call.Value(sum);
     }
 
     /// <summary>Returns random fields. With a negative count, a field can come several times.</summary>
@@ -110,7 +133,7 @@ internal static class HashCommands
     {
         long count = 1;
         string? error = call.Count > 2 && !Numbers.TryParse(call[2], out count) ? Errors.NoInteger
-            : call.Count > 4 || (call.Count == 4 && Call.Option(call[3]) != "WITHVALUES") ? Errors.Syntax
+            : call.Count > 4 || (call.Count == 4 && (call.Info.Name, Call.Option(call[3])) != ("hrandfield", "WITHVALUES")) ? Errors.Syntax
             : count < -Command.MaxKeys ? $"ERR value is out of range: at most {Command.MaxKeys} fields can be drawn"
             : null;
         if (error is not null)
@@ -136,13 +159,25 @@ internal static class HashCommands
             return error;
         }
 
-        var matching = fields.Where(field => call.Matches(options.Pattern, field.Key)).ToDictionary();
+        long work = fields.Keys.Sum(static name => (long)name.Length) * options.Pattern.Length / 2;
+        call.Keys.Spend(work);
+        if (work > Command.MaxBytes)
+        {
+            return "ERR the pattern is too long for so many bytes";
+        }
+
+        var matching = fields.Where(field => Glob.Matches(options.Pattern, Encoding.Latin1.GetBytes(field.Key))).ToDictionary();
         call.Reply.Array(2);
         call.Reply.Bulk("0");
-        return call.Array(options.OmitsValues ? matching.Keys : ItemsOf(matching));
+        return call.Array(options.OmitsValues || call.Info.Type == ValueKind.Set ? matching.Keys : ItemsOf(matching));
     }
+
+    /// <summary>Replaces the fields of the first key. Returns the error, or null.</summary>
+    public static string? Store(Call call, IEnumerable<KeyValuePair<string, string>> fields) =>
+        call.Store(call.Info.Type == ValueKind.Set ? [.. fields.Select(static field => field.Key)] : ItemsOf(fields));
 
     private static byte[] NumberOf(Call call, Dictionary<string, string> fields) => Encoding.Latin1.GetBytes(fields.GetValueOrDefault(call.Text(2), "0"));
 
-    private static string[] ItemsOf(Dictionary<string, string> fields) => [.. fields.SelectMany(static field => new[] { field.Key, field.Value })];
+    private static string[] ItemsOf(IEnumerable<KeyValuePair<string, string>> fields) =>
+        [.. fields.SelectMany(static field => new[] { field.Key, field.Value })];
 }

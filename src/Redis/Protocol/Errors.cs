@@ -7,6 +7,7 @@ internal static class Errors
 {
     public const string Syntax = "ERR syntax error";
     public const string NoInteger = "ERR value is not an integer or out of range";
+    public const string NoFloat = "ERR value is not a valid float";
     public const string NoDatabase = "ERR DB index is out of range";
     public const string WrongType = "WRONGTYPE Operation against a key holding the wrong kind of value";
     public const string Malformed = "ERR the value does not have the format of its media type; an HTTP client has stored it, and DEL removes it";

@@ -88,6 +88,22 @@ internal sealed class RespWriter(int protocol = 2)
     /// <summary>Begins a map. Its names and values follow.</summary>
     public void Map(int pairs) => Header(Protocol == 3 ? '%' : '*', Protocol == 3 ? pairs : 2 * pairs);
 
+    /// <summary>Begins a set. Its members follow.</summary>
+    public void Set(int count) => Header(Protocol == 3 ? '~' : '*', count);
+
+    /// <summary>Writes a number with a fraction, or null.</summary>
+    public void Double(string? text)
+    {
+        if (Protocol == 3 && text is not null)
+        {
+            Raw(Encoding.ASCII.GetBytes($",{text}\r\n"));
+        }
+        else
+        {
+            Item(text);
+        }
+    }
+
     private void Sized(char type, ReadOnlySpan<byte> value)
     {
         _ = _bytes.GetSpan(MaxHeaderBytes + value.Length + 2); // grows once
