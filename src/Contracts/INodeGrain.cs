@@ -23,6 +23,10 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     [Alias("GetGatewayInvalidations")]
     Task<GatewayInvalidationReply?> GetGatewayInvalidationsAsync(GatewayInvalidationRequest request);
 
+    /// <summary>Publishes or fetches messages through the primary.</summary>
+    [Alias("Exchange")]
+    Task<MessageReply> ExchangeAsync(MessageRequest request);
+
     /// <summary>Reads one key, from other nodes if necessary.</summary>
     [Alias("Get")]
     Task<ReadResult> GetAsync(string key, ReadOptions options);

@@ -7,7 +7,7 @@ namespace Diststore.Gateway;
 /// Forwards requests to the live nodes in turn. A failed read is retried at another node. A write is retried only if
 /// nothing was sent, because its outcome is unknown otherwise.
 /// </summary>
-internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IClusterActivity, IClusterEvents
+internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessageBus, IClusterActivity, IClusterEvents
 {
     // Each attempt can take NodePool.ReadTimeout twice.
     private const int MaxReadAttempts = 3;
@@ -120,6 +120,14 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IClust
         return await AnyAsync(grain => grain.ReadChangesAsync(shorter), static page => page.Outcome != ChangesOutcome.Unavailable)
             ?? new ChangesResult(ChangesOutcome.Unavailable, [], "", _nodes.NotReadyBecause ?? "no node answers");
     }
+
+    /// <inheritdoc/>
+    public async ValueTask<MessageReply> ExchangeAsync(MessageRequest request) => request.IsRepeatable
+        ? await AnyAsync(grain => grain.ExchangeAsync(request), static reply => reply.Outcome is not (MessageOutcome.Unavailable or MessageOutcome.Unknown))
+            ?? new MessageReply(MessageOutcome.Unavailable)
+        : await WriteAsync(
+            grain => grain.ExchangeAsync(request),
+            static (outcome, _, _) => new MessageReply(outcome == WriteOutcome.Unknown ? MessageOutcome.Unknown : MessageOutcome.Unavailable));
 
     /// <inheritdoc/>
     public async ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellation = default)

@@ -27,6 +27,11 @@ internal sealed class GatewayRequests(int maxValueBytes)
         Array.ForEach(keys, Check);
     }
 
+    /// <summary>Checks messages. The primary limits their size.</summary>
+    /// <exception cref="ArgumentException">One has no channel.</exception>
+    public static void Check(MessageRequest request) =>
+        ThrowIf(request.Messages?.Any(static message => message?.Channel is null) == true ? "a message has no channel" : null);
+
     /// <summary>Checks the report of a gateway.</summary>
     /// <exception cref="ArgumentException">It is too large, or a key is invalid.</exception>
     public static void Check(ProcessActivity activity)

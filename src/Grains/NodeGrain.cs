@@ -54,6 +54,14 @@ internal sealed class NodeGrain(
         return result.Outcome == WriteOutcome.Unavailable && Node.IsStopping ? throw Stopping : result;
     }
 
+    public Task<MessageReply> ExchangeAsync(MessageRequest request)
+    {
+        GatewayRequests.Check(request);
+        return Serving.ExchangeAsync(request).AsTask();
+    }
+
+    public Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request) => Node.ExchangeOnPrimaryAsync(request);
+
     public Task<PrefixDeleteResult> DeleteAsync(PrefixDelete request) => Serving.DeleteAsync(request).AsTask();
 
     public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) => Node.DeletePrefixPageAsync(request);

@@ -40,6 +40,28 @@ public sealed class AccessTests : IDisposable
     }
 
     [Fact]
+    public async Task A_token_limits_channels_broadcasts_and_scripts_too()
+    {
+        await using TestServer server = await StartAsync();
+        using Wire reader = await server.ConnectAsync(), shop = await server.ConnectAsync(), root = await server.ConnectAsync();
+        await Task.WhenAll(reader.AskAsync("HELLO 3 AUTH reader r"), shop.AskAsync("HELLO 3 AUTH shop s"), root.SendAsync("AUTH a", "SET first 1"));
+
+        Assert.Equal(["-NOPERM", "-NOPERM", ">[subscribe"], await CodesAsync(reader, "PUBLISH a 1", "EVAL return(1) 0", "SUBSCRIBE other"));
+        Assert.Equal(
+            ["-NOPERM", "-NOPERM", "-NOPERM", "-NOPERM", "-NOPERM", "[]", ":0", "+OK"],
+            await CodesAsync(
+                shop, "SUBSCRIBE other", "PSUBSCRIBE sho*", "PUBLISH other 1", "EVAL return(1) 1 other", "SCRIPT FLUSH", "PUBSUB CHANNELS", "PUBLISH shop/a 1",
+                "CLIENT TRACKING ON BCAST"));
+        await root.SendAsync("SET other 1", "SET shop/a 1");
+        await Eventually.TrueAsync(async () => await shop.ReadAsync() is var push && push != ">[invalidate _]"
+            && (push == ">[invalidate [shop/a]]" ? true : throw new InvalidOperationException(push)));
+
+        // With another token, it would keep the channels of this one.
+        await reader.WriteAsync(Wire.Encode("AUTH s"));
+        await Eventually.TrueAsync(async () => await reader.ReadAsync() is null);
+    }
+
+    [Fact]
     public async Task Only_the_connections_of_a_revoked_token_are_closed()
     {
         TokensFile file = TokensFile.Open(_tokens.File);

@@ -1,11 +1,16 @@
 namespace Diststore.Redis.Tests;
 
-/// <summary>A node whose listings can be held back, and whose answers to writes can be replaced.</summary>
-internal sealed class SlowStore(Node node) : IDiststore
+/// <summary>A node whose listings can be held back, and whose answers to writes and messages can be replaced.</summary>
+internal sealed class SlowStore(Node node) : IDiststore, IMessageBus
 {
     public Func<ListQuery, Task?>? BeforeList { get; init; }
 
     public Func<Transaction, Task<WriteResult>>? OnWrite { get; init; }
+
+    public Func<MessageRequest, Task<MessageReply>>? OnExchange { get; init; }
+
+    /// <summary>Returns whether polls for invalidations fail.</summary>
+    public Func<bool>? IsCutOff { get; init; }
 
     public async ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellation = default)
     {
@@ -27,5 +32,7 @@ internal sealed class SlowStore(Node node) : IDiststore
         node.ReadChangesAsync(query, cancellation);
 
     public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellation = default) =>
-        node.GetInvalidationsAsync(request, cancellation);
+        IsCutOff?.Invoke() == true ? default : node.GetInvalidationsAsync(request, cancellation);
+
+    public ValueTask<MessageReply> ExchangeAsync(MessageRequest request) => OnExchange is null ? node.ExchangeAsync(request) : new(OnExchange(request));
 }

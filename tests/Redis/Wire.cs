@@ -44,13 +44,20 @@ internal sealed class Wire(TcpClient socket) : IDisposable
     public async Task<string[]> SendAsync(params IEnumerable<string> commands)
     {
         Task writing = WriteAsync(string.Concat(commands.Select(Encode)));
+        string[] replies = await ReadAsync(commands.Count());
+        await writing;
+        return replies;
+    }
+
+    /// <summary>Reads so many replies or pushes.</summary>
+    public async Task<string[]> ReadAsync(int count)
+    {
         var replies = new List<string>();
-        foreach (string command in commands)
+        while (replies.Count < count)
         {
-            replies.Add(await ReadAsync() ?? throw new IOException($"closed before the reply to {command}"));
+            replies.Add(await ReadAsync() ?? throw new IOException($"closed after {string.Join(", ", replies.TakeLast(5))}"));
         }
 
-        await writing;
         return [.. replies];
     }
 

@@ -6,7 +6,7 @@
 set -euo pipefail
 source=$(realpath "${1:?usage: tests/Redis/suite.sh FOLDER [UNIT...]}")
 units=("${@:2}")
-((${#units[@]})) || units=(type/incr type/string expire multi type/hash scripting)
+((${#units[@]})) || units=(type/{incr,string,hash,list,set,zset} expire multi scripting pubsub tracking)
 # shellcheck source=bench/cluster.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../../bench/cluster.sh"
 need curl dotnet redis-server tclsh:tcl

@@ -179,6 +179,8 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
         {
         }
 
+        public void Disconnect() => throw new InvalidOperationException("these clients get no pushes");
+
         public ValueTask YieldAsync() => default;
     }
 }

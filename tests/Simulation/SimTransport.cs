@@ -101,6 +101,8 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node) : I
 
     public Task<ListResult?> ListFromPrimaryAsync(ListQuery query) => CallAsync(p => p.ListFromPrimaryAsync(query));
 
+    public Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request) => CallAsync(p => p.ExchangeOnPrimaryAsync(request));
+
     public Task<WatchReply> WatchAsync(ChangesQuery query) => CallAsync(p => p.WatchAsync(query));
 
     public Task<BackupStart> StartBackupAsync() => CallAsync(p => p.StartBackupAsync());

@@ -161,6 +161,9 @@ public sealed partial class Node
         AsPrimaryAsync<ListResult?>(primary => primary.Listings.ListAsync(query), static _ => null);
 
     /// <inheritdoc/>
+    public Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request) => OnSchedulerAsync(() => _messages.HandleAsync(request));
+
+    /// <inheritdoc/>
     public Task<WatchReply> WatchAsync(ChangesQuery query) =>
         AsPrimaryAsync(primary => primary.Watchers.WatchAsync(query), newest => new WatchReply(null, false, newest));
 

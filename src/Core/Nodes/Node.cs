@@ -11,7 +11,7 @@ namespace Diststore.Core.Nodes;
 /// all mutable state. User requests are in this file, in <c>Node.Many.cs</c> and in <c>Node.Named.cs</c>. Requests from
 /// other nodes are in <c>Node.Peer.cs</c>, role changes in <c>Node.Roles.cs</c>.
 /// </remarks>
-public sealed partial class Node : IDiststore, INodeAccess, IPeer
+public sealed partial class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 {
     private readonly NodeContext _context;
     private readonly TaskScheduler _scheduler;
@@ -38,6 +38,7 @@ public sealed partial class Node : IDiststore, INodeAccess, IPeer
     private readonly VersionReader _versions;
     private readonly MutualRepair _repair;
     private readonly GatewayInvalidationFeed _gatewayFeed;
+    private readonly MessageHub _messages;
     private readonly IDiskMonitor? _disk;
     private readonly ConcurrencyLimiter _namedCalls; // limits calls to nodes that a user has named
     private volatile string? _notReadyReason = "the node is starting";
@@ -91,13 +92,14 @@ public sealed partial class Node : IDiststore, INodeAccess, IPeer
 
         // The parts call each other in cycles. These callbacks close them, and run only after this constructor.
         _locals = new LocalOnlyEntries(_context) { OnReportNeeded = RefreshNow };
-        _partition = new Partition(_context, _copies, _locals, _channel.SendInvalidation) { OnViewEntered = RefreshNow, OnDataChanged = OnDataChanged };
+        _partition = new Partition(_context, _copies, _locals, _channel.SendInvalidation) { OnViewEntered = OnViewEntered, OnDataChanged = OnDataChanged };
         _localLookup = new LocalLookup(_context, _partition, _copies);
         _keys = new NodeKeys(_context, _partition, _copies);
         _locator = new PrimaryLocator(_context, _partition.Views);
         _observer = new ClusterObserver(_context, _partition.Views, _locator, PingAsync);
         _poller = new InvalidationPoller(_context, _partition, _locator) { OnRound = OnPollRound };
         _gatewayFeed = new GatewayInvalidationFeed(_context, _partition, _poller);
+        _messages = new MessageHub(_context, _partition, _locator);
         _queries = new PendingQueries(_context, _channel);
         _responder = new WhoHasResponder(_channel, _partition, _localLookup, _context);
         _fetchHandler = new FetchHandler(_partition, _localLookup);
@@ -215,6 +217,10 @@ public sealed partial class Node : IDiststore, INodeAccess, IPeer
     public ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellation = default) =>
         new(ServeAsync(
             () => ForwardReadChangesAsync(query, cancellation), new ChangesResult(ChangesOutcome.Unavailable, [], Name, Stopped), cancellation));
+
+    /// <inheritdoc/>
+    public ValueTask<MessageReply> ExchangeAsync(MessageRequest request) =>
+        new(ServeAsync(() => _messages.SendAsync(request), new MessageReply(MessageOutcome.Unknown), CancellationToken.None));
 
     /// <inheritdoc/>
     public ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellation = default) =>
@@ -358,6 +364,12 @@ public sealed partial class Node : IDiststore, INodeAccess, IPeer
     {
         _responder.UpdateFilter();
         _context.RunInBackground(_poller.RefreshAsync());
+    }
+
+    private void OnViewEntered()
+    {
+        _messages.OnViewEntered();
+        RefreshNow();
     }
 
     private void OnDataChanged() => _gatewayFeed.OnChanged();

@@ -97,6 +97,10 @@ public interface IPeer : INamedNode
     [Alias("ListFromPrimary"), ResponseTimeout(CallTimeouts.Limit)]
     Task<ListResult?> ListFromPrimaryAsync(ListQuery query);
 
+    /// <summary>Publishes or fetches messages, on the primary.</summary>
+    [Alias("ExchangeOnPrimary"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request);
+
     /// <summary>Returns applied changes after a position, on the primary. Waits for the first one.</summary>
     [Alias("Watch"), ResponseTimeout(CallTimeouts.Limit)]
     Task<WatchReply> WatchAsync(ChangesQuery query);

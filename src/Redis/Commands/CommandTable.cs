@@ -23,6 +23,12 @@ internal enum CommandKind
 
     /// <summary>It is a script, and runs in this process on keys that were loaded from the primary.</summary>
     Script = 5,
+
+    /// <summary>It passes a message through the primary.</summary>
+    Publish = 6,
+
+    /// <summary>It changes or describes subscriptions.</summary>
+    Listen = 7,
 }
 
 /// <summary>A row of the <see cref="CommandTable"/>.</summary>
@@ -48,7 +54,7 @@ internal sealed record CommandInfo(string Name, int Arity, CommandKind Kind, Fun
     public bool Grows { get; init; }
 
     /// <summary>Whether it needs the right to write.</summary>
-    public bool Writes { get; } = Kind is CommandKind.Write or CommandKind.Script || Name is "flushdb" or "flushall" or "script";
+    public bool Writes { get; } = Kind is CommandKind.Write or CommandKind.Script or CommandKind.Publish || Name is "flushdb" or "flushall" or "script";
 
     /// <summary>Returns whether a command has a valid number of arguments.</summary>
     public bool Takes(int arguments) => Arity > 0 ? arguments == Arity : arguments >= -Arity;
@@ -185,6 +191,13 @@ internal static class CommandTable
         new("eval", -3, CommandKind.Script) { ReadsValues = true },
         new("evalsha", -3, CommandKind.Script) { ReadsValues = true },
         new("script", -2, CommandKind.Alone),
+
+        new("publish", 3, CommandKind.Publish),
+        new("subscribe", -2, CommandKind.Listen),
+        new("psubscribe", -2, CommandKind.Listen),
+        new("unsubscribe", -1, CommandKind.Listen),
+        new("punsubscribe", -1, CommandKind.Listen),
+        new("pubsub", -2, CommandKind.Listen),
 
         new("hello", -1, Session),
         new("auth", -2, Session),

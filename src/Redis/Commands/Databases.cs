@@ -69,6 +69,11 @@ internal static class Databases
         return key is not null && ToStored(database, key) == stored ? key : null;
     }
 
+    /// <summary>Returns the key that the clients of its database know; <see langword="null"/> if no database has the stored key.</summary>
+    public static byte[]? FromStored(string stored) => stored.StartsWith(Reserved, StringComparison.Ordinal)
+        ? Enumerable.Range(0, Count).Reverse().Select(database => FromStored(database, stored)).FirstOrDefault(static key => key is not null)
+        : Encoding.UTF8.GetBytes(stored);
+
     private static byte[] Decode(ReadOnlySpan<char> text)
     {
         var key = new List<byte>(text.Length);

@@ -7,8 +7,9 @@ namespace Diststore.Redis;
 /// <summary>Writes replies in RESP2 or RESP3 (the Redis serialization protocol) to memory. Not thread-safe.</summary>
 internal sealed class RespWriter(int protocol = 2)
 {
-    // A longer buffer is not kept for the next replies. Otherwise each idle connection could hold one.
-    private const int MaxKeptBytes = 16 * 1024;
+    /// <summary>A longer buffer is not kept for the next replies. Otherwise each idle connection could hold one.</summary>
+    public const int MaxKeptBytes = 16 * 1024;
+
     private const int MaxHeaderBytes = 1 + 20 + 2;
 
     private ArrayBufferWriter<byte> _bytes = new(2 * MaxHeaderBytes);
@@ -23,10 +24,13 @@ internal sealed class RespWriter(int protocol = 2)
     public ReadOnlyMemory<byte> Written => _bytes.WrittenMemory;
 
     /// <summary>Returns the reply for an error.</summary>
-    public static byte[] ErrorOf(string text)
+    public static byte[] ErrorOf(string text) => Encode(reply => reply.Error(text));
+
+    /// <summary>Returns the bytes that a function writes.</summary>
+    public static byte[] Encode(Action<RespWriter> write)
     {
         var reply = new RespWriter();
-        reply.Error(text);
+        write(reply);
         return reply.Take();
     }
 
@@ -87,6 +91,14 @@ internal sealed class RespWriter(int protocol = 2)
 
     /// <summary>Begins a map. Its names and values follow.</summary>
     public void Map(int pairs) => Header(Protocol == 3 ? '%' : '*', Protocol == 3 ? pairs : 2 * pairs);
+
+    /// <summary>Writes a push, which RESP2 knows as an array. It begins with the number of its elements.</summary>
+    public void Push(ReadOnlySpan<byte> head, ReadOnlySpan<byte> tail)
+    {
+        Raw(Protocol == 3 ? ">"u8 : "*"u8);
+        Raw(head);
+        Raw(tail);
+    }
 
     /// <summary>Begins a set. Its members follow.</summary>
     public void Set(int count) => Header(Protocol == 3 ? '~' : '*', count);

@@ -28,6 +28,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     private TokenPrincipal? _principal;
     private CancellationTokenRegistration _revoked;
     private bool _hasInputEnded;
+    private bool _isBusy; // between commands too, so that a subscriber does not give way to a new connection
     private long _receivedAt; // timestamp
 
     public RedisConnection(ConnectionContext connection, RedisServices services, bool readsCopies)
@@ -56,7 +57,9 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             while (!_hasInputEnded && !_session.IsClosing)
             {
                 ValueTask<ReadResult> read = Input.ReadAsync();
-                Receive(await (read.IsCompleted || _session.Replies.Length == 0 ? read : SendWhileReadingAsync(read.AsTask())));
+                Receive(await (read.IsCompleted || (_session.Replies.Length == 0 && _session.Mailbox is null)
+                    ? read
+                    : SendWhileReadingAsync(read.AsTask())));
                 if (_session.HasCommands)
                 {
                     await ExecuteAsync();
@@ -75,6 +78,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
+        _session.StopListening();
         if (!_sending.IsCompleted)
         {
             _connection.Abort();
@@ -113,7 +117,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             _services.Audit.Record(address, _principal, "REDIS", info.Name.ToUpperInvariant(), [.. keys.Select(RequestAccess.Encode)], code ?? "OK", isRefused);
         }
 
-        if (!isRefused && (isWrite || info.Kind != CommandKind.Session))
+        if (!isRefused && (isWrite || info.Kind is not (CommandKind.Session or CommandKind.Listen)))
         {
             _services.Activity.OnCommand(_tracked.Activity, isWrite, keys, _receivedAt, isForwarded, hasFailed: Errors.IsFailure(code));
         }
@@ -127,10 +131,18 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
     }
 
+    public void Disconnect() => ThreadPool.UnsafeQueueUserWorkItem(static connection => connection.Abort(), _connection, preferLocal: false);
+
     public async ValueTask YieldAsync() => await _services.Scheduler.GiveWay();
 
     private void Use(TokenPrincipal? principal)
     {
+        // Otherwise it would keep the channels of a token that it no longer has.
+        if (principal != _principal && _session.IsListening)
+        {
+            _connection.Abort();
+        }
+
         _principal = principal;
         Rights = _services.Tokens.IsOpen ? Rights.Admin : principal?.Role switch
         {
@@ -195,7 +207,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     private async ValueTask ExecuteAsync()
     {
-        if (!_tracked.TryBegin())
+        if (!_isBusy && !_tracked.TryBegin())
         {
             throw new ConnectionAbortedException("this idle connection is replaced by a new one");
         }
@@ -223,7 +235,11 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
         finally
         {
-            _tracked.End();
+            _isBusy = _session.IsListening;
+            if (!_isBusy)
+            {
+                _tracked.End();
+            }
         }
 
         _services.Activity.OnEnded(_tracked);
@@ -277,9 +293,10 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     private async ValueTask<ReadResult> SendWhileReadingAsync(Task<ReadResult> read)
     {
-        while (!read.IsCompleted && _session.Replies.Length > 0)
+        while (!read.IsCompleted && (_session.Replies.Length > 0 ? _sending : _session.Mailbox?.WaitAsync()) is { } next)
         {
-            await Task.WhenAny(read, _sending);
+            await (next.IsCompleted ? YieldAsync() : new ValueTask(Task.WhenAny(read, next)));
+            _session.TakePushes();
             await SendAsync();
         }
 

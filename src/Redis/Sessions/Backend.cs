@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Redis;
 
 /// <summary>The cluster as all sessions of a process use it. No call takes longer than <see cref="MaxWait"/>. Thread-safe.</summary>
-/// <param name="store">The node or the gateway.</param>
+/// <param name="store">The node or the gateway. For messages it must also be an <see cref="IMessageBus"/>.</param>
 /// <param name="time">The clock.</param>
 /// <param name="random">Creates tokens. Thread-safe if sessions run on several threads.</param>
 /// <param name="logger">The log.</param>
@@ -40,11 +40,20 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
 
     public ScriptRunner ScriptRunner => LazyInitializer.EnsureInitialized(ref field, () => new ScriptRunner(this));
 
+    public MessageRouter Messages => LazyInitializer.EnsureInitialized(ref field, () => new MessageRouter(this, (IMessageBus)store, RandomIds.Create(random)));
+
+    public KeyTracker Tracker => field ?? LazyInitializer.EnsureInitialized(ref field, () => new KeyTracker(this));
+
+    public Pushes Pushes { get; } = new();
+
     public IDiststore Store => store;
 
     public TimeProvider Time => time;
 
     public ILogger Logger => logger;
+
+    /// <summary>Starts a loop that outlives the request that has caused it. It must handle its exceptions.</summary>
+    public static void RunInBackground(Func<Task> loop) => ThreadPool.UnsafeQueueUserWorkItem(static loop => _ = loop(), loop, preferLocal: false);
 
     /// <summary>Returns the id of a new session.</summary>
     public int NextId() => Interlocked.Increment(ref _sessions);
@@ -82,6 +91,15 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
         }
 
         return await ScriptRunner.RunAsync([.. resolved], began);
+    }
+
+    /// <summary>Publishes the messages of PUBLISH commands.</summary>
+    public async Task<RunOutcome> PublishAsync(Command[] commands, IdempotencyToken? unsettled)
+    {
+        (int[]? counts, string? error) = await Messages.PublishAsync([.. commands.Select(static one => new Message(one.Arguments[1], one.Arguments[2]))]);
+        return new RunOutcome(counts is null ? null : new RunResult([.. counts.Select(ReplyOf)], []), error, unsettled);
+
+        static byte[] ReplyOf(int count) => RespWriter.Encode(reply => reply.Integer(count));
     }
 
     /// <summary>Reads a key.</summary>

@@ -41,6 +41,9 @@ internal interface IClient
     /// <summary>Adds the commands that have arrived to the session, without waiting.</summary>
     void TakeArrivedCommands();
 
+    /// <summary>Closes the connection soon. Unlike the other methods, it is thread-safe.</summary>
+    void Disconnect();
+
     /// <summary>Lets other connections run.</summary>
     ValueTask YieldAsync();
 }

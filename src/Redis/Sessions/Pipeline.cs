@@ -14,12 +14,12 @@ internal readonly record struct Step(
     public Func<Task<string?>>? Work { get; init; }
 
     /// <summary>The stored keys or prefixes that such a command changes, for the audit log.</summary>
-    public string[]? Keys { get; init; }
+    public string[] Keys { get; init; } = [];
 }
 
 /// <summary>
 /// Executes the commands of one client in their order. Reads use the entries that the port returns. A write goes to the primary in one run with
-/// all commands behind it, up to a script. The next run waits for the answer; otherwise it could overtake the first. Not thread-safe.
+/// all commands behind it, up to a script or a message. The next run waits for the answer; otherwise it could overtake the first. Not thread-safe.
 /// </summary>
 internal sealed class Pipeline(Backend backend, IClient client, RespWriter replies)
 {
@@ -92,7 +92,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         byte[] reply = error is null ? [] : RespWriter.ErrorOf(error);
         HasFailed = Errors.IsFailure(error);
         Finish(reply);
-        client.OnCommand(step.Info!, step.Keys!, reply, isForwarded: true);
+        client.OnCommand(step.Info!, step.Keys, reply, isForwarded: true);
         await client.YieldAsync();
     }
 
@@ -183,12 +183,11 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     {
         var commands = new List<Command>();
         (int bytes, int keys, bool mayWrite) = (0, 0, false);
-        bool isScript = _steps.Peek().Kind == CommandKind.Script;
-        foreach (Step step in _steps.Where(static step => step.Reply is null).Take(isScript ? MaxCommandsAtOnce : maxCommands))
+        CommandKind way = WayOf(_steps.Peek());
+        foreach (Step step in _steps.Where(static step => step.Reply is null).Take(way == CommandKind.Script ? MaxCommandsAtOnce : maxCommands))
         {
             (bytes, keys) = (bytes + step.SizeBytes, keys + (step.Command?.KeyCount ?? 0));
-            if (step.Command is null || isScript != (step.Kind == CommandKind.Script)
-                || (commands.Count > 0 && (bytes > MaxBytes || keys > MultiGetRequest.MaxKeys)))
+            if (step.Command is null || WayOf(step) != way || (commands.Count > 0 && (bytes > MaxBytes || keys > MultiGetRequest.MaxKeys)))
             {
                 break;
             }
@@ -198,7 +197,8 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         }
 
         (RunResult? result, string? error, _unsettled) = HasFailed ? new RunOutcome(null, Errors.EarlierFailed, _unsettled)
-            : isScript ? await backend.RunScriptsAsync([.. commands], _unsettled)
+            : way == CommandKind.Script ? await backend.RunScriptsAsync([.. commands], _unsettled)
+            : way == CommandKind.Publish ? await backend.PublishAsync([.. commands], _unsettled)
             : await backend.RunAsync([.. commands], mayWrite, _unsettled);
         HasFailed = result is null;
         byte[]? failure = error is null ? null : RespWriter.ErrorOf(error);
@@ -213,8 +213,16 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
                 OnWatched(reply is [(byte)'+', ..] ? result!.Versions.TakeLast(watched.Length) : null);
             }
 
+            if (step.Kind is CommandKind.Write or CommandKind.Script)
+            {
+                backend.Tracker.OnWritten(step.Command!);
+            }
+
             Finish(reply, isForwarded: true);
         }
+
+        // Scripts and messages take other ways than the commands that the primary evaluates.
+        static CommandKind WayOf(Step step) => step.Kind is CommandKind.Script or CommandKind.Publish ? step.Kind : CommandKind.Write;
     }
 
     // Writes the reply of the first command, and removes it.

@@ -28,10 +28,12 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     private static readonly (string Name, string Value)[] Settings =
         [("databases", $"{Databases.Count}"), ("maxmemory-policy", "noeviction"), ("timeout", "0"), ("save", ""), ("appendonly", "yes")];
 
-    private readonly int _id = backend.NextId();
     private byte[] _name = [];
     private byte[] _library = [];
     private byte[] _libraryVersion = [];
+
+    /// <summary>The id of the session in this process.</summary>
+    public int Id { get; } = backend.NextId();
 
     /// <summary>The selected database.</summary>
     public int Database { get; private set; }
@@ -151,7 +153,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         Array.ForEach(["server", "redis", "version", RedisVersion, "proto"], reply.Bulk);
         reply.Integer(protocol);
         reply.Bulk("id");
-        reply.Integer(_id);
+        reply.Integer(Id);
         Array.ForEach(["mode", "standalone", "role", "master", "modules"], reply.Bulk);
         reply.Array(0);
         return null;
@@ -178,7 +180,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         switch (Call.Option(arguments[1]), arguments.Length)
         {
             case ("ID", 2):
-                reply.Integer(_id);
+                reply.Integer(Id);
                 return null;
             case ("GETNAME", 2):
                 reply.BulkOrNull(_name.Length == 0 ? null : _name);
@@ -188,7 +190,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
             case ("SETINFO", 4) when Call.Option(arguments[2]) is ("LIB-NAME" or "LIB-VER") and var attribute:
                 return Set(ref attribute == "LIB-NAME" ? ref _library : ref _libraryVersion, arguments[3]);
             case ("INFO", 2):
-                reply.Verbatim($"id={_id} addr={client.Address} name={Encoding.ASCII.GetString(_name)} db={Database} resp={reply.Protocol} "
+                reply.Verbatim($"id={Id} addr={client.Address} name={Encoding.ASCII.GetString(_name)} db={Database} resp={reply.Protocol} "
                     + $"lib-name={Encoding.ASCII.GetString(_library)} lib-ver={Encoding.ASCII.GetString(_libraryVersion)}\n");
                 return null;
             default:

@@ -20,7 +20,8 @@ internal sealed class Session
     private readonly Dictionary<string, LogPosition> _watched = new(StringComparer.Ordinal);
     private int _requestBytes;
     private int _watchedBytes;
-    private bool _isWatching; // WATCH is in the pipeline; what follows needs its result
+    private bool _waitsForPipeline; // its last command, such as WATCH or SUBSCRIBE, changes the meaning of the next ones
+    private PushCommands? _pushes;
     private bool _hasWatchFailed;
     private Multi? _multi;
 
@@ -49,6 +50,38 @@ internal sealed class Session
     /// <summary>The same with the open transaction and the watched keys.</summary>
     public int HeldBytes => WaitingBytes + _watchedBytes + (_multi?.SizeBytes ?? 0);
 
+    /// <summary>The client's mailbox while it has subscriptions or tracks keys, or has pushes left.</summary>
+    public Mailbox? Mailbox => _pushes is { } pushes && (IsListening || pushes.Mailbox.Oldest != long.MaxValue) ? pushes.Mailbox : null;
+
+    /// <summary>Whether the client has subscriptions or tracks keys.</summary>
+    public bool IsListening => _pushes is { IsSubscribed: true } or { Tracking: not null };
+
+    // In RESP2, a subscriber could not tell most replies from messages.
+    private bool IsOnlySubscriber => _pushes is { IsSubscribed: true } && _known.Protocol == 2;
+
+    /// <summary>
+    /// Moves some pushes to the replies, unless a command is under way. Otherwise the invalidation of a key could overtake the reply with its
+    /// former value.
+    /// </summary>
+    public void TakePushes()
+    {
+        if (_pipeline.Count == 0)
+        {
+            _pushes?.Mailbox.MoveTo(Replies, RespWriter.MaxKeptBytes / 2);
+        }
+    }
+
+    /// <summary>Ends the subscriptions and the tracking, and drops the pushes.</summary>
+    public void StopListening()
+    {
+        if (_pushes is not null)
+        {
+            _pushes.Reset();
+            _backend.Pushes.Remove(_pushes.Mailbox);
+            _pushes = null;
+        }
+    }
+
     public void Add(in Request request)
     {
         _requests.Enqueue(request);
@@ -67,6 +100,7 @@ internal sealed class Session
                 await _pipeline.ExecuteAsync();
             }
 
+            TakePushes();
             if (_pipeline.HasFailed && !hadFailed)
             {
                 _client.TakeArrivedCommands(); // they have waited too
@@ -86,7 +120,8 @@ internal sealed class Session
     // Moves requests to the pipeline, up to one that depends on the results of earlier ones.
     private void Translate()
     {
-        while (!_isWatching && _pipeline.SizeBytes < Pipeline.MaxBytes && _requests.TryPeek(out Request request))
+        _waitsForPipeline &= _pipeline.Count > 0;
+        while (!_waitsForPipeline && _pipeline.SizeBytes < Pipeline.MaxBytes && _requests.TryPeek(out Request request))
         {
             CommandInfo? info = request.Error is null ? CommandTable.Find(request.Arguments[0]) : null;
             if (_pipeline.Count > 0 && info is { Name: "auth" or "hello" or "reset" })
@@ -100,6 +135,10 @@ internal sealed class Session
             if ((FindError(request, info) ?? ReadKeys(info!, request.Arguments, out keys)) is { } error)
             {
                 Refuse(request, info, keys, error);
+            }
+            else if (PushCommands.Has(info!, request.Arguments) && _multi is null)
+            {
+                AddListening(info!, request);
             }
             else if (info!.Kind == CommandKind.Alone)
             {
@@ -121,7 +160,12 @@ internal sealed class Session
         : !info.Takes(request.Arguments.Length) ? Errors.Arity(info.Name)
         : _client.Rights == Rights.None && info.Name is not ("auth" or "hello" or "quit" or "reset") ? "NOAUTH Authentication required."
         : _client.Rights < Rights.Write && info.Writes ? $"NOPERM this token has no permissions to run the '{info.Name}' command"
-        : _multi is not null && info is ({ Kind: CommandKind.Alone } or { Name: "auth" or "hello" or "select" or "save" or "shutdown" })
+        : IsOnlySubscriber && info.Name is not ("subscribe" or "psubscribe" or "unsubscribe" or "punsubscribe" or "ping" or "quit" or "reset")
+            ? $"ERR Can't execute '{info.Name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
+        : info.Kind == CommandKind.Publish && (PushCommands.Check(_client, request.Arguments[1], isPattern: false)
+            ?? (request.Arguments[2].Length > Command.MaxBytes ? "ERR a message may have at most 4 MiB" : null)) is { } error ? error
+        : _multi is not null && info is ({ Kind: CommandKind.Alone or CommandKind.Publish or CommandKind.Listen }
+            or { Name: "auth" or "hello" or "select" or "save" or "shutdown" })
             ? "ERR Command not allowed inside a transaction"
         : info.CountKeys(request.Arguments) + (info.Name == "watch" || _multi is not null ? _watched.Count + (_multi?.KeyCount ?? 0) : 0)
             > Command.MaxKeys ? $"ERR a command or a transaction may have at most {Command.MaxKeys} keys"
@@ -178,6 +222,27 @@ internal sealed class Session
         }
     }
 
+    private void AddListening(CommandInfo info, Request request)
+    {
+        if (_pushes is null)
+        {
+            _pushes = new PushCommands(_backend, new Mailbox(_server.Id, _client), Replies);
+            _backend.Pushes.Add(_pushes.Mailbox);
+        }
+
+        PushCommands pushes = _pushes;
+        _pipeline.Add(new Step(info, null, null, request.SizeBytes, info.Kind) { Work = () => pushes.ExecuteAsync(info.Name, request.Arguments) });
+        _waitsForPipeline = true;
+    }
+
+    private void Track(IEnumerable<string> keys)
+    {
+        if (_pushes?.Tracking is { } tracking)
+        {
+            _backend.Tracker.Track(tracking, keys);
+        }
+    }
+
     private void AddAlone(CommandInfo info, Request request)
     {
         (int database, byte[][] arguments) = (_server.Database, request.Arguments);
@@ -204,8 +269,9 @@ internal sealed class Session
 
         if (_multi is null)
         {
-            _isWatching = info.Name == "watch";
-            _pipeline.Add(new Step(info, command, null, bytes, info.Kind, IsStrong: !_readsCopies || _watched.Count > 0));
+            _waitsForPipeline = info.Name == "watch";
+            Track(info.Writes ? [] : keys);
+            _pipeline.Add(new Step(info, command, null, bytes, info.Kind, IsStrong: !_readsCopies || _watched.Count > 0 || _pushes?.Tracking is not null));
         }
         else if (info.Name == "watch")
         {
@@ -249,7 +315,16 @@ internal sealed class Session
                 break;
             case ("reset", _):
                 EndTransaction();
+                StopListening();
                 _server.Execute(info.Name, arguments);
+                break;
+            case ("ping", null) when IsOnlySubscriber && arguments.Length <= 2:
+                _known.Array(2);
+                _known.Bulk("pong");
+                _known.Bulk(arguments.Length == 2 ? arguments[1] : []);
+                break;
+            case ("hello", null) when _pushes?.Tracking is { Redirect: 0 } && arguments is [_, [(byte)'2'], ..]:
+                _known.Error("ERR RESP2 has no invalidations; send CLIENT TRACKING OFF first");
                 break;
             case (_, { } multi):
                 _server.Execute(info.Name, arguments);
@@ -278,6 +353,7 @@ internal sealed class Session
         else
         {
             var command = new Command(["EXEC"u8.ToArray()], [.. _watched.Keys], false, _known.Protocol, [.. multi.Parts], [.. _watched.Values]);
+            Track(multi.Parts.Where(static part => CommandTable.Find(part.Arguments[0]) is { Writes: false }).SelectMany(static part => part.Keys));
             _pipeline.Add(new Step(exec, command, null, multi.SizeBytes + _watchedBytes + Entry.OverheadBytes, multi.Kind));
         }
 
@@ -288,7 +364,6 @@ internal sealed class Session
 
     private void OnWatched(IEnumerable<KeyVersion>? versions)
     {
-        _isWatching = false;
         _hasWatchFailed |= versions is null;
         foreach ((string key, LogPosition version) in versions ?? [])
         {

@@ -1,0 +1,232 @@
+using System.Text;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Redis;
+
+/// <summary>
+/// The channels of a process. It publishes through the primary. While it has subscribers, it has a link there, and gets the messages of all
+/// channels. If the link is lost, it disconnects its subscribers, so that they know of the gap. Thread-safe.
+/// </summary>
+internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Guid id)
+{
+    /// <summary>The maximum length of a channel, in bytes.</summary>
+    public const int MaxChannelBytes = 1024;
+
+    private const string NoPrimary = "no primary answered in time";
+
+    // A link without subscribers stays for so long. It must outlast the SUBSCRIBE that has asked for it.
+    private static readonly TimeSpan Linger = Backend.MaxWait + TimeSpan.FromSeconds(1);
+
+    private static readonly MessageReply Late = new(MessageOutcome.Unknown);
+
+    private readonly Lock _lock = new(); // guards the next four fields
+    private readonly Listeners<Mailbox> _channels = new(64 << 20);
+    private readonly Listeners<Mailbox> _patterns = new(1 << 20); // each message is compared with each of them
+    private Task<bool>? _link; // whether it was opened; null while there is none
+    private long _wantedAt; // timestamp
+    private long _unknowns; // see MessageRequest.Number; interlocked
+    private long _settled; // the highest of these that a primary has seen; interlocked
+
+    /// <summary>Publishes messages, or counts their subscribers. Returns the receivers of each, or the error.</summary>
+    public async Task<(int[]? Receivers, string? Error)> PublishAsync(Message[] messages)
+    {
+        long began = backend.Time.GetTimestamp();
+        while (backend.Time.GetElapsedTime(began) < Backend.MaxWait / 2)
+        {
+            // After an unknown outcome, a request without messages waits for a primary. Otherwise all would be unknown until the failover.
+            long number = Interlocked.Read(ref _unknowns);
+            bool isSettled = number <= Interlocked.Read(ref _settled);
+            MessageReply reply = await ExchangeAsync(new MessageRequest(MessageRequestKind.Publish, id, number, isSettled ? messages : []), began);
+            switch (reply.Outcome, isSettled)
+            {
+                case (MessageOutcome.Done, true):
+                    return (reply.Receivers, null);
+                case (MessageOutcome.Done, false):
+                    Interlocked.Exchange(ref _settled, number);
+                    break;
+                case (MessageOutcome.Unknown, true):
+                    Interlocked.Increment(ref _unknowns);
+                    return (null, $"UNKNOWN the message may have been published: {NoPrimary}");
+                default:
+                    await Task.Delay(Backend.RetryPause, backend.Time);
+                    break;
+            }
+        }
+
+        return (null, Errors.NothingDone($"{NoPrimary}, or too many messages wait there"));
+    }
+
+    /// <summary>Adds channels or patterns, and reports each with the new number of subscriptions. Returns the error, or null.</summary>
+    public async Task<string?> SubscribeAsync(Mailbox mailbox, string[] names, bool arePatterns, Action<string, int> confirm)
+    {
+        Task<bool> link;
+        lock (_lock)
+        {
+            _wantedAt = backend.Time.GetTimestamp();
+            link = _link ??= Open();
+        }
+
+        bool isOpen = await link;
+        lock (_lock)
+        {
+            if (!isOpen || link != _link)
+            {
+                return Errors.NothingDone(NoPrimary);
+            }
+
+            foreach (string name in names)
+            {
+                if (!(arePatterns ? _patterns : _channels).TryAdd(mailbox, name))
+                {
+                    return "OOM this process has too many subscriptions";
+                }
+
+                confirm(name, CountOf(mailbox));
+            }
+
+            return null;
+        }
+    }
+
+    /// <summary>Removes channels or patterns, without names all of that kind. Returns each with the remaining number of subscriptions.</summary>
+    public List<(string? Name, int Count)> Unsubscribe(Mailbox mailbox, string[] names, bool arePatterns)
+    {
+        lock (_lock)
+        {
+            Listeners<Mailbox> listeners = arePatterns ? _patterns : _channels;
+            var removed = new List<(string?, int)>();
+            foreach (string name in names.Length > 0 ? names : [.. listeners.NamesOf(mailbox)])
+            {
+                listeners.Remove(mailbox, name);
+                removed.Add((name, CountOf(mailbox)));
+            }
+
+            return removed.Count > 0 ? removed : [(null, CountOf(mailbox))];
+        }
+    }
+
+    /// <summary>Returns the channels or the patterns that have a subscriber in this process.</summary>
+    public string[] Names(bool arePatterns)
+    {
+        lock (_lock)
+        {
+            return [.. (arePatterns ? _patterns : _channels).Names];
+        }
+    }
+
+    /// <summary>Returns the subscriber of a channel that has this id, or null. Adds a push for it while it is certain to be one.</summary>
+    public Mailbox? Find(string channel, int subscriber, Push? push = null)
+    {
+        lock (_lock)
+        {
+            Mailbox? mailbox = _channels.Of(channel).FirstOrDefault(one => one.Id == subscriber);
+            return push is null || mailbox?.TryAdd(push) == true ? mailbox : null;
+        }
+    }
+
+    private int CountOf(Mailbox mailbox) => _channels.NamesOf(mailbox).Count + _patterns.NamesOf(mailbox).Count;
+
+    private ValueTask<MessageReply> ExchangeAsync(MessageRequest request, long? began = null) =>
+        backend.WithinAsync(bus.ExchangeAsync(request), began ?? backend.Time.GetTimestamp(), Late);
+
+    private Task<bool> Open()
+    {
+        var opened = new TaskCompletionSource<bool>(TaskCreationOptions.RunContinuationsAsynchronously);
+        Backend.RunInBackground(() => RunLinkAsync(opened));
+        return opened.Task;
+    }
+
+    private async Task RunLinkAsync(TaskCompletionSource<bool> opened)
+    {
+        string reason = NoPrimary;
+        try
+        {
+            MessageReply reply = await ExchangeAsync(new MessageRequest(MessageRequestKind.Join));
+            var poll = new MessageRequest(MessageRequestKind.Poll, reply.Link);
+            while (reply.Outcome == MessageOutcome.Done)
+            {
+                opened.TrySetResult(true);
+                poll = reply.Messages is { } messages ? poll with { Number = poll.Number + 1, Receivers = Array.ConvertAll(messages, Deliver) } : poll;
+                if (TryEnd(opened.Task, onlyIfUnused: !backend.Stopping.IsCancellationRequested, "this process stops"))
+                {
+                    await ExchangeAsync(poll with { Kind = MessageRequestKind.Leave });
+                    return;
+                }
+
+                reply = await ExchangeAsync(poll);
+            }
+
+            reason = reply.Outcome == MessageOutcome.Gap ? "the primary has changed, or this process was too slow for it" : reason;
+        }
+        catch (Exception exception)
+        {
+            reason = exception.ToString();
+        }
+
+        TryEnd(opened.Task, onlyIfUnused: false, reason);
+        opened.TrySetResult(false);
+    }
+
+    // Disconnects the subscribers of a link. Returns whether it has ended.
+    private bool TryEnd(Task<bool> link, bool onlyIfUnused, string reason)
+    {
+        Mailbox[] subscribers;
+        lock (_lock)
+        {
+            if (onlyIfUnused && (_channels.All.Count + _patterns.All.Count > 0 || backend.Time.GetElapsedTime(_wantedAt) < Linger))
+            {
+                return false;
+            }
+
+            subscribers = link == _link ? [.. _channels.All.Union(_patterns.All)] : [];
+            Array.ForEach(subscribers, _channels.RemoveAll);
+            Array.ForEach(subscribers, _patterns.RemoveAll);
+            _link = link == _link ? null : _link;
+        }
+
+        if (subscribers.Length > 0 && !backend.Stopping.IsCancellationRequested)
+        {
+            LogDisconnected(backend.Logger, subscribers.Length, reason);
+        }
+
+        Array.ForEach(subscribers, static mailbox => mailbox.Close());
+        return true;
+    }
+
+    // Returns the number of receivers.
+    private int Deliver(Message message)
+    {
+        string channel = Encoding.Latin1.GetString(message.Channel);
+        (int receivers, byte[]? tail) = (0, null);
+        lock (_lock)
+        {
+            if (message.Payload is null)
+            {
+                return _channels.Of(channel).Count;
+            }
+
+            if (_channels.Of(channel) is { Count: > 0 } subscribers)
+            {
+                Add(subscribers, "message", channel);
+            }
+
+            foreach (string pattern in _patterns.Names.Where(pattern => Glob.Matches(Encoding.Latin1.GetBytes(pattern), message.Channel)))
+            {
+                Add(_patterns.Of(pattern), "pmessage", pattern, channel);
+            }
+        }
+
+        return receivers;
+
+        void Add(IReadOnlyCollection<Mailbox> mailboxes, params ReadOnlySpan<string> words)
+        {
+            bool isCounted = tail is not null;
+            tail ??= RespWriter.Encode(writer => writer.Bulk(message.Payload));
+            Push push = backend.Pushes.Create(tail, isCounted, words);
+            receivers += mailboxes.Count(mailbox => mailbox.TryAdd(push));
+        }
+    }
+
+    [LoggerMessage(1201, LogLevel.Information, "Disconnected {Count} subscribers, because they may have missed messages: {Reason}")]
+    private static partial void LogDisconnected(ILogger logger, int count, string reason);
+}

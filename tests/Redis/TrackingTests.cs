@@ -1,0 +1,91 @@
+namespace Diststore.Redis.Tests;
+
+/// <summary>CLIENT TRACKING: which invalidations a client gets, and when.</summary>
+public sealed class TrackingTests
+{
+    [Fact]
+    public async Task A_key_that_was_read_is_invalidated_once_whoever_changes_it_and_when_it_expires()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await TrackAsync(server);
+        await client.SendAsync("MGET a b", "SELECT 1", "MULTI", "HGET c f", "EXEC");
+
+        foreach (string key in (string[])["unread", "a", "a", "redis/1/c"])
+        {
+            await server.Node.WriteAsync(new Write(key, [1], null));
+        }
+
+        Assert.Equal([">[invalidate [a]]", ">[invalidate [c]]"], await client.ReadAsync(2));
+        await server.Node.WriteAsync(new Write("redis/1/e", [1], null) { TimeToLive = TimeSpan.FromMilliseconds(500) });
+
+        // The invalidation of the write itself may come first.
+        for (int reads = 0; await client.AskAsync("GET e") != "_"; reads++)
+        {
+            Assert.Equal((true, ">[invalidate [e]]"), (reads < 3, await client.ReadAsync()));
+        }
+    }
+
+    [Fact]
+    public async Task The_invalidation_of_a_write_of_this_process_follows_the_replies_at_once()
+    {
+        bool isCutOff = false;
+        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node) { IsCutOff = () => Volatile.Read(ref isCutOff) });
+        using Wire client = await TrackAsync(server);
+        Volatile.Write(ref isCutOff, true);
+
+        Assert.Equal(["_", "+OK", "1"], await client.SendAsync("GET a", "SET a 1", "GET a"));
+        Assert.Equal(">[invalidate [a]]", await client.ReadAsync());
+    }
+
+    [Fact]
+    public async Task A_client_drops_all_keys_while_the_process_cannot_learn_of_changes()
+    {
+        bool isCutOff = false;
+        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node) { IsCutOff = () => Volatile.Read(ref isCutOff) });
+        using Wire client = await TrackAsync(server);
+        Volatile.Write(ref isCutOff, true);
+
+        for (int i = 0; i < 2; i++)
+        {
+            Assert.Equal(("_", ">[invalidate _]"), (await client.AskAsync("GET a"), await client.ReadAsync()));
+        }
+    }
+
+    [Fact]
+    public async Task A_broadcast_is_redirected_to_a_subscriber_of_RESP2()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await server.ConnectAsync(), subscriber = await server.ConnectAsync();
+        string id = (await subscriber.SendAsync("CLIENT ID", "SUBSCRIBE __redis__:invalidate"))[0][1..];
+
+        string[] replies = await client.SendAsync(
+            "CLIENT TRACKING ON", "CLIENT TRACKING ON REDIRECT 999", $"CLIENT TRACKING ON BCAST PREFIX a: REDIRECT {id}", "CLIENT GETREDIR", "MSET b:1 1 a:1 1");
+
+        Assert.Equal(["-ERR", "-ERR", "+OK", $":{id}", "+OK"], replies.Select(static reply => reply.Split(' ')[0]));
+        await Eventually.TrueAsync(async () => await subscriber.ReadAsync() == "[message __redis__:invalidate [a:1]]");
+
+        // Without its subscriber, the client would keep old values.
+        subscriber.Dispose();
+        await Eventually.TrueAsync(async () => await server.Node.WriteAsync(new Write("a:2", [1], null)) is { } && !await IsOpenAsync(client));
+    }
+
+    private static async Task<bool> IsOpenAsync(Wire client)
+    {
+        try
+        {
+            return await client.AskAsync("PING") == "+PONG";
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+    }
+
+    // The first write elects the masters. Tracking begins after its invalidation.
+    private static async Task<Wire> TrackAsync(TestServer server)
+    {
+        Wire client = await server.ConnectAsync(readsCopies: true);
+        Assert.Equal("+OK", (await client.SendAsync("SET first 1", "HELLO 3", "CLIENT TRACKING ON"))[^1]);
+        return client;
+    }
+}
