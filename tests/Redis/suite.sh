@@ -17,12 +17,23 @@ curl -fsS -o /dev/null -X PUT -d 1 "${nodes[0]}/v1/kv/first" # the first write e
 until_complete 1 3
 
 # Units choose encodings by CONFIG, and one error between two tests would end a unit. So CONFIG and MEMORY may fail, and an unknown setting is 128.
+# A test that waits for something that is missing here fails after 4 s.
 # shellcheck disable=SC2016 # Tcl
 prelude='rename r plain_r
 proc r {args} {
   if {[string tolower [lindex $args 0]] ni {config memory}} { return [plain_r {*}$args] }
   if {[catch {plain_r {*}$args} reply] || $reply eq ""} { return [list [lindex $args 2] 128] }
   return $reply
+}
+rename ::redis::redis_read_reply ::redis::plain_read_reply
+proc ::redis::redis_read_reply {id fd} {
+  set timer [after 4000 {set ::is_readable 0}]
+  fileevent $fd readable {set ::is_readable 1}
+  vwait ::is_readable
+  fileevent $fd readable {}
+  after cancel $timer
+  if {!$::is_readable} { error "no reply" }
+  ::redis::plain_read_reply $id $fd
 }'
 
 # passed HOST PORT UNIT: prints the names of the tests that pass. SUITE_LOG names a file for the whole output.
