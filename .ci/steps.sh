@@ -105,7 +105,8 @@ report() {
 
 install ip:iproute2 iptables:iptables curl:curl strace:strace tcpdump:tcpdump faketime:faketime chromium:chromium npm:npm redis-server:redis-server \
   redis-cli:redis-tools php:php-cli /usr/share/doc/php-redis/copyright:php-redis ruby:ruby /usr/share/doc/ruby-redis/copyright:ruby-redis \
-  /usr/lib/python3/dist-packages/redis/__init__.py:python3-redis /usr/lib/python3/dist-packages/flask_caching/__init__.py:python3-flask-caching
+  /usr/lib/python3/dist-packages/redis/__init__.py:python3-redis /usr/lib/python3/dist-packages/flask_caching/__init__.py:python3-flask-caching \
+  /usr/share/php/Illuminate/Cache/autoload.php:php-illuminate-cache /usr/share/php/Illuminate/Redis/autoload.php:php-illuminate-redis
 
 # A small disk for the tests that fill one.
 mkdir "$small"

@@ -24,7 +24,11 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
     // The same for each client of another node while the fault lasts.
     private const int WritesDuringFault = 3;
 
+    private const int MaxTurnsBetweenKills = 100; // of each instance
+
     private const int KeysPerRead = 100;
+
+    private static readonly IPAddress[] Nodes = [.. Enumerable.Range(1, 3).Select(static number => IPAddress.Parse($"127.1.2.{number}"))];
 
     private static readonly string[] Results = ["acknowledged", "read", "refused", "LOADING", "UNKNOWN", "connection lost", "reply lost"];
 
@@ -34,7 +38,7 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
         using var directory = new TempDirectory();
         string? missing = await RedisLoadClient.FindMissingAsync(directory.Path);
         Skip.If(missing is not null, $"{missing} is not installed");
-        IPAddress[] addresses = [.. Enumerable.Range(1, 3).Select(static number => IPAddress.Parse($"127.1.2.{number}")), IPAddress.Loopback];
+        IPAddress[] addresses = [.. Nodes, IPAddress.Loopback];
         int[] ports = Ports.Free(2, addresses);
         string[] settings = [$"Redis:Port={ports[0]}", $"Redis:CopiesPort={ports[1]}"];
         await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, Settings = settings });
@@ -54,7 +58,8 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
             await WaitForWritesAsync(clients, WritesBetweenFaults, cluster);
             for (long began = Stopwatch.GetTimestamp(); faults < MinFaults || Stopwatch.GetElapsedTime(began) < duration; faults++)
             {
-                await HarmPrimaryAsync(cluster, clients, kills: faults % 2 == 0);
+                await HarmPrimaryAsync(
+                    cluster, kills: faults % 2 == 0, (at, writes) => WaitForWritesAsync(clients.FindAll(client => at(client.Address)), writes, cluster));
             }
 
             foreach (RedisLoadClient client in clients)
@@ -73,8 +78,29 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
         }
     }
 
+    /// <summary>No acknowledged write of the session may be lost. <c>DISTSTORE_REDIS_TURNS</c> sets the least number of turns.</summary>
+    [Fact]
+    public async Task A_session_keeps_its_writes_and_a_lock_has_one_holder_while_primaries_are_killed()
+    {
+        int port = Ports.Free(1, Nodes)[0];
+        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={port}"] });
+        await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
+        using var site = new RedisSite();
+        await site.StartAsync(Nodes, port);
+        (int turns, int kills) = (LongRun.Number("DISTSTORE_REDIS_TURNS", 50), 0);
+        for (; kills == 0 || site.Turns < turns; kills++)
+        {
+            // A restart takes long, so a longer run has more turns between its kills.
+            await site.WaitForWritesAsync(static _ => true, Math.Clamp(turns / 100, WritesDuringFault, MaxTurnsBetweenKills), cluster);
+            await HarmPrimaryAsync(cluster, kills: true, (at, writes) => site.WaitForWritesAsync(at, writes, cluster));
+        }
+
+        await site.StopAndCheckAsync();
+        output.WriteLine($"{kills} kills: {site}");
+    }
+
     // The fault lasts until the next primary has acknowledged writes. Returns when all clients write again.
-    private async Task HarmPrimaryAsync(TestCluster cluster, List<RedisLoadClient> clients, bool kills)
+    private async Task HarmPrimaryAsync(TestCluster cluster, bool kills, Func<Predicate<IPAddress>, int, Task> waitForWrites)
     {
         SiloProcess primary = cluster[(await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout)).Primary!];
         var clock = Stopwatch.StartNew();
@@ -88,7 +114,7 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
         }
 
         IPAddress[] others = [.. cluster.Nodes.Where(node => node != primary).Select(static node => node.Address)];
-        await WaitForWritesAsync([.. clients.Where(client => others.Contains(client.Address))], WritesDuringFault, cluster);
+        await waitForWrites(others.Contains, WritesDuringFault);
         TimeSpan failover = clock.Elapsed;
         if (!kills)
         {
@@ -96,7 +122,7 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
         }
 
         await cluster.StartAgainAsync();
-        await WaitForWritesAsync(clients, WritesBetweenFaults, cluster);
+        await waitForWrites(static _ => true, WritesBetweenFaults);
         output.WriteLine(
             $"{(kills ? "killed" : "paused")} {primary.Name}: the clients of the other nodes wrote after {failover.TotalSeconds:0.0} s, "
             + $"all after {clock.Elapsed.TotalSeconds:0.0} s");

@@ -6,7 +6,7 @@ namespace Diststore.SystemTests;
 
 /// <summary>
 /// Runs programs that were written for Redis against a real Redis and against a cluster. Only the address differs, and the
-/// output must be the same. The scripts are in the folder <c>Redis</c>.
+/// output must be the same. The scripts are in the folder <c>Redis</c>, and the .NET program is in <c>RedisApp</c>.
 /// </summary>
 [Trait("Category", "long")]
 public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITestOutputHelper log) : IClassFixture<RedisProgramsTests.Servers>
@@ -18,6 +18,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     [InlineData("node-redis.js", "conflict: \"WatchError\"\ntransaction: [12,\"12\"]")]
     [InlineData("ioredis.js", "conflict: null\ntransaction: [[null,3],[null,\"ab\"]]")]
     [InlineData("connect-redis.js", "ann /cart: 2\nstored: [1,2]")]
+    [InlineData("rate-limit-redis.js", "at once: [200,200,200,429,429]\nother key: 200\nstored: [4,true]\nreset: 200")]
     public async Task A_program_for_Node_prints_the_same(string script, string expected)
     {
         await SkipWithoutAsync("npm", "--version");
@@ -28,6 +29,7 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
 
     [SkippableTheory]
     [InlineData("redis-py.py", "redis", "transaction: [True, b'22'] after reading [10, 11]")]
+    [InlineData("redis-py-lock.py", "redis", "extend: True True\nreacquire: True True\nrelease: False True\nnot owned: extend b'other'")]
     [InlineData("flask-caching.py", "redis, flask_caching", "cleared: True False call 5")]
     public async Task A_program_for_Python_prints_the_same(string script, string modules, string expected)
     {
@@ -35,11 +37,32 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         await CompareAsync([Python, script], servers.Node, expected);
     }
 
-    [SkippableFact]
-    public async Task The_session_handler_of_PHP_prints_the_same()
+    [SkippableTheory]
+    [InlineData("sessions.php", "", "old id: 0\nnew id: {\"cart\":[\"tea\",\"milk\"]}\ndestroyed: 0")]
+    [InlineData("session-lock.php", "", "locked: 1\nreleased: [true,{\"cart\":[\"tea\",\"milk\"]}]\nlost: other cart|a:2:")]
+    [InlineData(
+        "laravel.php",
+        "require 'Illuminate/Cache/autoload.php'; require 'Illuminate/Redis/autoload.php';",
+        "add: [true,false,true]\nincrement: [11,10,\"10\"]\nforget: [true,false]\nlock: [true,false]\nrelease: [false,true,\"ran\",true]")]
+    public async Task A_program_for_PHP_prints_the_same(string script, string libraries, string expected)
     {
-        await SkipWithoutAsync("php", "--ri", "redis");
-        await CompareAsync(["php", "sessions.php"], servers.Node, "old id: 0\nnew id: {\"cart\":[\"tea\",\"milk\"]}\ndestroyed: 0");
+        await SkipWithoutAsync("php", "-r", $"new Redis(); {libraries}");
+        await CompareAsync(["php", script], servers.Node, expected);
+    }
+
+    [SkippableTheory]
+    [InlineData(8, "cache", "sliding: True grüße\ncache8: absexp=-1 data=grüße sldexp=18000000000\nremoved: True")]
+    [InlineData(10, "cache", "sliding: True grüße\ncache10: absexp=-1 data=grüße sldexp=18000000000\nremoved: True")]
+    [InlineData(8, "session", "new: 0 0\nstored: 1 2 3")]
+    [InlineData(10, "session", "new: 0 0\nstored: 1 2 3")]
+    [InlineData(8, "hybrid", "hit: stored Hash True\nremoved: False\nremoved by tag: created Hash")]
+    [InlineData(10, "hybrid", "hit: stored Hash True\nremoved: False\nremoved by tag: created Hash")]
+    [InlineData(8, "lock", "held: True\nreleased: True\nextended: True\nlost: True\nowner: other")]
+    [InlineData(10, "lock", "held: True\nreleased: True\nextended: True\nlost: True\nowner: other")]
+    public async Task A_program_for_ASP_NET_prints_the_same(int version, string scenario, string expected)
+    {
+        await SkipWithoutAsync("redis-server", "--version");
+        await CompareAsync([.. RedisSite.Command(version), scenario], servers.Node, expected);
     }
 
     [SkippableFact]
