@@ -134,6 +134,21 @@ public sealed class MessageTests
     }
 
     [Fact]
+    public async Task A_subscriber_with_costly_patterns_is_disconnected_instead_of_all()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire costly = await server.ConnectAsync(), other = await server.ConnectAsync(), publisher = await server.ConnectAsync();
+        string channel = new('c', 100);
+        await costly.SendAsync(Enumerable.Range(0, 1000).Select(static i => $"PSUBSCRIBE *[{new string('Q', 240)}{i}]~"));
+        await other.AskAsync($"SUBSCRIBE {channel}");
+
+        await publisher.SendAsync(Enumerable.Repeat($"PUBLISH {channel} 1", 1000));
+
+        Assert.Null(await costly.ReadAsync());
+        Assert.Equal($"[message {channel} 1]", (await other.ReadAsync(1000))[^1]);
+    }
+
+    [Fact]
     public async Task Patterns_have_a_limit_and_a_closed_connection_frees_its_share()
     {
         await using TestServer server = await TestServer.StartAsync();

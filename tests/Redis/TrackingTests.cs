@@ -38,6 +38,37 @@ public sealed class TrackingTests
     }
 
     [Fact]
+    public async Task Invalidations_do_not_wait_for_the_end_of_a_long_pipeline()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await TrackAsync(server), other = await server.ConnectAsync();
+        string[] keys = [.. Enumerable.Range(0, 500).Select(static i => $"k{i}")];
+        await client.SendAsync($"SET v {new string('v', 1000)}", $"MGET {string.Join(' ', keys)}");
+        const int Reads = 100_000; // far more replies than the buffers of the system hold
+
+        Task writing = client.WriteAsync(string.Concat(Enumerable.Repeat(Wire.Encode("GET v"), Reads)));
+        await other.AskAsync($"DEL {string.Join(' ', keys)}");
+        int replies = 0;
+        for (int left = keys.Length; left > 0;)
+        {
+            string? next = await client.ReadAsync();
+            (left, replies) = next == ">[invalidate _]" ? (0, replies) : next![0] == '>' ? (left - 1, replies) : (left, replies + 1);
+        }
+
+        Assert.InRange(replies, 0, Reads / 2);
+        await Task.WhenAll(writing, client.ReadAsync(Reads - replies));
+    }
+
+    [Fact]
+    public async Task The_keys_of_a_script_are_tracked()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await TrackAsync(server);
+
+        Assert.Equal(("_", ">[invalidate [a]]"), (await client.AskAsync("EVAL return(redis.call('get',KEYS[1])) 1 a"), await client.ReadAsync()));
+    }
+
+    [Fact]
     public async Task A_client_drops_all_keys_while_the_process_cannot_learn_of_changes()
     {
         bool isCutOff = false;

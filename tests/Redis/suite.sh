@@ -48,6 +48,7 @@ passed() {
 
 cp -r "$source" "$work/redis"
 for unit in "${units[@]}"; do
+  redis-cli -p "$free_port" config set maxmemory 0 >/dev/null # a test that has failed may have set it
   passed 127.0.0.1 "$free_port" "$unit" >"$work/there"
   passed "$(host_with copies)" $((base + 6)) "$unit" >"$work/here"
   echo "$unit: $(comm -12 "$work/there" "$work/here" | wc -l) of the $(wc -l <"$work/there") tests that pass on Redis pass here"

@@ -5,13 +5,13 @@ namespace Diststore.Redis;
 
 /// <summary>A connection that has CLIENT TRACKING on.</summary>
 /// <param name="mailbox">Its mailbox.</param>
-/// <param name="redirect">The id of the subscriber that gets its invalidations instead; 0 for none.</param>
 /// <param name="isBroadcast">Whether it wants all keys with some prefixes, and not those that it has read.</param>
-internal sealed class Tracking(Mailbox mailbox, int redirect, bool isBroadcast)
+internal sealed class Tracking(Mailbox mailbox, bool isBroadcast)
 {
     public Mailbox Mailbox => mailbox;
 
-    public int Redirect => redirect;
+    /// <summary>The id of the subscriber that gets its invalidations instead; 0 for none.</summary>
+    public int Redirect { get; set; }
 
     public bool IsBroadcast => isBroadcast;
 }
@@ -67,14 +67,17 @@ internal sealed partial class KeyTracker(Backend backend)
         }
     }
 
-    /// <summary>Remembers keys. Call it before they are read, and read the newest values. At the limit, the client must drop all its keys.</summary>
+    /// <summary>Remembers keys. Call it before they are read, and read the newest values. At the limit, the clients with the most keys drop all.</summary>
     public void Track(Tracking tracking, IEnumerable<string> keys)
     {
         lock (_lock)
         {
-            if (!tracking.IsBroadcast && !keys.All(key => _keys.TryAdd(tracking, key)))
+            foreach (string key in tracking.IsBroadcast ? [] : keys)
             {
-                Flush(tracking);
+                while (!_keys.TryAdd(tracking, key))
+                {
+                    Array.ForEach(_keys.Largest, Flush);
+                }
             }
         }
     }
@@ -84,9 +87,11 @@ internal sealed partial class KeyTracker(Backend backend)
     {
         if (_started is not null)
         {
-            Invalidate(command.AllKeys, broadcasts: false);
+            Invalidate(command.AllKeys);
         }
     }
+
+    private static string? NameOf(string stored) => Databases.FromStored(stored) is { } key ? Encoding.Latin1.GetString(key) : null;
 
     private Task Start()
     {
@@ -107,7 +112,9 @@ internal sealed partial class KeyTracker(Backend backend)
             {
                 request = request with { History = page.History, Since = page.Through, LastInvalidation = reply.LastInvalidation };
                 currentAsOf = page.IsComplete ? sent.Minus(page.Age, backend.Time) : currentAsOf;
-                Invalidate(page.Changes.Select(static change => change.Key).Distinct(), broadcasts: started.Task.IsCompleted);
+                string[] keys = [.. page.Changes.Select(static change => change.Key).Distinct()];
+                Invalidate(keys);
+                Broadcast(keys);
             }
 
             // No client has read a key before the first poll has ended.
@@ -151,22 +158,32 @@ internal sealed partial class KeyTracker(Backend backend)
         }
     }
 
-    private void Invalidate(IEnumerable<string> keys, bool broadcasts)
+    private void Invalidate(IEnumerable<string> keys)
     {
         lock (_lock)
         {
-            foreach (string stored in keys)
+            foreach (string stored in keys.Where(stored => _keys.Of(stored).Count > 0))
             {
                 Tracking[] readers = [.. _keys.Of(stored)];
                 Array.ForEach(readers, reader => _keys.Remove(reader, stored));
-                if ((readers.Length > 0 || (broadcasts && _prefixes.All.Count > 0)) && Databases.FromStored(stored) is { } key)
+                Send(readers, [NameOf(stored)!]);
+            }
+        }
+    }
+
+    // The clients of one prefix share one push, unless their tokens have other prefixes.
+    private void Broadcast(string[] keys)
+    {
+        lock (_lock)
+        {
+            (string Stored, string? Name)[] named = _prefixes.All.Count > 0 ? Array.ConvertAll(keys, static stored => (stored, NameOf(stored))) : [];
+            foreach (string prefix in _prefixes.Names)
+            {
+                foreach (IGrouping<string, Tracking> clients in _prefixes.Of(prefix).GroupBy(static client => client.Mailbox.Client.Prefix))
                 {
-                    string name = Encoding.Latin1.GetString(key);
-                    IEnumerable<Tracking> others = _prefixes.Names
-                        .Where(prefix => broadcasts && name.StartsWith(prefix, StringComparison.Ordinal))
-                        .SelectMany(_prefixes.Of)
-                        .Where(other => stored.StartsWith(other.Mailbox.Client.Prefix, StringComparison.Ordinal));
-                    Send(readers.Union(others), name);
+                    Send(clients, [.. named
+                        .Where(key => key.Name?.StartsWith(prefix, StringComparison.Ordinal) == true && key.Stored.StartsWith(clients.Key, StringComparison.Ordinal))
+                        .Select(static key => key.Name!)]);
                 }
             }
         }
@@ -175,14 +192,14 @@ internal sealed partial class KeyTracker(Backend backend)
     private void Flush(Tracking tracking)
     {
         _keys.RemoveAll(tracking);
-        Send([tracking], key: null);
+        Send([tracking], keys: null);
     }
 
-    // Without a key, the clients drop all.
-    private void Send(IEnumerable<Tracking> clients, string? key)
+    // With null, the clients drop all keys.
+    private void Send(IEnumerable<Tracking> clients, string[]? keys)
     {
         (Push? direct, Push? redirected) = (null, null);
-        foreach (Tracking client in clients)
+        foreach (Tracking client in keys is [] ? [] : clients)
         {
             if (client.Redirect == 0)
             {
@@ -197,8 +214,14 @@ internal sealed partial class KeyTracker(Backend backend)
         byte[] TailOf(int protocol) => RespWriter.Encode(writer =>
         {
             writer.Protocol = protocol;
-            writer.Raw(key is null ? [] : "*1\r\n"u8);
-            writer.Item(key);
+            if (keys is null)
+            {
+                writer.Item(null);
+                return;
+            }
+
+            writer.Array(keys.Length);
+            Array.ForEach(keys, writer.Item);
         });
     }
 

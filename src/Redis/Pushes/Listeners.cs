@@ -17,6 +17,9 @@ internal sealed class Listeners<T>(int maxBytes)
     /// <summary>The listeners that have a name.</summary>
     public IReadOnlyCollection<T> All => _byListener.Keys;
 
+    /// <summary>The listeners that have at least the average share of the memory.</summary>
+    public T[] Largest => [.. All.Where(listener => NamesOf(listener).Sum(static name => (long)SizeOf(name)) * All.Count >= _bytes)];
+
     public IReadOnlyCollection<T> Of(string name) => _byName.TryGetValue(name, out HashSet<T>? listeners) ? listeners : Array.Empty<T>();
 
     public IReadOnlyCollection<string> NamesOf(T listener) => _byListener.TryGetValue(listener, out HashSet<string>? names) ? names : Array.Empty<string>();

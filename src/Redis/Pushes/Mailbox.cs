@@ -21,6 +21,8 @@ internal sealed class Mailbox(int id, IClient client)
 
     public IClient Client => client;
 
+    public bool IsEmpty => Oldest == long.MaxValue;
+
     /// <summary>The position of the oldest push; <see cref="long.MaxValue"/> without one.</summary>
     public long Oldest
     {
@@ -58,13 +60,13 @@ internal sealed class Mailbox(int id, IClient client)
         }
     }
 
-    /// <summary>Moves pushes to the replies until these have so many bytes, but at least one. Only the session may call it.</summary>
+    /// <summary>Moves pushes to the replies until these have so many bytes. Only the session may call it.</summary>
     public void MoveTo(RespWriter replies, int maxBytes)
     {
         bool fits = true;
         lock (_pushes)
         {
-            for (bool isFirst = true; fits && (isFirst || replies.Length < maxBytes) && _pushes.TryDequeue(out Push? push); isFirst = false)
+            while (fits && replies.Length < maxBytes && _pushes.TryDequeue(out Push? push))
             {
                 fits = client.TryHoldReplies(replies.Length + push.Head.Length + push.Tail.Length);
                 if (fits)

@@ -14,23 +14,48 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
 
     private const string NoPrimary = "no primary answered in time";
 
+    // So few patterns are not the cause of a slow delivery.
+    private const int FreePatterns = 32;
+
+    private static readonly TimeSpan MaxMatching = TimeSpan.FromMilliseconds(100);
+
     // A link without subscribers stays for so long. It must outlast the SUBSCRIBE that has asked for it.
     private static readonly TimeSpan Linger = Backend.MaxWait + TimeSpan.FromSeconds(1);
 
     private static readonly MessageReply Late = new(MessageOutcome.Unknown);
 
+    private readonly SemaphoreSlim _counting = new(1);
     private readonly Lock _lock = new(); // guards the next four fields
     private readonly Listeners<Mailbox> _channels = new(64 << 20);
     private readonly Listeners<Mailbox> _patterns = new(1 << 20); // each message is compared with each of them
     private Task<bool>? _link; // whether it was opened; null while there is none
     private long _wantedAt; // timestamp
+    private long _matchingSince; // timestamp; only for the loop of the link
     private long _unknowns; // see MessageRequest.Number; interlocked
     private long _settled; // the highest of these that a primary has seen; interlocked
 
-    /// <summary>Publishes messages, or counts their subscribers. Returns the receivers of each, or the error.</summary>
-    public async Task<(int[]? Receivers, string? Error)> PublishAsync(Message[] messages)
+    /// <summary>Returns the number of subscribers of each channel, or the error. One call at a time, because clients need no right to write for it.</summary>
+    public async Task<(int[]? Receivers, string? Error)> CountAsync(byte[][] channels)
     {
         long began = backend.Time.GetTimestamp();
+        if (!await _counting.WaitAsync(Backend.MaxWait / 2))
+        {
+            return (null, Errors.NothingDone("too many clients count subscribers"));
+        }
+
+        try
+        {
+            return await PublishAsync([.. channels.Select(static channel => new Message(channel, null))], began);
+        }
+        finally
+        {
+            _counting.Release();
+        }
+    }
+
+    /// <summary>Publishes the messages of a command that began at a timestamp. Returns the receivers of each, or the error.</summary>
+    public async Task<(int[]? Receivers, string? Error)> PublishAsync(Message[] messages, long began)
+    {
         while (backend.Time.GetElapsedTime(began) < Backend.MaxWait / 2)
         {
             // After an unknown outcome, a request without messages waits for a primary. Otherwise all would be unknown until the failover.
@@ -146,6 +171,7 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
             while (reply.Outcome == MessageOutcome.Done)
             {
                 opened.TrySetResult(true);
+                _matchingSince = backend.Time.GetTimestamp();
                 poll = reply.Messages is { } messages ? poll with { Number = poll.Number + 1, Receivers = Array.ConvertAll(messages, Deliver) } : poll;
                 if (TryEnd(opened.Task, onlyIfUnused: !backend.Stopping.IsCancellationRequested, "this process stops"))
                 {
@@ -193,6 +219,20 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
         return true;
     }
 
+    // If matching takes long, the subscribers with the most patterns are disconnected. Otherwise the link would be lost, with all others.
+    private bool Matches(string pattern, byte[] channel)
+    {
+        if (_patterns.Names.Count > FreePatterns && backend.Time.GetElapsedTime(_matchingSince) > MaxMatching)
+        {
+            Mailbox[] costly = _patterns.Largest;
+            Array.ForEach(costly, _patterns.RemoveAll);
+            Array.ForEach(costly, static mailbox => mailbox.Close());
+            _matchingSince = backend.Time.GetTimestamp();
+        }
+
+        return _patterns.Of(pattern).Count > 0 && Glob.Matches(Encoding.Latin1.GetBytes(pattern), channel);
+    }
+
     // Returns the number of receivers.
     private int Deliver(Message message)
     {
@@ -210,7 +250,7 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
                 Add(subscribers, "message", channel);
             }
 
-            foreach (string pattern in _patterns.Names.Where(pattern => Glob.Matches(Encoding.Latin1.GetBytes(pattern), message.Channel)))
+            foreach (string pattern in _patterns.Names.ToArray().Where(pattern => Matches(pattern, message.Channel)))
             {
                 Add(_patterns.Of(pattern), "pmessage", pattern, channel);
             }

@@ -8,6 +8,9 @@ namespace Diststore.Redis;
 /// <param name="replies">Receives the replies.</param>
 internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter replies)
 {
+    // The channels of PUBSUB NUMSUB, and the prefixes of CLIENT TRACKING.
+    private const int MaxNames = 64;
+
     private int _subscriptions;
 
     public Mailbox Mailbox => mailbox;
@@ -43,7 +46,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
                 mailbox.MoveTo(replies, int.MaxValue); // after the last confirmation, a client of RESP2 would take a message for a reply
                 removed.ForEach(one => Confirm(name, one.Name, one.Count));
                 return null;
-            case ("pubsub", "NUMSUB", _):
+            case ("pubsub", "NUMSUB", <= 2 + MaxNames):
                 return FindError(arguments[2..], arePatterns: false) ?? await CountAsync(arguments[2..]);
             case ("pubsub", "CHANNELS", <= 3):
                 return await ListAsync(arguments.Length == 3 ? arguments[2] : [(byte)'*']);
@@ -92,7 +95,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
 
     private async Task<string?> CountAsync(byte[][] channels)
     {
-        (int[]? counts, string? error) = await backend.Messages.PublishAsync([.. channels.Select(static channel => new Message(channel, null))]);
+        (int[]? counts, string? error) = await backend.Messages.CountAsync(channels);
         if (counts is null)
         {
             return error;
@@ -158,16 +161,18 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
             "OFF" => null,
             not "ON" => Errors.Syntax,
             _ when prefixes.Count > 0 && !isBroadcast => "ERR PREFIX option requires BCAST mode to be enabled",
+            _ when prefixes.Count > MaxNames || prefixes.Exists(static prefix => prefix.Length > KeyRules.MaxBytes) =>
+                $"ERR at most {MaxNames} prefixes of at most {KeyRules.MaxBytes} bytes are allowed",
             _ when redirect == 0 && replies.Protocol == 2 => "ERR CLIENT TRACKING needs HELLO 3, or the option REDIRECT",
-            _ when redirect != 0 && backend.Messages.Find(KeyTracker.Channel, int.CreateSaturating(redirect)) is null =>
+            _ when redirect != 0 && backend.Messages.Find(KeyTracker.Channel, int.CreateSaturating(redirect))?.Client.Prefix != mailbox.Client.Prefix =>
                 $"ERR The client ID you want redirect to does not exist in this process, or has not subscribed to {KeyTracker.Channel}",
-            _ when Tracking is { } former && (former.IsBroadcast != isBroadcast || former.Redirect != redirect) =>
-                "ERR You can't switch BCAST mode on/off, or redirect to another client, before disabling tracking for this client",
+            _ when Tracking?.IsBroadcast == !isBroadcast => "ERR You can't switch BCAST mode on/off before disabling tracking for this client",
             _ => null,
         };
         if (error is null && Call.Option(arguments[2]) == "ON")
         {
-            Tracking tracking = Tracking ?? new Tracking(mailbox, (int)redirect, isBroadcast);
+            Tracking tracking = Tracking ?? new Tracking(mailbox, isBroadcast);
+            tracking.Redirect = (int)redirect;
             error = await backend.Tracker.AddAsync(tracking, isBroadcast && prefixes.Count == 0 ? [""] : [.. prefixes]);
             Tracking = error is null ? tracking : Tracking;
         }

@@ -296,7 +296,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         while (!read.IsCompleted && (_session.Replies.Length > 0 ? _sending : _session.Mailbox?.WaitAsync()) is { } next)
         {
             await (next.IsCompleted ? YieldAsync() : new ValueTask(Task.WhenAny(read, next)));
-            _session.TakePushes();
+            _session.TakePushes(RespWriter.MaxKeptBytes / 2);
             await SendAsync();
         }
 

@@ -96,7 +96,8 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     /// <summary>Publishes the messages of PUBLISH commands.</summary>
     public async Task<RunOutcome> PublishAsync(Command[] commands, IdempotencyToken? unsettled)
     {
-        (int[]? counts, string? error) = await Messages.PublishAsync([.. commands.Select(static one => new Message(one.Arguments[1], one.Arguments[2]))]);
+        (int[]? counts, string? error) = await Messages.PublishAsync(
+            [.. commands.Select(static command => new Message(command.Arguments[1], command.Arguments[2]))], time.GetTimestamp());
         return new RunOutcome(counts is null ? null : new RunResult([.. counts.Select(ReplyOf)], []), error, unsettled);
 
         static byte[] ReplyOf(int count) => RespWriter.Encode(reply => reply.Integer(count));

@@ -50,6 +50,9 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     /// <summary>Called with the versions of the keys of WATCH; with null if they are unknown.</summary>
     public required Action<IEnumerable<KeyVersion>?> OnWatched { get; init; }
 
+    /// <summary>Called for each command of a run, before its reply is written.</summary>
+    public required Action<Step> OnRun { get; init; }
+
     public void Add(in Step step)
     {
         _steps.Enqueue(step);
@@ -213,9 +216,9 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
                 OnWatched(reply is [(byte)'+', ..] ? result!.Versions.TakeLast(watched.Length) : null);
             }
 
-            if (step.Kind is CommandKind.Write or CommandKind.Script)
+            if (step.Command is not null)
             {
-                backend.Tracker.OnWritten(step.Command!);
+                OnRun(step);
             }
 
             Finish(reply, isForwarded: true);

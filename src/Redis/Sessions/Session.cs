@@ -31,7 +31,7 @@ internal sealed class Session
     public Session(Backend backend, IClient client, bool readsCopies)
     {
         (_backend, _client, _readsCopies) = (backend, client, readsCopies);
-        _pipeline = new Pipeline(backend, client, Replies) { OnWatched = OnWatched };
+        _pipeline = new Pipeline(backend, client, Replies) { OnWatched = OnWatched, OnRun = OnRun };
         _server = new ServerCommands(backend, client, _known);
     }
 
@@ -51,7 +51,7 @@ internal sealed class Session
     public int HeldBytes => WaitingBytes + _watchedBytes + (_multi?.SizeBytes ?? 0);
 
     /// <summary>The client's mailbox while it has subscriptions or tracks keys, or has pushes left.</summary>
-    public Mailbox? Mailbox => _pushes is { } pushes && (IsListening || pushes.Mailbox.Oldest != long.MaxValue) ? pushes.Mailbox : null;
+    public Mailbox? Mailbox => _pushes is { } pushes && (IsListening || !pushes.Mailbox.IsEmpty) ? pushes.Mailbox : null;
 
     /// <summary>Whether the client has subscriptions or tracks keys.</summary>
     public bool IsListening => _pushes is { IsSubscribed: true } or { Tracking: not null };
@@ -60,14 +60,14 @@ internal sealed class Session
     private bool IsOnlySubscriber => _pushes is { IsSubscribed: true } && _known.Protocol == 2;
 
     /// <summary>
-    /// Moves some pushes to the replies, unless a command is under way. Otherwise the invalidation of a key could overtake the reply with its
+    /// Moves about so many bytes of pushes to the replies, unless a command is under way. Otherwise the invalidation of a key could overtake the reply with its
     /// former value.
     /// </summary>
-    public void TakePushes()
+    public void TakePushes(int bytes)
     {
         if (_pipeline.Count == 0)
         {
-            _pushes?.Mailbox.MoveTo(Replies, RespWriter.MaxKeptBytes / 2);
+            _pushes?.Mailbox.MoveTo(Replies, Replies.Length + bytes);
         }
     }
 
@@ -94,13 +94,17 @@ internal sealed class Session
         for (int i = 0; i < Pipeline.MaxCommandsAtOnce && HasCommands && (i == 0 || Replies.Length < Pipeline.MaxBytes); i++)
         {
             bool hadFailed = _pipeline.HasFailed;
-            Translate();
+            if (_pipeline.Count == 0 || _pushes?.Mailbox.IsEmpty != false)
+            {
+                Translate(); // otherwise the pipeline would never be empty, and pushes would wait
+            }
+
             if (_pipeline.Count > 0)
             {
                 await _pipeline.ExecuteAsync();
             }
 
-            TakePushes();
+            TakePushes(Pipeline.MaxBytes);
             if (_pipeline.HasFailed && !hadFailed)
             {
                 _client.TakeArrivedCommands(); // they have waited too
@@ -235,12 +239,25 @@ internal sealed class Session
         _waitsForPipeline = true;
     }
 
-    private void Track(IEnumerable<string> keys)
+    private void Track(Command command)
     {
         if (_pushes?.Tracking is { } tracking)
         {
-            _backend.Tracker.Track(tracking, keys);
+            _backend.Tracker.Track(tracking, (command.Parts ?? [command])
+                .Where(static part => CommandTable.Find(part.Arguments[0]) is { Kind: not CommandKind.Write })
+                .SelectMany(static part => part.Keys));
         }
+    }
+
+    // A read behind a write of its key must stay tracked.
+    private void OnRun(Step step)
+    {
+        if (step.Kind is CommandKind.Write or CommandKind.Script)
+        {
+            _backend.Tracker.OnWritten(step.Command!);
+        }
+
+        Track(step.Command!);
     }
 
     private void AddAlone(CommandInfo info, Request request)
@@ -270,7 +287,7 @@ internal sealed class Session
         if (_multi is null)
         {
             _waitsForPipeline = info.Name == "watch";
-            Track(info.Writes ? [] : keys);
+            Track(command);
             _pipeline.Add(new Step(info, command, null, bytes, info.Kind, IsStrong: !_readsCopies || _watched.Count > 0 || _pushes?.Tracking is not null));
         }
         else if (info.Name == "watch")
@@ -353,7 +370,7 @@ internal sealed class Session
         else
         {
             var command = new Command(["EXEC"u8.ToArray()], [.. _watched.Keys], false, _known.Protocol, [.. multi.Parts], [.. _watched.Values]);
-            Track(multi.Parts.Where(static part => CommandTable.Find(part.Arguments[0]) is { Writes: false }).SelectMany(static part => part.Keys));
+            Track(command);
             _pipeline.Add(new Step(exec, command, null, multi.SizeBytes + _watchedBytes + Entry.OverheadBytes, multi.Kind));
         }
 
