@@ -22,7 +22,6 @@ public sealed partial class HouseRulesTests
         ["Extensions"] = ["Client"],
         ["Aspire"] = [],
         ["AspNetCore"] = ["Extensions"],
-        ["FusionCache"] = ["Client"],
         ["Testing"] = ["Client", "Core", "Http"],
         ["Cli"] = ["Client"],
         ["Redis"] = ["Core", "Http"],

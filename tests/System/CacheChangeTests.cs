@@ -7,7 +7,7 @@ using Xunit.Abstractions;
 namespace Diststore.SystemTests;
 
 /// <summary>
-/// HybridCache and FusionCache in two processes: each change in one is seen in the other. <c>DISTSTORE_CACHE_CHANGES</c>
+/// HybridCache in two processes: each change in one is seen in the other. <c>DISTSTORE_CACHE_CHANGES</c>
 /// sets the number of changes.
 /// </summary>
 [Trait("Category", "nightly")]
@@ -21,8 +21,8 @@ public sealed class CacheChangeTests(ITestOutputHelper output)
         await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
         string[] addresses = [.. cluster.Nodes.Select(static node => node.Http.Url)];
         using var folder = new TempDirectory();
-        await using ServiceProvider caches = CacheReader.Connect(addresses);
-        await CacheReader.WriteAsync(caches, 1);
+        await using ServiceProvider services = CacheReader.Connect(addresses);
+        await CacheReader.WriteAsync(services, 1);
         using ChildProcess reader = CacheReader.Start(folder.Path, addresses);
         await UntilSeenAsync(reader, 1);
 
@@ -30,32 +30,27 @@ public sealed class CacheChangeTests(ITestOutputHelper output)
         var writtenAt = new long[changes + 2];
         for (int number = 2; number <= changes + 1; number++)
         {
-            await CacheReader.WriteAsync(caches, number);
+            await CacheReader.WriteAsync(services, number);
             writtenAt[number] = Stopwatch.GetTimestamp();
             await Task.Delay(10); // polls: most changes are seen before the next one
         }
 
         await UntilSeenAsync(reader, changes + 1);
-        foreach (string cache in new[] { CacheReader.Hybrid, CacheReader.Fusion })
-        {
-            List<(int Number, long SeenAt)> seen = CacheReader.ChangesOf(reader, cache);
-            Assert.Equal(seen.Select(static change => change.Number).Order(), seen.Select(static change => change.Number));
-            double[] delays = [.. Enumerable.Range(2, changes)
-                .Select(number => Stopwatch.GetElapsedTime(writtenAt[number], seen.First(change => change.Number >= number).SeenAt).TotalMilliseconds)
-                .Select(static delay => Math.Max(0, delay))
-                .Order()];
-            output.WriteLine(string.Create(
-                CultureInfo.InvariantCulture,
-                $"{cache}: {changes} changes, seen in another process after {delays[changes / 2]:0.0} ms (median), {delays[changes * 99 / 100]:0.0} ms (99 %), "
-                + $"{delays[^1]:0} ms (worst)"));
-        }
+        List<(int Number, long SeenAt)> seen = CacheReader.ChangesOf(reader);
+        Assert.Equal(seen.Select(static change => change.Number).Order(), seen.Select(static change => change.Number));
+        double[] delays = [.. Enumerable.Range(2, changes)
+            .Select(number => Stopwatch.GetElapsedTime(writtenAt[number], seen.First(change => change.Number >= number).SeenAt).TotalMilliseconds)
+            .Select(static delay => Math.Max(0, delay))
+            .Order()];
+        output.WriteLine(string.Create(
+            CultureInfo.InvariantCulture,
+            $"{changes} changes, seen in another process after {delays[changes / 2]:0.0} ms (median), {delays[changes * 99 / 100]:0.0} ms (99 %), "
+            + $"{delays[^1]:0} ms (worst)"));
     }
 
     // The last change must be seen although no other one follows.
     private static Task UntilSeenAsync(ChildProcess reader, int number) => Eventually.TrueAsync(
-        () => Task.FromResult(
-            new[] { CacheReader.Hybrid, CacheReader.Fusion }.All(cache => CacheReader.ChangesOf(reader, cache) is [.., var last] && last.Number == number)
-                ? null : $"{number} was not seen"),
+        () => Task.FromResult(CacheReader.ChangesOf(reader) is [.., var last] && last.Number == number ? null : $"{number} was not seen"),
         Eventually.Timeout,
         () => reader.Tail());
 }
