@@ -9,6 +9,7 @@ using Microsoft.Extensions.Caching.Hybrid;
 using OpenTelemetry;
 using OpenTelemetry.Trace;
 using Shop;
+using StackExchange.Redis;
 
 WebApplicationBuilder builder = WebApplication.CreateBuilder(args);
 builder.Configuration.AddDiststore("shop/settings/");
@@ -17,7 +18,8 @@ builder.Services.AddDiststoreCache(); // for sessions
 builder.Services.AddDiststoreOutputCache();
 builder.Services.AddDiststoreHybridCache();
 builder.Services.AddDiststoreFixedWindow("orders", static options => (options.PermitLimit, options.Window) = (10, TimeSpan.FromMinutes(1)));
-builder.Services.AddDataProtection().SetApplicationName("shop").PersistKeysToDiststore();
+await using var redis = await ConnectionMultiplexer.ConnectAsync(builder.Configuration.GetConnectionString("Redis")!); // the same nodes
+builder.Services.AddDataProtection().SetApplicationName("shop").PersistKeysToStackExchangeRedis(redis, "shop/data-protection");
 builder.Services.AddHealthChecks().AddDiststore();
 builder.Services.AddOpenTelemetry()
     .WithTracing(static tracing => tracing.AddAspNetCoreInstrumentation().AddSource("Diststore.Client"))

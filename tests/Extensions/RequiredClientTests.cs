@@ -1,5 +1,4 @@
 using Diststore.Client;
-using Microsoft.AspNetCore.DataProtection;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
@@ -17,7 +16,6 @@ public sealed class RequiredClientTests
             (options.PermitLimit, options.Window) = (1, TimeSpan.FromMinutes(1))),
         ["token bucket"] = static services => services.AddDiststoreTokenBucket("a", static options =>
             (options.TokenLimit, options.TokensPerPeriod, options.ReplenishmentPeriod) = (1, 1, TimeSpan.FromMinutes(1))),
-        ["data protection"] = static services => services.AddDataProtection().PersistKeysToDiststore(),
         ["health check"] = static services => services.AddHealthChecks().AddDiststore(),
     };
 

@@ -22,13 +22,14 @@ public sealed class ShopTests(ITestOutputHelper output)
     public async Task Two_instances_share_a_cart_and_lose_nothing_silently_when_the_primary_is_killed()
     {
         Skip.IfNot(Browser.Missing is null, Browser.Missing);
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        int redisPort = Ports.Free(1, [IPAddress.Any])[0];
+        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={redisPort}"] });
         await cluster[1].Http.PostUntilDoneAsync("shop/settings/Banner", "Free delivery", cluster.Tails);
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
         using var folder = new TempDirectory();
         Uri[] shops = [.. Ports.Free(2, [IPAddress.Loopback]).Select(static port => new Uri($"http://127.0.0.1:{port}"))];
-        using ChildProcess first = Start(folder, cluster, shops[0]);
-        using ChildProcess second = Start(folder, cluster, shops[1]);
+        using ChildProcess first = Start(folder, cluster, redisPort, shops[0]);
+        using ChildProcess second = Start(folder, cluster, redisPort, shops[1]);
         string Tails() => $"{first.Tail()}\n{second.Tail()}\n{cluster.Tails()}";
         using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false });
         foreach (Uri shop in shops)
@@ -42,7 +43,10 @@ public sealed class ShopTests(ITestOutputHelper output)
 
         await UseBrowserAsync(shops);
 
+        // Instances on one machine would also share keys in a directory, so the shared cart does not show this.
         using var client = new DiststoreClient([.. cluster.Nodes.Select(static node => node.Http.Url)]);
+        Assert.NotNull(await client.GetAsync("shop/data-protection", ReadOptions.Strong));
+
         using var stop = new CancellationTokenSource();
         using var watching = new CancellationTokenSource();
         var tokens = new ConcurrentQueue<string>();
@@ -90,12 +94,13 @@ public sealed class ShopTests(ITestOutputHelper output)
         double Longest(Func<Shopper, TimeSpan> time) => shoppers.Max(time).TotalMilliseconds;
     }
 
-    private static ChildProcess Start(TempDirectory folder, TestCluster cluster, Uri address) => ChildProcess.Start(
+    private static ChildProcess Start(TempDirectory folder, TestCluster cluster, int redisPort, Uri address) => ChildProcess.Start(
         folder.Path,
         $"shop-{address.Port}",
         [
             "dotnet", Programs.Built("samples/Shop", "Shop"), "--urls", address.ToString(),
             .. cluster.Nodes.Select(static (node, i) => $"--Diststore:Addresses:{i}={node.Http.Url}"),
+            $"--ConnectionStrings:Redis={string.Join(',', cluster.Nodes.Select(node => $"{node.Address}:{redisPort}"))}",
         ]);
 
     private static async Task UseBrowserAsync(Uri[] shops)
