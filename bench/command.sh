@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures the command line. Compares its start with a program that prints "hello", both published. Then it imports many
-# keys, and exports twice. The baseline is `diststore bench` with the same transactions. Prints tables in Markdown.
+# keys, and exports twice. Prints tables in Markdown.
 #
 #   bench/command.sh [KEYS [STARTS]]        default: 1000000 keys, 11 starts of each
 set -euo pipefail
@@ -55,9 +55,6 @@ say "making $keys lines"
 awk -v n="$keys" 'BEGIN {
   for (i = 0; i < n; i++) printf "{\"key\":\"load/%07d\",\"contentType\":\"text/plain; charset=utf-8\",\"text\":\"%07d %092d\"}\n", i, i, i }' >"$work/in.jsonl"
 "$command" delete greeting >/dev/null
-# rate_of: prints the keys per second that `diststore bench` writes, with transactions like those of an import.
-rate_of() { "$command" bench --reads 0% --batch 64 --seconds 8 --keys "$keys" -o json | grep -o '"keysPerSecond":[0-9.]*' | head -n 1 | cut -d: -f2; }
-reached=$(rate_of)
 
 say "importing"
 /usr/bin/time -f '%e %M' -o "$work/import.time" "$command" import "$work/in.jsonl" >&2
@@ -71,14 +68,13 @@ same=differ
 if cmp -s "$work/one.jsonl" "$work/two.jsonl" && cmp -s "$work/one.jsonl" "$work/in.jsonl"; then same="equal, line by line"; fi
 read -r export_seconds export_memory <"$work/export.time"
 
-more=$(median "$work/more.ms") ratio=$(awk -v a="$rate" -v b="$reached" 'BEGIN { printf "%.2f", a / b }')
+more=$(median "$work/more.ms")
 echo "\`bench/command.sh $keys $starts\`: three nodes on $(nproc) cores, data on $disk, values of 100 bytes."
 echo
 echo "| | seen | bar | |"
 echo "| --- | --- | --- | --- |"
 echo "| \`diststore get\`: time beyond that of a program that only prints a word ($(median "$work/hello.ms") ms), median of $starts | $more ms | under 150 ms | $(met "$more" '<' 150) |"
-echo "| \`diststore bench\` with the import's transactions | ${reached%.*} keys/s | | |"
-echo "| \`diststore import\`; $((memory / 1024)) MiB of memory | $rate keys/s, $ratio times those of the bench | at least 0.8 times | $(met "$ratio" '>=' 0.8) |"
+echo "| \`diststore import\`; $((memory / 1024)) MiB of memory | $rate keys/s | | |"
 echo "| export; $((export_memory / 1024)) MiB of memory | $(awk -v n="$keys" -v s="$export_seconds" 'BEGIN { printf "%.0f", n / s }') keys/s | | |"
 echo "| two exports and what was imported | $same | equal | $([[ $same == equal* ]] && echo met || echo missed) |"
 [[ $same == equal* ]]

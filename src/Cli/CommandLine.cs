@@ -19,7 +19,6 @@ internal static class CommandLine
         ("txn", static (shared, terminal) => new TxnCommand(shared, terminal)),
         ("export", static (shared, terminal) => new ExportCommand(shared, terminal)),
         ("import", static (shared, terminal) => new ImportCommand(shared, terminal)),
-        ("bench", static (shared, terminal) => new BenchCommand(shared, terminal)),
         ("cluster", static (shared, terminal) => new ShowClusterCommand(shared, terminal)),
         ("events", static (shared, terminal) => new EventsCommand(shared, terminal)),
         ("top", static (shared, terminal) => new TopCommand(shared, terminal)),

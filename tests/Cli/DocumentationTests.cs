@@ -111,7 +111,6 @@ public sealed partial class DocumentationTests
             _ when Has(text, "diststore force-election") => $"{text} --accept-data-loss",
             _ when Has(text, "diststore voters new") => $"{text} --yes",
             _ when Has(text, "diststore watch") && !Has(text, "--since") => $"{text} --since 0 --once",
-            _ when Has(text, "diststore bench") => $"{Seconds().Replace(text, "")} --seconds 0.2",
             _ => text,
         };
         foreach (string backup in (string[])["monday.backup", "FILE"])
@@ -136,7 +135,4 @@ public sealed partial class DocumentationTests
 
     [GeneratedRegex(@"^([^#]*[^ #])")]
     private static partial Regex BeforeComment();
-
-    [GeneratedRegex(@" --seconds \d+")]
-    private static partial Regex Seconds();
 }

@@ -92,18 +92,23 @@ public sealed class ExitCodeTests : IAsyncLifetime
     [Fact]
     public async Task An_interrupt_is_130_and_leaves_no_files()
     {
+        // The server stops responding once the export has begun its file.
+        using var ended = new ManualResetEventSlim();
+        _server.Store.Listing = _ => ended.Wait(Directory.GetFiles(_folder.Path, "*.partial") is [] ? TimeSpan.Zero : Deadline);
+
         // With job control, as in a terminal. Otherwise background jobs ignore the signal.
         CliRun run = await Shell.RunAsync(_server, """
             export DISTSTORE_TOKEN_FILE=token
             set -m
-            diststore bench --seconds 60 --keys 100 & bench=$!
-            until [[ $(diststore keys diststore-bench/ --count) -gt 0 ]]; do kill -0 $bench || exit; done
-            kill -INT $bench
-            wait $bench
+            diststore export all.jsonl & job=$!
+            until compgen -G '*.partial' >/dev/null; do kill -0 $job || exit; done
+            kill -INT $job
+            wait $job
             echo $?
-            diststore keys diststore-bench/ --count
+            ls
             """, _folder.Path);
-        Assert.Equal("130\n0\n", run.Output);
+        ended.Set();
+        Assert.Equal("130\ntoken\nwrong\n", run.Output);
         Assert.Contains("diststore: interrupted\n", run.Error, StringComparison.Ordinal);
     }
 

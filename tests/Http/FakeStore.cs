@@ -53,9 +53,6 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
     /// <summary>The last request for a listing.</summary>
     public ListQuery? AskedList { get; private set; }
 
-    /// <summary>Called for every change.</summary>
-    public Action<Entry>? Changed { get; set; }
-
     /// <summary>Replaces the result of reads of changes, unless it returns null.</summary>
     public Func<ChangesQuery, ChangesResult?>? Changes { get; set; }
 
@@ -204,7 +201,6 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
     /// <summary>Applies an entry or a tombstone.</summary>
     public void Change(Entry entry)
     {
-        Changed?.Invoke(entry);
         if (!entry.IsTombstone)
         {
             Replicated[entry.Key] = entry;
