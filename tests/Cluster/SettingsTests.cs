@@ -215,7 +215,7 @@ public sealed class SettingsTests
             static setting => Assert.Contains($"--Diststore:{setting.Name} ", StartupBanner.Help(), StringComparison.Ordinal));
 
     [Fact]
-    public void The_documentation_lists_every_setting() => SettingsDocument.Check("Nodes", SettingsReader.Table.All);
+    public void The_documentation_lists_every_setting() => SettingsDocument.CheckNode(SettingsReader.Table.All);
 
     [Fact]
     public void An_error_does_not_contain_the_secret() =>

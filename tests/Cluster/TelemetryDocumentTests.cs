@@ -8,9 +8,8 @@ namespace Diststore.Cluster.Tests;
 /// <summary>Compares docs/telemetry.md with the code.</summary>
 public sealed partial class TelemetryDocumentTests
 {
-    // If set, the test writes the table of events before it compares.
+    // If set, the test writes the list of events instead of comparing it.
     private const string Record = "DISTSTORE_RECORD_EVENTS";
-    private const string EventsHeading = "| id | source | level | message |";
 
     private const BindingFlags AllDeclared =
         BindingFlags.DeclaredOnly | BindingFlags.Static | BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic;
@@ -18,20 +17,14 @@ public sealed partial class TelemetryDocumentTests
     private static readonly string Document = Path.Combine(Programs.Root(), "docs", "telemetry.md");
 
     [Fact]
-    public void All_log_events_are_listed()
+    public void All_warnings_and_errors_are_listed()
     {
-        string[] rows = [.. Directory.GetFiles(AppContext.BaseDirectory, "Diststore.*.dll")
-            .Where(static file => !file.Contains(".Tests.", StringComparison.Ordinal))
-            .SelectMany(static file => Assembly.LoadFrom(file).GetTypes())
-            .SelectMany(static type => type.GetMethods(AllDeclared))
-            .Select(static method => (Source: method.DeclaringType!.Name, Event: method.GetCustomAttribute<LoggerMessageAttribute>()!))
-            .Where(static row => row.Event is not null)
-            .OrderBy(static row => row.Event.EventId).ThenBy(static row => row.Source, StringComparer.Ordinal)
-            .Select(static row => $"| {row.Event.EventId} | {SourceOf(row.Source)} | {row.Event.Level} | {row.Event.Message} |")];
+        string[] rows = [.. Events().Where(static row => row.Event.Level >= LogLevel.Warning)
+            .Select(static row => $"{row.Event.EventId,-4} {row.Source,-21} {row.Event.Level,-8} {EndOfClause().Split(row.Event.Message)[0]}")];
         Assert.NotEmpty(rows);
         List<string> lines = [.. File.ReadAllLines(Document)];
-        int start = lines.IndexOf(EventsHeading) + 2;
-        int count = lines.Skip(start).TakeWhile(static line => line.StartsWith('|')).Count();
+        int start = lines.IndexOf("```text", lines.IndexOf("## Logs")) + 1;
+        int count = lines.IndexOf("```", start) - start;
         if (!string.IsNullOrEmpty(Environment.GetEnvironmentVariable(Record)))
         {
             File.WriteAllLines(Document, [.. lines[..start], .. rows, .. lines[(start + count)..]]);
@@ -44,8 +37,7 @@ public sealed partial class TelemetryDocumentTests
     [Fact]
     public void Each_id_has_one_meaning_within_its_source()
     {
-        string[] events = [.. File.ReadLines(Document).SkipWhile(static line => line != EventsHeading).Skip(2)
-            .Select(static line => string.Join('|', line.Split('|').Take(3)))];
+        string[] events = [.. Events().Select(static row => $"{row.Event.EventId} {row.Source}")];
         Assert.Equal(events.Distinct(), events);
     }
 
@@ -71,6 +63,14 @@ public sealed partial class TelemetryDocumentTests
         Assert.All(inCode, name => Assert.Contains($"`{name}`", traces, StringComparison.Ordinal));
     }
 
+    private static (string Source, LoggerMessageAttribute Event)[] Events() => [.. Directory.GetFiles(AppContext.BaseDirectory, "Diststore.*.dll")
+        .Where(static file => !file.Contains(".Tests.", StringComparison.Ordinal))
+        .SelectMany(static file => Assembly.LoadFrom(file).GetTypes())
+        .SelectMany(static type => type.GetMethods(AllDeclared))
+        .Select(static method => (Source: SourceOf(method.DeclaringType!.Name), Event: method.GetCustomAttribute<LoggerMessageAttribute>()!))
+        .Where(static row => row.Event is not null)
+        .OrderBy(static row => row.Event.EventId).ThenBy(static row => row.Source, StringComparer.Ordinal)];
+
     // Methods for the log are in a class of their own, or in the class that uses them.
     private static string SourceOf(string type) => type.EndsWith("Log", StringComparison.Ordinal) && type.Length > 3 ? type[..^3] : type;
 
@@ -85,6 +85,9 @@ public sealed partial class TelemetryDocumentTests
 
     [GeneratedRegex(@"[`| ]((?:diststore|http)_[a-z_]+)")]
     private static partial Regex ListedMetric();
+
+    [GeneratedRegex("[.:;](?: |$)")]
+    private static partial Regex EndOfClause();
 
     [GeneratedRegex(@"^(_bytes|_seconds)?(_total)?$")]
     private static partial Regex Suffix();

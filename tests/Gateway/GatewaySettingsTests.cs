@@ -112,7 +112,7 @@ public sealed class GatewaySettingsTests
             static setting => Assert.Contains($"--Diststore:{setting.Name} ", GatewaySettings.Help(), StringComparison.Ordinal));
 
     [Fact]
-    public void The_documentation_lists_every_setting() => SettingsDocument.Check("Gateways", GatewaySettings.Table.All);
+    public void The_documentation_lists_every_setting() => SettingsDocument.CheckGateway(GatewaySettings.Table.All);
 
     private static GatewaySettings Good(params string[] settings) => GatewaySettings.Read(Configuration(settings));
 
