@@ -51,8 +51,8 @@ public sealed class CollectionTests
         await server.Node.WriteAsync(Transaction.Of(new Write("z", "\0\0\0\u0001a\0\0\0\u0001x"u8.ToArray(), "application/vnd.diststore.zset")));
 
         Assert.Equal(
-            [":2", "[b a]", "[0 [a]]", "zset", $"-{Errors.Malformed}"],
-            (await client.SendAsync("SADD s b a b", "SMEMBERS s", "SSCAN s 0 MATCH a", "TYPE z", "ZRANGE z 0 -1")).Select(static reply => reply.TrimStart('+')));
+            [":2", "[b a]", "[0 [a]]", "+zset", $"-{Errors.Malformed}"],
+            await client.SendAsync("SADD s b a b", "SMEMBERS s", "SSCAN s 0 MATCH a", "TYPE z", "ZRANGE z 0 -1"));
     }
 
     [Theory]

@@ -45,7 +45,8 @@ public sealed class ScriptTests
         {
             using Wire client = await server.ConnectAsync();
             string reply = "-LOADING";
-            await Eventually.TrueAsync(async () => !(reply = await client.AskAsync(Eval(hostile.Script, $"1 k{i}"))).StartsWith("-LOADING", StringComparison.Ordinal));
+            await Eventually.TrueAsync(async () =>
+                !(reply = await client.AskAsync(Eval(hostile.Script, $"1 k{i}"))).StartsWith("-LOADING", StringComparison.Ordinal));
             Assert.True(reply.Contains(hostile.Reason, StringComparison.Ordinal), $"{hostile.Script}: {reply[..Math.Min(200, reply.Length)]}");
         }));
 

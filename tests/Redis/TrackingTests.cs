@@ -90,7 +90,8 @@ public sealed class TrackingTests
         string id = (await subscriber.SendAsync("CLIENT ID", "SUBSCRIBE __redis__:invalidate"))[0][1..];
 
         string[] replies = await client.SendAsync(
-            "CLIENT TRACKING ON", "CLIENT TRACKING ON REDIRECT 999", $"CLIENT TRACKING ON BCAST PREFIX a: REDIRECT {id}", "CLIENT GETREDIR", "MSET b:1 1 a:1 1");
+            "CLIENT TRACKING ON", "CLIENT TRACKING ON REDIRECT 999", $"CLIENT TRACKING ON BCAST PREFIX a: REDIRECT {id}", "CLIENT GETREDIR",
+            "MSET b:1 1 a:1 1");
 
         Assert.Equal(["-ERR", "-ERR", "+OK", $":{id}", "+OK"], replies.Select(static reply => reply.Split(' ')[0]));
         await Eventually.TrueAsync(async () => await subscriber.ReadAsync() == "[message __redis__:invalidate [a:1]]");

@@ -61,7 +61,8 @@ public sealed class PageTests(PageTests.Machine machine) : IClassFixture<PageTes
         await machine.Api.PutUntilDoneAsync("hash", "first", machine.Cluster.Tails);
         IPage page = await machine.OpenAsync("");
         await page.EvaluateAsync(
-            "fetch('/v1/kv/hash', { method: 'PUT', body: '\\0\\0\\0\\x04name\\0\\0\\0\\x03Ann', headers: { 'Content-Type': 'application/vnd.diststore.hash' } })");
+            "fetch('/v1/kv/hash', { method: 'PUT', body: '\\0\\0\\0\\x04name\\0\\0\\0\\x03Ann', "
+            + "headers: { 'Content-Type': 'application/vnd.diststore.hash' } })");
 
         await page.EvaluateAsync("location.hash = '#/keys?key=hash'");
 

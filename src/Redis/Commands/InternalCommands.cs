@@ -108,7 +108,7 @@ internal static class InternalCommands
     {
         var version = new LogPosition(reader.ReadInt64(), reader.ReadInt64());
         (string type, long expiry, int length) = (reader.ReadString(), reader.ReadInt64(), reader.ReadInt32());
-        return new Entry(
-            key, length < 0 ? null : reader.ReadBytes(length), type == "" ? null : type, version, expiry == 0 ? null : new DateTimeOffset(expiry, TimeSpan.Zero));
+        DateTimeOffset? expiresAt = expiry == 0 ? null : new DateTimeOffset(expiry, TimeSpan.Zero);
+        return new Entry(key, length < 0 ? null : reader.ReadBytes(length), type == "" ? null : type, version, expiresAt);
     }
 }

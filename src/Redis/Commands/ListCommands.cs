@@ -4,7 +4,8 @@ namespace Diststore.Redis;
 internal static class ListCommands
 {
     /// <summary>Returns a command that decodes its list first.</summary>
-    public static Func<Call, string?> Of(Func<Call, List<string>, string?> command) => call => call.Items() is { } items ? command(call, items) : Errors.Malformed;
+    public static Func<Call, string?> Of(Func<Call, List<string>, string?> command) =>
+        call => call.Items() is { } items ? command(call, items) : Errors.Malformed;
 
     public static string? Count(Call call, List<string> items) => call.Integer(items.Count);
 

@@ -9,7 +9,8 @@ internal static class SortedSetCommands
     /// <summary>Returns a command that decodes its sorted set first.</summary>
     public static Func<Call, string?> Of(Func<Call, List<Member>, string?> command) => HashCommands.Of((call, fields) =>
     {
-        List<Member> members = [.. fields.Select(static field => new Member(field.Key, Numbers.ParseFloat(Encoding.Latin1.GetBytes(field.Value)) ?? double.NaN))];
+        List<Member> members =
+            [.. fields.Select(static field => new Member(field.Key, Numbers.ParseFloat(Encoding.Latin1.GetBytes(field.Value)) ?? double.NaN))];
         call.Keys.Spend(Call.ItemCost * 4L * members.Count); // to parse, sort and format the scores
         return members.Exists(static member => double.IsNaN(member.Score)) ? Errors.Malformed : command(call, members);
     });

@@ -182,7 +182,8 @@ internal sealed partial class KeyTracker(Backend backend)
                 foreach (IGrouping<string, Tracking> clients in _prefixes.Of(prefix).GroupBy(static client => client.Mailbox.Client.Prefix))
                 {
                     Send(clients, [.. named
-                        .Where(key => key.Name?.StartsWith(prefix, StringComparison.Ordinal) == true && key.Stored.StartsWith(clients.Key, StringComparison.Ordinal))
+                        .Where(key => key.Name?.StartsWith(prefix, StringComparison.Ordinal) == true)
+                        .Where(key => key.Stored.StartsWith(clients.Key, StringComparison.Ordinal))
                         .Select(static key => key.Name!)]);
                 }
             }

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Text;
 using Microsoft.Extensions.Logging;
 
@@ -7,6 +8,7 @@ namespace Diststore.Redis;
 /// The channels of a process. It publishes through the primary. While it has subscribers, it has a link there, and gets the messages of all
 /// channels. If the link is lost, it disconnects its subscribers, so that they know of the gap. Thread-safe.
 /// </summary>
+[SuppressMessage("Reliability", "CA1001", Justification = "A semaphore without a wait handle has nothing to dispose of.")]
 internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Guid id)
 {
     /// <summary>The maximum length of a channel, in bytes.</summary>

@@ -26,10 +26,11 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
 
     /// <summary>Returns the error if a client may not use a channel or a pattern, or null.</summary>
     public static string? Check(IClient client, byte[] name, bool isPattern) =>
-        (isPattern ? Glob.Check(name) : name.Length > MessageRouter.MaxChannelBytes ? $"ERR a channel may have at most {MessageRouter.MaxChannelBytes} bytes" : null)
-        ?? ((isPattern ? Glob.PrefixOf(name) : name).StartsWith(Encoding.UTF8.GetBytes(client.Prefix))
-            ? null
-            : $"NOPERM this token is only for channels that begin with '{client.Prefix}'");
+        !(isPattern ? Glob.PrefixOf(name) : name).StartsWith(Encoding.UTF8.GetBytes(client.Prefix))
+            ? $"NOPERM this token is only for channels that begin with '{client.Prefix}'"
+        : isPattern ? Glob.Check(name)
+        : name.Length > MessageRouter.MaxChannelBytes ? $"ERR a channel may have at most {MessageRouter.MaxChannelBytes} bytes"
+        : null;
 
     /// <summary>Executes a command. Writes its replies, or returns the error.</summary>
     public async Task<string?> ExecuteAsync(string name, byte[][] arguments)

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Diagnostics.CodeAnalysis;
 using System.Runtime.InteropServices;
 using System.Text;
 using KeraLua;
@@ -6,10 +7,11 @@ using KeraLua;
 namespace Diststore.Redis;
 
 /// <summary>
-/// An interpreter that runs one script after the other, within limits. It is never freed. <c>sandbox.lua</c> has the part that scripts see.
+/// An interpreter that runs one script after the other, within limits. <c>sandbox.lua</c> has the part that scripts see.
 /// Lua raises errors by <c>longjmp</c>, which must not pass a frame of .NET. So the functions that it calls never throw, and get all the
 /// memory that they ask for. Not thread-safe.
 /// </summary>
+[SuppressMessage("Reliability", "CA1001", Justification = "It lives as long as the process.")]
 internal sealed class LuaSandbox
 {
     /// <summary>The maximum length of a script, in bytes.</summary>

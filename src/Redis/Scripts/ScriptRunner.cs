@@ -1,3 +1,5 @@
+using System.Diagnostics.CodeAnalysis;
+
 namespace Diststore.Redis;
 
 /// <summary>
@@ -5,6 +7,7 @@ namespace Diststore.Redis;
 /// key has changed meanwhile; then it is repeated. Scripts with the same first key share a round. Otherwise only one of the clients of a
 /// hot key would win each round. Thread-safe.
 /// </summary>
+[SuppressMessage("Reliability", "CA1001", Justification = "A semaphore without a wait handle has nothing to dispose of.")]
 internal sealed class ScriptRunner(Backend backend)
 {
     /// <summary>The number of rounds in progress. Each holds up to 4 MiB of loaded values. Further ones wait.</summary>
