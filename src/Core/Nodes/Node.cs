@@ -8,8 +8,8 @@ namespace Diststore.Core.Nodes;
 /// <summary>One node: its store, its role as a master, its copies, and its answers to users and other nodes.</summary>
 /// <remarks>
 /// Thread-safe. Look-ups in this node's own data run on the caller's thread, all else on the node's scheduler, which owns
-/// all mutable state. User requests are in this file, in <c>Node.Many.cs</c> and in <c>Node.Named.cs</c>. Requests from
-/// other nodes are in <c>Node.Peer.cs</c>, role changes in <c>Node.Roles.cs</c>.
+/// all mutable state. User requests are in this file, <c>Node.StrongReads.cs</c>, <c>Node.Many.cs</c> and <c>Node.Named.cs</c>.
+/// Requests from other nodes are in <c>Node.Peer.cs</c>, role changes in <c>Node.Roles.cs</c>.
 /// </remarks>
 public sealed partial class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 {

@@ -2,7 +2,7 @@ namespace Diststore.Core.Primary;
 
 /// <summary>
 /// Takes each batch of writes through all its steps: evaluate, persist on both masters, apply, answer. Writes that arrive
-/// meanwhile form the next batch. With several under way, each would be smaller and would cost both masters a sync.
+/// meanwhile form the next batch. With several under way, each would be smaller and would cost both masters an fsync.
 /// Node scheduler only.
 /// </summary>
 /// <param name="context">The node's services.</param>
