@@ -21,6 +21,17 @@ public sealed class VoterTests
         Assert.Equal(ChangeOutcome.Done, outcome);
     }
 
+    [Fact]
+    public async Task A_first_view_that_was_decided_in_a_lost_register_is_not_stored_in_the_next_one()
+    {
+        ChangeOutcome outcome = await NodeScheduler.RunAsync(new NodeScheduler(usesCallers: false), static async () =>
+            (await VoterOf(seed: 2).ChangeAsync(ChangeOf(await VoterOf(seed: 1).GetAsync()))).Outcome);
+        Assert.NotEqual(ChangeOutcome.Done, outcome);
+
+        static Voter VoterOf(int seed) =>
+            new(new VoterContext("a", ["a"], new Disk(), new Disk(), TimeProvider.System, new Random(seed), NullLogger.Instance), state: null);
+    }
+
     private static DocumentChange ChangeOf(RegisterValue value) => new(Guid.NewGuid(), DocumentKind.View, value.View.Tag, [1]);
 
     private sealed class Disk : IVoterStorage, IVoterTransport

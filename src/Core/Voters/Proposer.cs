@@ -75,8 +75,13 @@ internal sealed class Proposer(VoterContext context, Voter own)
         }
     }
 
-    private RegisterValue FirstValue(VoterSet voters) => new(
-        _register != Guid.Empty ? _register : RandomIds.Create(context.Random), voters, RegisterDocument.None, RegisterDocument.None);
+    // The missing view has the register's id as its tag. Otherwise an election that began in a lost register could end in the next one,
+    // although the nodes have a view by then.
+    private RegisterValue FirstValue(VoterSet voters)
+    {
+        Guid id = _register != Guid.Empty ? _register : RandomIds.Create(context.Random);
+        return new RegisterValue(id, voters, RegisterDocument.None, RegisterDocument.None with { Tag = id });
+    }
 
     // One round with a new ballot: promises, then the next value. Returns false if no majority took part.
     private async Task<bool> RunRoundAsync(ChangeInProgress change)

@@ -13,7 +13,7 @@ public enum DocumentKind
 }
 
 /// <summary>A document of the register.</summary>
-/// <param name="Tag">A random id of this content, for compare-and-swap. Empty if nothing was stored yet.</param>
+/// <param name="Tag">A random id of this content, for compare-and-swap.</param>
 /// <param name="Content">The content.</param>
 public sealed record RegisterDocument(Guid Tag, byte[] Content)
 {
