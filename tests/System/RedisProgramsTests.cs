@@ -12,7 +12,7 @@ namespace Diststore.SystemTests;
 public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITestOutputHelper log) : IClassFixture<RedisProgramsTests.Servers>
 {
     // Other installations of Python do not find Debian's packages.
-    private const string Python = "/usr/bin/python3";
+    internal const string Python = "/usr/bin/python3";
 
     [SkippableTheory]
     [InlineData("node-redis.js", "conflict: \"WatchError\"\ntransaction: [12,\"12\"]")]
@@ -185,6 +185,8 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
 
         /// <summary>The run of npm that installs the packages beside the scripts while the cluster starts.</summary>
         internal Task<(int ExitCode, string Output)> NodePackages { get; private set; } = Task.FromResult((0, ""));
+
+        internal TestCluster Cluster => _cluster!;
 
         internal IPEndPoint Redis { get; private set; } = null!;
 

@@ -14,6 +14,9 @@ builder.Services.AddSession();
 
 // Instances with the same working directory accept each other's cookies.
 builder.Services.AddDataProtection().SetApplicationName("test").PersistKeysToFileSystem(new DirectoryInfo("keys"));
+#if CACHE10
+Peer.AddServices(builder.Services, redis);
+#endif
 await using WebApplication app = builder.Build();
 await (args[0] switch
 {
@@ -22,5 +25,9 @@ await (args[0] switch
     "session" => Scenarios.SessionAsync(app),
     "lock" => Scenarios.LockAsync(app),
     "serve" => Site.ServeAsync(app, redis),
+#if CACHE10
+    "peer" => Peer.ServeAsync(app, redis),
+    "protect" => Peer.ProtectAsync(redis, args[3], int.Parse(args[4], provider: null)),
+#endif
     _ => throw new ArgumentException($"no scenario {args[0]}"),
 });
