@@ -163,9 +163,10 @@ start_silos() {
   for number in 1 2 3; do ready "silo-$number" "${nodes[number - 1]}/health/ready"; done
 }
 
+# start_gateway OPTION...
 start_gateway() {
   start gateway dotnet "$(program src/Gateway Diststore.Gateway)" "${common[@]}" \
-    --Diststore:Cluster:Join="$(first_nodes 3 $((base + 4)))" --Diststore:Http:Port=$((base + 1))
+    --Diststore:Cluster:Join="$(first_nodes 3 $((base + 4)))" --Diststore:Http:Port=$((base + 1)) "$@"
   ready gateway "$gateway/health/ready"
 }
 

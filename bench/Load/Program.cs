@@ -42,6 +42,9 @@ const string Usage = """
         opens N pages of a node, with the requests that the overview repeats; prints the number of requests
     Diststore.Load trickle --get URL --count N --bytes N --rate N --seconds N
         opens N connections that each post a form of so many bytes at so many bytes per second; prints the number still open at the end
+    Diststore.Load messages --hosts HOST,HOST,... --port N --seconds N [--rate N]
+        publishes so many messages per second over the Redis protocol, from 10 publishers to 10 channels with 10 subscribers each; prints the
+        messages per second, and the delay from PUBLISH to receipt in microseconds: median and 99th percentile
     """;
 
 if (args.Length == 0 || !Arguments.TryParse(args[1..], out Arguments? arguments))
@@ -75,6 +78,7 @@ try
         "pages" => await Pages.RunAsync(arguments),
         "others" => await Others.RunAsync(arguments),
         "trickle" => await Streams.TrickleAsync(arguments),
+        "messages" => await Messages.RunAsync(arguments),
         _ => throw new ArgumentException($"unknown command {args[0]}\n{Usage}"),
     };
 }

@@ -1,4 +1,6 @@
 using System.Net;
+using Diststore.Redis.Tests;
+using Diststore.Testing;
 using Xunit.Abstractions;
 
 namespace Diststore.SystemTests;
@@ -30,6 +32,36 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
         await HarmAsync(third, kills: true, static () => Task.CompletedTask);
         await RolesAsync();
         await CompareAsync(Everywhere);
+    }
+
+    /// <summary><c>DISTSTORE_MESSAGES</c> sets the least number of acknowledged messages.</summary>
+    [SkippableFact]
+    public async Task Messages_arrive_in_order_and_once_or_the_subscriber_is_disconnected()
+    {
+        await RolesAsync();
+        int messages = LongRun.Number("DISTSTORE_MESSAGES", 6000);
+        using var load = new MessageLoad(Everywhere, batch: Math.Max(2, messages / 20_000));
+        async Task PublishAsync(int thirds)
+        {
+            do
+            {
+                await load.WaitForMessagesAsync(Cluster);
+            }
+            while (load.Published < messages / 3.0 * thirds);
+        }
+
+        foreach (bool kills in new[] { true, false })
+        {
+            await PublishAsync(kills ? 1 : 2);
+            (SiloProcess primary, _, SiloProcess third) = await RolesAsync();
+            SiloProcess victim = kills ? primary : third;
+            output.WriteLine($"{(kills ? "kill" : "pause")} after {load.Published} messages");
+            await HarmAsync(victim, kills, () => load.WaitForMessagesAsync(Cluster, except: victim.Address));
+        }
+
+        await PublishAsync(3);
+        using Wire wire = await Wire.ConnectAsync(servers.Node.Port, servers.Node.Address);
+        output.WriteLine(await load.StopAndCheckAsync(wire));
     }
 
     private IPEndPoint At(SiloProcess node) => new(node.Address, servers.Node.Port);
