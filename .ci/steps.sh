@@ -108,6 +108,15 @@ install ip:iproute2 iptables:iptables curl:curl strace:strace tcpdump:tcpdump fa
   /usr/lib/python3/dist-packages/redis/__init__.py:python3-redis /usr/lib/python3/dist-packages/flask_caching/__init__.py:python3-flask-caching \
   /usr/share/php/Illuminate/Cache/autoload.php:php-illuminate-cache /usr/share/php/Illuminate/Redis/autoload.php:php-illuminate-redis
 
+# Debian's redis-py has no near cache. Only the test of that cache uses this one.
+export DISTSTORE_REDIS_PY=$results/redis-py
+if command -v micromamba >/dev/null; then
+  timeout 3m micromamba create -q -y -p "$DISTSTORE_REDIS_PY" -c conda-forge --no-deps redis-py=7.4.0 # without a Python, it lands at the top
+else
+  install pip:python3-pip
+  timeout 3m pip install -q --target "$DISTSTORE_REDIS_PY" redis==7.4.0
+fi >"$results/redis-py.log" 2>&1 || tail -20 "$results/redis-py.log"
+
 # A small disk for the tests that fill one.
 mkdir "$small"
 if mount -t tmpfs -o size=40m tmpfs "$small" 2>/dev/null; then export DISTSTORE_SMALL_DISK=$small; fi
