@@ -19,7 +19,7 @@ internal static class RedisTargets
         {
             if (CommandTable.Find(arguments[0]) is { Evaluate: not null } info && info.Takes(arguments.Length))
             {
-                string[] keys = [.. Enumerable.Range(0, info.CountKeys(arguments.Length)).Select(i => Store(arguments[1 + (i * info.KeyStep)]))];
+                string[] keys = [.. Enumerable.Range(0, info.CountKeys(arguments)).Select(i => Store(arguments[info.PositionOfKey(i)]))];
                 byte[] reply = CommandEvaluator.Instance.Evaluate(new Command(arguments, keys), space);
                 Assert.False(Encoding.Latin1.GetString(reply).StartsWith("-ERR internal error", StringComparison.Ordinal));
             }
