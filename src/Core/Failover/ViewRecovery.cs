@@ -9,6 +9,9 @@ internal static class ViewRecovery
     // Two restarts from the same state choose the same epoch once in so many times.
     private const int MaxEpochsAdded = 9000;
 
+    // One of the successors that no node remembers may have come from SkipEpochs.
+    private const int RecoveryGap = EpochsSkipped + MaxEpochsAdded + EpochsSkipped;
+
     /// <summary>Returns the newest view that a node remembers, of the same history as the stored one.</summary>
     public static MasterView? HighestRemembered(IEnumerable<PingReply> replies, MasterView? stored) => replies
         .Select(static reply => reply.View)
@@ -18,7 +21,7 @@ internal static class ViewRecovery
 
     /// <summary>Returns an epoch that is higher than any that a lost view may have used.</summary>
     public static long NextEpoch(MasterView? known, IReadOnlyDictionary<string, PingReply> replies) =>
-        Math.Max(known?.Epoch ?? 0, replies.Values.Max(static reply => reply.HighestEpoch)) + EpochsSkipped;
+        Math.Max(known?.Epoch ?? 0, replies.Values.Max(static reply => reply.HighestEpoch)) + RecoveryGap;
 
     /// <summary>
     /// Skips a random number of epochs, after all masters were down. Their disks and those of the voters may have gone back meanwhile. With
