@@ -14,7 +14,7 @@ public sealed class PatchedCopy : IAsyncLifetime
     private static readonly string[] Copied =
     [
         "global.json", ".editorconfig", "Directory.Build.props", "Directory.Packages.props",
-        "tests/Directory.Build.targets", "tests/Shared/Common", "src/Core", "src/Redis", "tests/Simulation",
+        "tests/Directory.Build.targets", "tests/Shared/Common", "src/Core", "src/Redis", "src/Http/Responses/CollectionValues.cs", "tests/Simulation",
     ];
 
     private static readonly TimeSpan BuildTime = TimeSpan.FromMinutes(5);
