@@ -153,7 +153,7 @@ public sealed class FailoverPolicyTests
         ["a master of another history answers"] = new(
             Pair,
             [[Ping(A), Ping(B), Ping(C) with { View = Single with { Epoch = 9, History = Fresh, Primary = C }, HighestEpoch = 9 }]],
-            "1009 a + b, contested: c was in sync"),
+            "11009 a + b, contested: c was in sync"),
     };
 
     [Theory]
