@@ -19,7 +19,6 @@ internal sealed class SimRegister
     private readonly List<(long Ended, int Length)> _seen = []; // the length of the longest history that was seen until then
     private int[] _longest = [];
     private readonly Dictionary<int, ChangeOutcome> _outcomes = [];
-    private readonly List<Voter?> _changing = []; // with a change of the voters; a paused one goes on after its client has given up
     private int _appended;
     private int _changes; // of the voters, under way
     private bool _isHealed;
@@ -129,20 +128,14 @@ internal sealed class SimRegister
                 members.Add(new VoterId(one.Name, (await CallAsync(one, clock, static voter => voter.DescribeAsync(Guid.Empty))).Id));
             }
 
-            var change = new VotersChange(RandomIds.Create(_pump.Random), read.Voters.Number, [.. members]);
-            Voter? asked = machine.Voter;
-            _changing.Add(asked);
-            ChangeReply reply = await CallAsync(machine, clock, async voter =>
+            // A restored voter becomes another one when it finds that out. As the only voter, it would take the register with it.
+            if (next is [{ IsBack: true }])
             {
-                try
-                {
-                    return await voter.ChangeAsync(change);
-                }
-                finally
-                {
-                    _changing.Remove(asked);
-                }
-            });
+                return;
+            }
+
+            var change = new VotersChange(RandomIds.Create(_pump.Random), read.Voters.Number, [.. members]);
+            ChangeReply reply = await CallAsync(machine, clock, voter => voter.ChangeAsync(change));
             VoterChanges += reply.Outcome == ChangeOutcome.Done ? 1 : 0;
         }
         finally
@@ -313,8 +306,7 @@ internal sealed class SimRegister
             .OfType<VoterSet>()
             .Distinct()];
         bool isRemembered = _machines.Any(one => one != machine && s_listed.Contains(one.Name) && one.Disk?.Known is not null);
-        bool isChanging = _changes > 0 || _machines.Any(one => one.Voter is not null && _changing.Contains(one.Voter));
-        return !isChanging && (sets.Length == 0 || isRemembered) && !_machines.Any(static one => one.IsBack) && sets
+        return _changes == 0 && (sets.Length == 0 || isRemembered) && !_machines.Any(static one => one.IsBack) && sets
             .SelectMany(static set => new[] { set.Members, set.Leaving })
             .Where(group => group.Any(voter => voter.Id == machine.Disk?.Id))
             .All(group => group.Length >= 3 && group.All(voter => _machines.Any(one => one.Disk?.Id == voter.Id)));

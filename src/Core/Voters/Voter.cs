@@ -281,9 +281,10 @@ public sealed partial class Voter : IVoter
             BecomeAnother(_state.Known, _state.Generation);
         }
 
-        // The voters that it knows may have been replaced long ago.
+        // The voters that it knows may have been replaced, and then know nothing of its later promises. They count only while they are leaving.
         var there = found.Select(static info => info.Id).Append(Id).ToHashSet();
-        _mayVote |= own is null || own.Voters.HasMajority(there) || _proposer.FindNewest(found)!.Voters.HasMajority(there);
+        VoterSet? newest = _proposer.FindNewest(found)?.Voters;
+        _mayVote |= own is null || newest!.HasMajority(there) || (own.Voters.HasMajority(there) && own.Voters.Members.SequenceEqual(newest.Leaving));
         return _mayVote;
     }
 
