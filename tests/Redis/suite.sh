@@ -17,13 +17,19 @@ curl -fsS -o /dev/null -X PUT -d 1 "${nodes[0]}/v1/kv/first" # the first write e
 until_complete 1 3
 
 # Units choose encodings by CONFIG, and one error between two tests would end a unit. So CONFIG and MEMORY may fail, and an unknown setting is 128.
-# A test that waits for something that is missing here fails after 4 s.
+# A test that waits for something that is missing here fails after 4 s. The next one gets a new connection, unless it needs the old one.
 # shellcheck disable=SC2016 # Tcl
 prelude='rename r plain_r
 proc r {args} {
   if {[string tolower [lindex $args 0]] ni {config memory}} { return [plain_r {*}$args] }
   if {[catch {plain_r {*}$args} reply] || $reply eq ""} { return [list [lindex $args 2] 128] }
   return $reply
+}
+rename test plain_test
+proc test {args} {
+  set failed $::num_failed
+  uplevel 1 [list plain_test {*}$args]
+  if {$::num_failed > $failed && ![string match *tracking* $::curfile]} { reconnect }
 }
 rename ::redis::redis_read_reply ::redis::plain_read_reply
 proc ::redis::redis_read_reply {id fd} {
