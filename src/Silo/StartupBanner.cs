@@ -18,7 +18,7 @@ internal static class StartupBanner
             text.AppendLine($"Warning: {warning}");
         }
 
-        string count = nodes.Count == 1 ? "1 node" : $"{nodes.Count} nodes";
+        string count = nodes.Count == 1 ? "this is a node" : $"{nodes.Count} nodes";
         text.AppendLine($"Diststore {ProductVersion.Text}: {count} of cluster '{first.ClusterId}'{(onDisk ? "" : ", data in memory")}");
         foreach (SiloSettings node in nodes)
         {

@@ -104,7 +104,7 @@ public sealed class ServiceTests
         string version = JsonDocument.Parse((await node.Http.FetchAsync("/v1/cluster")).Text)
             .RootElement.GetProperty("nodes")[0].GetProperty("version").GetString()!;
         Assert.Matches($"(?m)^diststore_build_info\\{{.*version=\"{version}\".*\\}} 1", (await node.Http.FetchAsync("/metrics")).Text);
-        await node.WaitForLogAsync($"Diststore {version}: 1 node of cluster 'diststore'");
+        await node.WaitForLogAsync($"Diststore {version}: this is a node of cluster 'diststore'");
         foreach ((string name, IReadOnlyList<string> program) in new[] { ("diststored", Programs.Silo), ("diststore-gateway", Programs.Gateway) })
         {
             using ChildProcess process = ChildProcess.Start(directory.Path, name, [.. program, "--version"]);
