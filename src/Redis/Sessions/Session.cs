@@ -60,8 +60,8 @@ internal sealed class Session
     private bool IsOnlySubscriber => _pushes is { IsSubscribed: true } && _known.Protocol == 2;
 
     /// <summary>
-    /// Moves about so many bytes of pushes to the replies, unless a command is under way. Otherwise the invalidation of a key could overtake the reply with its
-    /// former value.
+    /// Moves about so many bytes of pushes to the replies, unless a command is under way. Otherwise the invalidation of a key could overtake
+    /// the reply with its former value.
     /// </summary>
     public void TakePushes(int bytes)
     {
@@ -94,9 +94,11 @@ internal sealed class Session
         for (int i = 0; i < Pipeline.MaxCommandsAtOnce && HasCommands && (i == 0 || Replies.Length < Pipeline.MaxBytes); i++)
         {
             bool hadFailed = _pipeline.HasFailed;
+
+            // While pushes wait, the pipeline has to become empty.
             if (_pipeline.Count == 0 || _pushes?.Mailbox.IsEmpty != false)
             {
-                Translate(); // otherwise the pipeline would never be empty, and pushes would wait
+                Translate();
             }
 
             if (_pipeline.Count > 0)
