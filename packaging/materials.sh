@@ -57,8 +57,8 @@ END
 
 cd "$root"
 {
-  dotnet tool restore
-  dotnet tool run dotnet-CycloneDX -- "$work/programs.slnf" --disable-package-restore --import-metadata-path "$work/template.xml" \
-    --output "$work" --filename materials.json --output-format Json
-} >&2
+  dotnet tool restore &&
+    dotnet tool run dotnet-CycloneDX -- "$work/programs.slnf" --disable-package-restore --import-metadata-path "$work/template.xml" \
+      --output "$work" --filename materials.json --output-format Json
+} >"$work/tool.log" 2>&1 || { cat "$work/tool.log" >&2; exit 1; }
 install -m 644 "$work/materials.json" "$file"
