@@ -230,7 +230,7 @@ internal sealed partial class CallRunner : IDisposable
             // The primary evaluated the write, so no earlier attempt was applied.
             FailureKind.RejectedByPrimary => new DiststoreRequestException(message, failure.Cause),
             _ when mayBeApplied => new DiststoreOutcomeUnknownException(
-                $"{message.TrimEnd('.')}. The write may have been applied, or may still be.",
+                $"{message.TrimEnd('.')}. One of the attempts may have been applied, or may still be.",
                 call.HasShortLivedKey ? null : call.IdempotencyKey,
                 failure.Cause),
             FailureKind.NotEvaluated => new DiststoreRequestException(message, failure.Cause),
