@@ -320,6 +320,28 @@ public sealed class ScenarioTests
     }
 
     [Fact]
+    public void The_first_view_is_reported_as_lost_only_if_it_is()
+    {
+        _cluster.RunFor(SettlingTime);
+        Put("key", 1);
+        Assert.All(_cluster.Nodes, node => Assert.False(SaysLost(node)));
+
+        // The registry can restore the view only when both masters answer.
+        _cluster.RunFor(SettlingTime);
+        SimNode third = NonMaster();
+        Kill(_cluster.Masters[1]);
+        _cluster.Storage.Wipe();
+        _cluster.RunFor(SettlingTime);
+        Assert.True(SaysLost(third));
+
+        bool SaysLost(SimNode node)
+        {
+            Call(node, static one => one.GetStatusAsync());
+            return node.Node!.Availability.NoFailoverReason?.Contains("lost the view", StringComparison.Ordinal) == true;
+        }
+    }
+
+    [Fact]
     public void After_the_view_is_lost_a_master_names_the_one_it_waits_for()
     {
         Put("key", 1);

@@ -25,7 +25,8 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
     private bool _isViewMissing; // the registry replied that it has no view
     private string? _awaited; // the master that must reply before the registry restores a lost view
     private OlderStore? _older; // refused as the primary; may be outdated while there is one
-    private long _checkedEpoch; // of the newest view when the registry last replied
+    private long _seenEpoch; // of the newest view at the last update
+    private long _checkedEpoch; // of the newest view that the registry's last reply is about
     private string? _conflict; // the one that was logged last
     private int _outageRounds; // rounds in a row without a possible primary, up to RoundsBeforeOutage
 
@@ -75,6 +76,7 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
 
         // If the registry has lost the view, a new node learns it only from other nodes.
         MasterView? view = views.Newest ?? replies.Select(static reply => reply.View).MaxBy(static view => view?.Epoch);
+        _seenEpoch = view?.Epoch ?? 0;
         HashSet<Guid> stores = [.. replies.Select(static reply => reply.Id.StoreId)];
         MasterId[] members = [.. view?.InSyncSet ?? []];
 
@@ -127,6 +129,8 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
 
     private async Task CheckRegistryAsync()
     {
+        // A view that appears later may be the first one. If the registry had none before, it has not lost that.
+        long seenBefore = _seenEpoch;
         StorageReport? report = null;
         await context.CallRegistryAsync(async registry => (report = await registry.CheckStorageAsync()).View);
         _registry = report switch
@@ -151,7 +155,7 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
         if (report is not null)
         {
             (_isViewMissing, _awaited, _older) = (report.View is null, report.Awaited, report.Older);
-            _checkedEpoch = views.Newest?.Epoch ?? long.MaxValue;
+            _checkedEpoch = report.Awaited is null ? seenBefore : views.Newest?.Epoch ?? long.MaxValue;
         }
     }
 
