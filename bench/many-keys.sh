@@ -20,7 +20,7 @@ write_put_script
 puts() { # NAME SECONDS: prints requests/s
   wrk -t1 -c$connections -d"$2"s -s "$work/put.lua" "$primary" -- "/v1/kv/$1-" | awk '/Requests\/sec/ { printf "%.0f\n", $2 } /Non-2xx|Socket errors/ { print > "/dev/stderr" }'
 }
-entries() { curl -fsS "$primary/metrics" | awk '/^diststore_store_entries/ { print $2; exit }'; }
+entries() { curl -fsS "$primary/metrics" | awk '/^diststore_store_entries/ && !found++ { print $2 }'; }
 
 puts warm 20 >/dev/null
 for ((round = 1; round <= rounds; round++)); do puts "few-$round" $seconds >>"$work/few"; done
