@@ -1,6 +1,6 @@
 namespace Diststore.Redis.Tests;
 
-/// <summary>A node whose listings can be held back, and whose answers to writes and messages can be replaced.</summary>
+/// <summary>A node whose listings can be held back, and whose answers to writes, messages and polls can be replaced.</summary>
 internal sealed class SlowStore(Node node) : IDiststore, IMessageBus
 {
     public Func<ListQuery, Task?>? BeforeList { get; init; }
@@ -9,8 +9,7 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus
 
     public Func<MessageRequest, Task<MessageReply>>? OnExchange { get; init; }
 
-    /// <summary>Returns whether polls for invalidations fail.</summary>
-    public Func<bool>? IsCutOff { get; init; }
+    public Func<GatewayInvalidationRequest, ValueTask<GatewayInvalidationReply?>>? OnPoll { get; init; }
 
     public async ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellation = default)
     {
@@ -32,7 +31,7 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus
         node.ReadChangesAsync(query, cancellation);
 
     public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellation = default) =>
-        IsCutOff?.Invoke() == true ? default : node.GetInvalidationsAsync(request, cancellation);
+        OnPoll is null ? node.GetInvalidationsAsync(request, cancellation) : OnPoll(request);
 
     public ValueTask<MessageReply> ExchangeAsync(MessageRequest request) => OnExchange is null ? node.ExchangeAsync(request) : new(OnExchange(request));
 }

@@ -25,7 +25,8 @@ internal sealed class TestServer(WebApplication app, Node node, TestLog log) : I
         bool allowsFlush = false,
         CertificateFiles? certificates = null,
         bool requiresTls = false,
-        Func<Node, IDiststore>? store = null)
+        Func<Node, IDiststore>? store = null,
+        TimeProvider? portTime = null)
     {
         TimeProvider time = TimeProvider.System;
         var transport = new SingleNodeTransport(Name, time, new Random());
@@ -39,6 +40,7 @@ internal sealed class TestServer(WebApplication app, Node node, TestLog log) : I
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.WebHost.UseKestrelCore();
         builder.Logging.AddProvider(log);
+        builder.Services.AddSingleton(portTime ?? time);
         builder.Services.AddDiststoreHttp(configure, exports: false);
         foreach (bool readsCopies in (bool[])[false, true])
         {

@@ -3,10 +3,15 @@ namespace Diststore.Redis.Tests;
 /// <summary>CLIENT TRACKING: which invalidations a client gets, and when.</summary>
 public sealed class TrackingTests
 {
+    // The tracker's clock stands still. Otherwise it would tell the clients to drop all keys if the machine stalls.
+    private readonly TestTime _time = new() { HasSystemTimers = true };
+    private volatile bool _isCutOff;
+    private volatile bool _hasPosition; // the tracker has had a reply
+
     [Fact]
     public async Task A_key_that_was_read_is_invalidated_once_whoever_changes_it_and_when_it_expires()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using TestServer server = await StartAsync();
         using Wire client = await TrackAsync(server);
         await client.SendAsync("MGET a b", "SELECT 1", "MULTI", "HGET c f", "EXEC");
 
@@ -28,10 +33,9 @@ public sealed class TrackingTests
     [Fact]
     public async Task The_invalidation_of_a_write_of_this_process_follows_the_replies_at_once()
     {
-        bool isCutOff = false;
-        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node) { IsCutOff = () => Volatile.Read(ref isCutOff) });
+        await using TestServer server = await StartAsync();
         using Wire client = await TrackAsync(server);
-        Volatile.Write(ref isCutOff, true);
+        _isCutOff = true;
 
         Assert.Equal(["_", "+OK", "1"], await client.SendAsync("GET a", "SET a 1", "GET a"));
         Assert.Equal(">[invalidate [a]]", await client.ReadAsync());
@@ -40,7 +44,7 @@ public sealed class TrackingTests
     [Fact]
     public async Task Invalidations_do_not_wait_for_the_end_of_a_long_pipeline()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using TestServer server = await StartAsync();
         using Wire client = await TrackAsync(server), other = await server.ConnectAsync();
         string[] keys = [.. Enumerable.Range(0, 500).Select(static i => $"k{i}")];
         await client.SendAsync($"SET v {new string('v', 1000)}", $"MGET {string.Join(' ', keys)}");
@@ -52,7 +56,7 @@ public sealed class TrackingTests
         for (int left = keys.Length; left > 0;)
         {
             string? next = await client.ReadAsync();
-            (left, replies) = next == ">[invalidate _]" ? (0, replies) : next![0] == '>' ? (left - 1, replies) : (left, replies + 1);
+            (left, replies) = next![0] == '>' ? (left - 1, replies) : (left, replies + 1);
         }
 
         Assert.InRange(replies, 0, Reads / 2);
@@ -62,7 +66,7 @@ public sealed class TrackingTests
     [Fact]
     public async Task The_keys_of_a_script_are_tracked()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using TestServer server = await StartAsync();
         using Wire client = await TrackAsync(server);
 
         Assert.Equal(("_", ">[invalidate [a]]"), (await client.AskAsync("EVAL return(redis.call('get',KEYS[1])) 1 a"), await client.ReadAsync()));
@@ -71,10 +75,10 @@ public sealed class TrackingTests
     [Fact]
     public async Task A_client_drops_all_keys_while_the_process_cannot_learn_of_changes()
     {
-        bool isCutOff = false;
-        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node) { IsCutOff = () => Volatile.Read(ref isCutOff) });
+        await using TestServer server = await StartAsync();
         using Wire client = await TrackAsync(server);
-        Volatile.Write(ref isCutOff, true);
+        _isCutOff = true;
+        _time.Advance(TimeSpan.FromSeconds(2));
 
         for (int i = 0; i < 2; i++)
         {
@@ -85,7 +89,7 @@ public sealed class TrackingTests
     [Fact]
     public async Task A_broadcast_is_redirected_to_a_subscriber_of_RESP2()
     {
-        await using TestServer server = await TestServer.StartAsync();
+        await using TestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync(), subscriber = await server.ConnectAsync();
         string id = (await subscriber.SendAsync("CLIENT ID", "SUBSCRIBE __redis__:invalidate"))[0][1..];
 
@@ -113,11 +117,21 @@ public sealed class TrackingTests
         }
     }
 
+    private Task<TestServer> StartAsync() => TestServer.StartAsync(portTime: _time, store: node => new SlowStore(node)
+    {
+        OnPoll = request =>
+        {
+            _hasPosition = request.Since is not null;
+            return _isCutOff ? default : node.GetInvalidationsAsync(request);
+        },
+    });
+
     // The first write elects the masters. Tracking begins after its invalidation.
-    private static async Task<Wire> TrackAsync(TestServer server)
+    private async Task<Wire> TrackAsync(TestServer server)
     {
         Wire client = await server.ConnectAsync(readsCopies: true);
         Assert.Equal("+OK", (await client.SendAsync("SET first 1", "HELLO 3", "CLIENT TRACKING ON"))[^1]);
+        await Eventually.TrueAsync(() => _hasPosition);
         return client;
     }
 }
