@@ -1,6 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Diagnostics.Metrics;
-using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Core.Nodes;
@@ -8,26 +7,29 @@ namespace Diststore.Core.Nodes;
 /// <summary>One node: its store, its role as a master, its copies, and its answers to users and other nodes.</summary>
 /// <remarks>
 /// Thread-safe. Look-ups in this node's own data run on the caller's thread, all else on the node's scheduler, which owns
-/// all mutable state. User requests are in this file, <c>Node.StrongReads.cs</c>, <c>Node.Many.cs</c> and <c>Node.Named.cs</c>.
-/// Requests from other nodes are in <c>Node.Peer.cs</c>, role changes in <c>Node.Roles.cs</c>.
+/// all mutable state.
 /// </remarks>
-public sealed partial class Node : IDiststore, INodeAccess, IMessageBus, IPeer
+public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 {
+    /// <summary>Reads of many keys that call other nodes. Each holds the values of one answer, and one fetch.</summary>
+    internal const int MaxMultiGets = 16;
+
+    private const string Stopped = "this node has stopped serving; try another node";
+
     private readonly NodeContext _context;
-    private readonly TaskScheduler _scheduler;
-    private readonly DatagramChannel _channel;
-    private readonly CopyCache _copies; // thread-safe
+    private readonly ActiveRequests _requests; // thread-safe
+    private readonly DatagramReceiver _datagrams; // thread-safe
     private readonly Partition _partition;
     private readonly LocalLookup _localLookup; // thread-safe
     private readonly NodeKeys _keys; // thread-safe
     private readonly InvalidationPoller _poller;
     private readonly LocalOnlyEntries _locals;
-    private readonly PrimaryLocator _locator;
     private readonly ClusterObserver _observer;
-    private readonly PendingQueries _queries;
     private readonly WhoHasResponder _responder;
     private readonly FetchHandler _fetchHandler;
     private readonly ReadPath _reads;
+    private readonly SharedVerification _verification; // thread-safe
+    private readonly ScanPath _scans;
     private readonly SnapshotSessions _snapshots;
     private readonly SnapshotPath _snapshotReads;
     private readonly MultiGet _multiGet;
@@ -39,16 +41,12 @@ public sealed partial class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     private readonly MutualRepair _repair;
     private readonly GatewayInvalidationFeed _gatewayFeed;
     private readonly MessageHub _messages;
+    private readonly NamedCalls _named; // thread-safe
+    private readonly RoleChanges _roles;
+    private readonly StatusReporter _status;
     private readonly IDiskMonitor? _disk;
-    private readonly ConcurrencyLimiter _namedCalls; // limits calls to nodes that a user has named
     private volatile string? _notReadyReason = "the node is starting";
     private bool _hasFailed;
-    private bool _hasStarted;
-    private bool _hasSteppedDown; // at an operator's request
-    private volatile bool _isStopping;
-    private int _activeRequests; // user requests in progress; any thread
-    private readonly StrongBox<int> _activeQueries = new(); // who-has queries in progress; any thread
-    private readonly StrongBox<int> _activeDatagrams = new(); // other datagrams in progress; any thread
 
     /// <summary>Creates a node. <see cref="Start"/> starts it.</summary>
     /// <param name="settings">The node's settings.</param>
@@ -71,7 +69,6 @@ public sealed partial class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     {
         ArgumentNullException.ThrowIfNull(settings);
         ArgumentNullException.ThrowIfNull(store);
-        _scheduler = scheduler;
         _disk = store as IDiskMonitor;
         _context = new NodeContext
         {
@@ -80,6 +77,7 @@ public sealed partial class Node : IDiststore, INodeAccess, IMessageBus, IPeer
             BackupSource = store as IBackupSource,
             KeptStores = store as IKeptStores,
             Transport = transport,
+            Scheduler = scheduler,
             Time = time,
             Random = random,
             Log = logger,
@@ -87,36 +85,42 @@ public sealed partial class Node : IDiststore, INodeAccess, IMessageBus, IPeer
             Self = new MasterId(settings.Name, store.Id, RandomIds.Create(random), store.IsDurable),
             Fail = reason => FailOnScheduler(() => OnFailure(reason)),
         };
-        _channel = new DatagramChannel(settings.Name, settings.ClusterKeys, transport);
-        _copies = new CopyCache(settings.CopiesMaxBytes, NodeSettings.CopiesTimeToLive, time);
+        _requests = new ActiveRequests(_context);
+        var channel = new DatagramChannel(settings.Name, settings.ClusterKeys, transport);
+        var copies = new CopyCache(settings.CopiesMaxBytes, NodeSettings.CopiesTimeToLive, time);
 
         // The parts call each other in cycles. These callbacks close them, and run only after this constructor.
         _locals = new LocalOnlyEntries(_context) { OnReportNeeded = RefreshNow };
-        _partition = new Partition(_context, _copies, _locals, _channel.SendInvalidation) { OnViewEntered = OnViewEntered, OnDataChanged = OnDataChanged };
-        _localLookup = new LocalLookup(_context, _partition, _copies);
-        _keys = new NodeKeys(_context, _partition, _copies);
-        _locator = new PrimaryLocator(_context, _partition.Views);
-        _observer = new ClusterObserver(_context, _partition.Views, _locator, PingAsync);
-        _poller = new InvalidationPoller(_context, _partition, _locator) { OnRound = OnPollRound };
+        _partition = new Partition(_context, copies, _locals, channel.SendInvalidation) { OnViewEntered = OnViewEntered, OnDataChanged = OnDataChanged };
+        _localLookup = new LocalLookup(_context, _partition, copies);
+        _keys = new NodeKeys(_context, _partition, copies);
+        var locator = new PrimaryLocator(_context, _partition.Views);
+        _observer = new ClusterObserver(_context, _partition.Views, locator, PingAsync);
+        _poller = new InvalidationPoller(_context, _partition, locator) { OnRound = OnPollRound };
         _gatewayFeed = new GatewayInvalidationFeed(_context, _partition, _poller);
-        _messages = new MessageHub(_context, _partition, _locator);
-        _queries = new PendingQueries(_context, _channel);
-        _responder = new WhoHasResponder(_channel, _partition, _localLookup, _context);
+        _messages = new MessageHub(_context, _partition, locator);
+        var queries = new PendingQueries(_context, channel);
+        _responder = new WhoHasResponder(channel, _partition, _localLookup, _context);
+        _datagrams = new DatagramReceiver(_context, channel, _partition, _responder, queries, _gatewayFeed);
         _fetchHandler = new FetchHandler(_partition, _localLookup);
         var fetcher = new PeerFetcher(_context, _fetchHandler);
-        _reads = new ReadPath(_context, _partition, _locator, _observer, _queries, fetcher);
+        _reads = new ReadPath(_context, _partition, locator, _observer, queries, fetcher);
+        _verification = new SharedVerification(_context, _partition);
+        _scans = new ScanPath(_context, locator, _observer);
         _snapshots = new SnapshotSessions(_context, _partition);
         var multiGets = new ConcurrencyLimiter(MaxMultiGets, MultiGet.MaxWaiting, settings.ReplyTimeout, time);
-        _snapshotReads = new SnapshotPath(_context, _locator, _observer, _snapshots, multiGets);
+        _snapshotReads = new SnapshotPath(_context, locator, _observer, _snapshots, multiGets);
         _multiGet = new MultiGet(Name, multiGets);
         _backups = new BackupSessions(_context);
-        _cleanup = new PeriodicCleanup(_context, _partition, _copies);
-        _versions = new VersionReader(_context, _copies);
+        _cleanup = new PeriodicCleanup(_context, _partition, copies);
+        _versions = new VersionReader(_context, copies);
         _repair = new MutualRepair(_context, _partition.Views, _observer, _versions);
-        _writes = new WritePath(_context, _partition, _locator, _observer);
-        _deletes = new PrefixDeletes(_context, _partition, _locator, _observer, _poller, _writes.AnswerTimeout);
-        _namedCalls = new ConcurrencyLimiter(MaxNamedCalls, MaxNamedCallsWaiting, _writes.AnswerTimeout / 2, _context.Time);
-        _context.Instruments.Observe(this, store, settings.DataMaxBytes, _copies, _partition, settings.Voters);
+        _writes = new WritePath(_context, _partition, locator, _observer);
+        _deletes = new PrefixDeletes(_context, _partition, locator, _observer, _poller, _writes.AnswerTimeout);
+        _named = new NamedCalls(_context, this, _writes.AnswerTimeout);
+        _roles = new RoleChanges(_context, _partition, _writes.AnswerTimeout);
+        _status = new StatusReporter(_context, _partition, copies, _observer, _roles, _disk);
+        _context.Instruments.Observe(this, store, settings.DataMaxBytes, copies, _partition, settings.Voters);
     }
 
     /// <summary>Raised once when the node ends because of an error, for instance a failed store. Any thread.</summary>
@@ -142,19 +146,37 @@ public sealed partial class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     /// <summary>The node's role. Any thread.</summary>
     public NodeRole Role => _partition.Role;
 
+    /// <summary>Whether the node is leaving or stopping. Gateways then call another one. Any thread.</summary>
+    public bool IsStopping => _roles.IsStopping;
+
+    /// <summary>The reasons to doubt that the store is whole. Thread-safe.</summary>
+    internal IEnumerable<string> StoreWarnings => _partition.Scrubber.Warnings;
+
+    /// <summary>
+    /// The progress of a learner's sync; <see langword="null"/> in any other role, or if the primary does not answer.
+    /// Thread-safe.
+    /// </summary>
+    public SyncEstimate? Sync => _partition.Learner is { } learner && _observer.Primary is { } primary
+        ? learner.Progress.Estimate(primary.Keys, primary.Applied.Sequence)
+        : null;
+
+    private ReadResult StoppedResult => new(ReadOutcome.Unavailable, null, Name, Stopped);
+
+    private RoleResult StoppedRoleResult => new(RoleOutcome.Unavailable, Name, Stopped);
+
     /// <summary>
     /// Checks that this node's data belongs to the cluster that it joins. Waits while the registry cannot be read. Call
     /// it once, before <see cref="Start"/>.
     /// </summary>
     /// <returns><see langword="null"/> if the node may join, otherwise the reason.</returns>
-    public Task<string?> JoinAsync() => OnSchedulerAsync(new ClusterJoin(_context).RunAsync);
+    public Task<string?> JoinAsync() => _context.OnSchedulerAsync(new ClusterJoin(_context).RunAsync);
 
     /// <summary>Starts the node's background loops. Call it once, when the transport works.</summary>
     public void Start() =>
-        _ = OnSchedulerAsync(() =>
+        _ = _context.OnSchedulerAsync(() =>
         {
             _notReadyReason = null;
-            _hasStarted = true;
+            _status.HasStarted = true;
             if (_context.Store.State.View is { } stored)
             {
                 _partition.Views.Adopt(stored);
@@ -168,6 +190,43 @@ public sealed partial class Node : IDiststore, INodeAccess, IMessageBus, IPeer
             _context.RunInBackground(_partition.Scrubber.RunAsync());
             return Task.FromResult(true);
         });
+
+    /// <summary>
+    /// Prepares a stop: gives the node's roles to others. Until <see cref="StopAsync"/> it still serves the requests of its own process,
+    /// through them. If all nodes leave, the primary waits for the others and keeps its role: they still write through it.
+    /// </summary>
+    public Task LeaveAsync()
+    {
+        _roles.OnStopping();
+        return _context.OnSchedulerAsync(async () =>
+        {
+            await _roles.TryLeaveMastersAsync(isServing: true);
+            return true;
+        });
+    }
+
+    /// <summary>
+    /// Stops the node gracefully: rejects new requests, hands over its roles, drains requests for a limited time, ends
+    /// its loops. The outcome of a request that is still in progress then is unknown.
+    /// </summary>
+    public Task StopAsync()
+    {
+        _roles.OnStopping();
+        ReportStopping();
+        return _context.OnSchedulerAsync(async () =>
+        {
+            await _roles.TryLeaveMastersAsync(isServing: false);
+            await _requests.DrainAsync(_writes.AnswerTimeout);
+            _partition.Primary?.End();
+            _context.Stop();
+            return true;
+        });
+    }
+
+    /// <summary>Reports the node as not ready from now on, while it still serves requests. Thread-safe.</summary>
+    public void ReportStopping() => _notReadyReason = "the node is stopping";
+
+    // Requests of users and gateways: keys.
 
     /// <inheritdoc/>
     public ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellation = default)
@@ -202,33 +261,123 @@ public sealed partial class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     /// <inheritdoc/>
     public ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellation = default) =>
-        new(ServeAsync(
+        new(_requests.ServeAsync(
             () => _writes.WriteAsync(transaction, cancellation), new WriteResult(WriteOutcome.Unavailable, default, Name, Stopped), CancellationToken.None));
 
     /// <inheritdoc/>
     public ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete asked, CancellationToken cancellation = default) =>
-        new(ServeAsync(() => _deletes.DeleteAsync(asked), new PrefixDeleteResult(WriteOutcome.Unavailable, 0, true, Name, Stopped), cancellation));
+        new(_requests.ServeAsync(() => _deletes.DeleteAsync(asked), new PrefixDeleteResult(WriteOutcome.Unavailable, 0, true, Name, Stopped), cancellation));
 
     /// <inheritdoc/>
     public ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellation = default) =>
-        new(ServeAsync(() => ForwardListAsync(query, cancellation), new ListResult(false, [], null, default, Name, Stopped), cancellation));
+        new(_requests.ServeAsync(() => _scans.ListAsync(query, cancellation), new ListResult(false, [], null, default, Name, Stopped), cancellation));
 
     /// <inheritdoc/>
     public ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellation = default) =>
-        new(ServeAsync(
-            () => ForwardReadChangesAsync(query, cancellation), new ChangesResult(ChangesOutcome.Unavailable, [], Name, Stopped), cancellation));
+        new(_requests.ServeAsync(
+            () => _scans.ReadChangesAsync(query, cancellation), new ChangesResult(ChangesOutcome.Unavailable, [], Name, Stopped), cancellation));
 
     /// <inheritdoc/>
     public ValueTask<MessageReply> ExchangeAsync(MessageRequest request) =>
-        new(ServeAsync(() => _messages.SendAsync(request), new MessageReply(MessageOutcome.Unknown), CancellationToken.None));
+        new(_requests.ServeAsync(() => _messages.SendAsync(request), new MessageReply(MessageOutcome.Unknown), CancellationToken.None));
 
     /// <inheritdoc/>
     public ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellation = default) =>
-        new(ServeAsync(StartBackupOnMasterAsync, new BackupStart(BackupOutcome.Unavailable, Name, default), cancellation));
+        new(_requests.ServeAsync(_scans.StartBackupAsync, new BackupStart(BackupOutcome.Unavailable, Name, default), cancellation));
 
     /// <inheritdoc/>
     public ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellation = default) =>
-        new(ServeAsync(CollectStatusAsync, new ClusterStatus([], [], Name, Availability), cancellation));
+        new(_requests.ServeAsync(_status.CollectAsync, new ClusterStatus([], [], Name, Availability), cancellation));
+
+    /// <inheritdoc/>
+    public async ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellation = default)
+    {
+        ArgumentNullException.ThrowIfNull(query);
+        return query.Options.IsStrong && query.Keys.Length > 0
+            ? await _requests.ServeAsync(() => _snapshotReads.ReadAsync(query), MultiGetResult.Failed(StoppedResult), cancellation)
+            : MultiGetResult.Of(
+                await GetManyAsync(query, MultiGetRequest.MaxValueBytes, cancellation), Name, query.Keys.Length);
+    }
+
+    /// <summary>
+    /// Reads many keys for a gateway, each as <see cref="GetAsync"/> would. Returns the first results, at least one,
+    /// that fit into one message. They carry the origin that the gateway needs to keep copies.
+    /// </summary>
+    public async ValueTask<ReadResult[]> GetManyAsync(MultiGetRequest query)
+    {
+        ArgumentNullException.ThrowIfNull(query);
+        query = query with { Options = query.Options with { IncludesOrigin = true } };
+        ReadResult[] results = await GetManyAsync(query, BatchLimits.MaxResponseBytes, CancellationToken.None);
+        return results[..MultiGetResult.Fit(results.Select(static result => result.Entry), BatchLimits.MaxResponseBytes)];
+    }
+
+    /// <summary>Reads many keys for a gateway from one state. The gateway fetches the other parts itself.</summary>
+    public Task<SnapshotReply> BeginSnapshotAsync(MultiGetRequest query) =>
+        _requests.ServeAsync(() => _snapshotReads.BeginAsync(query), SnapshotReply.Without(SnapshotStatus.Unknown, Name), CancellationToken.None);
+
+    /// <summary>
+    /// Finds replicated keys on this node without any call. Results end at <paramref name="maxBytes"/>, after at least
+    /// one. <see langword="null"/> stands for a key that is missing, too old, or beyond that limit. Thread-safe; takes
+    /// no lock.
+    /// </summary>
+    public async ValueTask<ReadResult?[]> FindManyLocallyAsync(IReadOnlyList<string> keys, long maxBytes)
+    {
+        ArgumentNullException.ThrowIfNull(keys);
+        IReadOnlyList<LookupResult> found = await _localLookup.FindManyAsync(keys, maxBytes);
+        return [.. keys.Select((_, i) => i < found.Count ? Hit(found[i], new ReadOptions(IncludesOrigin: true)) : null)];
+    }
+
+    // Returns the first results that fill the answer. All are known, except perhaps the last. If this node holds all
+    // keys, the read completes on the caller's thread.
+    private async ValueTask<ReadResult[]> GetManyAsync(MultiGetRequest query, long maxValueBytes, CancellationToken cancellation)
+    {
+        ReadResult[] results;
+        try
+        {
+            IReadOnlyList<LookupResult> lookups = await _localLookup.FindManyAsync(query.Keys, query.EntryBytes(maxValueBytes));
+            results = [.. lookups.Select(found =>
+                !query.Options.IsStrong && Hit(found, query.Options) is { } hit && !MultiGet.LacksExpiry(hit)
+                    ? hit
+                    : ReadPath.NotCached(Name, ForwardingReason(found)))];
+        }
+        catch (StoreFailedException)
+        {
+            return [new ReadResult(ReadOutcome.Unavailable, null, Name, "this node's store has failed; try another node")];
+        }
+
+        int missing = Array.FindIndex(results, static result => result.Outcome == ReadOutcome.NotCached);
+        if (missing >= 0 && query.Options.OnlyIfCached)
+        {
+            _context.Instruments.ReadMissed();
+            return results[..(missing + 1)];
+        }
+
+        return missing < 0 ? results : await _requests.ServeAsync(
+            () => _multiGet.FillAsync(query, maxValueBytes, () => results, keys => _reads.GetManyAsync(keys, query.Options)), [StoppedResult], cancellation);
+    }
+
+    // The primary reads from memory without the node's scheduler. What is not in memory,
+    // has expired or may not exist takes the general way.
+    private async ValueTask<ReadResult> GetStrongAsync(string key, ReadOptions options, CancellationToken cancellation)
+    {
+        _requests.Begin();
+        try
+        {
+            // The view must be the same before and after the look-up. Otherwise the value could be a copy or a secondary's.
+            MasterView? view = _partition.Views.Active;
+            return !options.OnlyIfCached && IsReadyPrimaryIn(view) && await _verification.VerifyPrimaryAsync().WaitAsync(cancellation)
+                && _localLookup.Find(key) is { RemainingTimeToLive: null } found && IsReadyPrimaryIn(view) && Hit(found, options) is { } hit
+                ? hit with { Forwarding = Forwarding.Request }
+                : await ForwardReadAsync(key, options, Forwarding.Request, cancellation);
+        }
+        finally
+        {
+            _requests.End();
+        }
+    }
+
+    private bool IsReadyPrimaryIn(MasterView? view) =>
+        _partition.ReadSource.Kind == ReadSourceKind.StoreAsPrimary && ReferenceEquals(_partition.Views.Active, view);
 
     private Forwarding ForwardingReason(in LookupResult found) =>
         found.Entry is null ? Forwarding.Miss
@@ -251,108 +400,275 @@ public sealed partial class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     }
 
     private Task<ReadResult> ForwardReadAsync(string key, ReadOptions options, Forwarding reason, CancellationToken cancellation) =>
-        ServeAsync(() => _reads.GetAsync(key, options, reason), new ReadResult(ReadOutcome.Unavailable, null, Name, Stopped), cancellation);
+        _requests.ServeAsync(() => _reads.GetAsync(key, options, reason), new ReadResult(ReadOutcome.Unavailable, null, Name, Stopped), cancellation);
 
-    // Stops trying when the caller cancels.
-    private async Task<ListResult> ForwardListAsync(ListQuery query, CancellationToken cancellation)
+    // Requests of operators, and those for a named node.
+
+    /// <summary>
+    /// Returns for each key whether this node holds it: in the store of an in-sync master, or as a copy. Thread-safe.
+    /// </summary>
+    public ValueTask<bool[]> HoldsAsync(IReadOnlyList<string> keys) => _localLookup.HoldsAsync(keys);
+
+    /// <summary>The state of the disk; <see langword="null"/> if the node keeps its data in memory. Thread-safe.</summary>
+    public DiskActivity? ReadDiskActivity() => _disk?.ReadDiskActivity();
+
+    /// <inheritdoc/>
+    public async ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellation = default)
     {
-        ListResult? page = await _locator.CallPrimaryAsync<ListResult>(
-            async view =>
-            {
-                ListResult? answer = await _context.CallAsync(
-                    view.Primary.Name, peer => peer.ListFromPrimaryAsync(query), _context.Settings.ReplyTimeout);
-                return answer ?? PrimaryAttempt<ListResult>.Failed(null);
-            },
-            cancellation: cancellation);
-        return page is null ? new ListResult(false, [], null, default, Name, Availability.NoAnswerReason) : page with { Node = Name };
+        (CallOutcome outcome, RoleResult? result) = await _named.CallAsync(node, static peer => peer.StepDownAsync(), cancellation);
+        return result ?? (outcome == CallOutcome.NoSuchNode
+            ? new RoleResult(RoleOutcome.UnknownNode, Name, $"no live node has the name {node}")
+            : new RoleResult(RoleOutcome.Unavailable, Name, $"{node} did not answer; check the cluster status"));
     }
 
-    private async Task<ChangesResult> ForwardReadChangesAsync(ChangesQuery query, CancellationToken cancellation)
+    /// <inheritdoc/>
+    public ValueTask<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss, CancellationToken cancellation = default) =>
+        new(_requests.ServeAsync(() => _roles.CallRegistryAsync(r => r.ForceElectionAsync(node, acceptsDataLoss)), StoppedRoleResult, cancellation));
+
+    /// <inheritdoc/>
+    public ValueTask<RoleResult> StartMaintenanceAsync(string node, TimeSpan time, CancellationToken cancellation = default) =>
+        new(_requests.ServeAsync(() => _roles.CallRegistryAsync(r => r.StartMaintenanceAsync(node, time)), StoppedRoleResult, cancellation));
+
+    /// <inheritdoc/>
+    public Task<RoleResult> StepDownAsync() =>
+        _requests.ServeAsync(_roles.StepDownAsync, StoppedRoleResult, CancellationToken.None);
+
+    /// <inheritdoc/>
+    public async ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellation = default)
     {
-        WatchReply? reply = await _locator.CallPrimaryAsync<WatchReply>(
-            async view =>
-            {
-                WatchReply? answer = await _context.CallAsync(
-                    view.Primary.Name, peer => peer.WatchAsync(query), ChangesQuery.MaxWait + _context.Settings.ReplyTimeout);
-                return answer is { Page: not null } or { IsGone: true } or { IsBusy: true }
-                    ? answer
-                    : PrimaryAttempt<WatchReply>.Failed(answer?.View);
-            },
-            atLeast: query.Since.HistoryBound.Epoch,
-            cancellation: cancellation);
-        return reply switch
+        (CallOutcome outcome, ReadResult result) = await _named.CallAsync(node, peer => peer.GetLocalAsync(key), cancellation);
+        return outcome switch
         {
-            { Page: { } page } => page with { Node = Name },
-            { IsGone: true } => new ChangesResult(
-                ChangesOutcome.Gone, [], Name, "the resume token is too old or belongs to another history; list the keys again"),
-            { IsBusy: true } => new ChangesResult(
-                ChangesOutcome.Busy, [], Name, "the primary serves its maximum number of change readers; try again later"),
-            _ => new ChangesResult(ChangesOutcome.Unavailable, [], Name, Availability.NoAnswerReason),
+            CallOutcome.Answered => result,
+            CallOutcome.NoSuchNode => new ReadResult(ReadOutcome.UnknownNode, null, Name, $"no live node has the name {node}"),
+            _ => new ReadResult(ReadOutcome.Unavailable, null, Name, $"{node} does not answer"),
         };
     }
 
-    // Prefers the secondary, because the primary has more work.
-    private async Task<BackupStart> StartBackupOnMasterAsync()
+    /// <inheritdoc/>
+    public ValueTask<WriteResult> PutLocalAsync(
+        string? node, string key, byte[] value, string? contentType, CancellationToken cancellation = default) =>
+        WriteToNodeAsync(node, peer => peer.PutLocalAsync(key, value, contentType), cancellation);
+
+    /// <inheritdoc/>
+    public ValueTask<WriteResult> DeleteLocalAsync(string? node, string key, CancellationToken cancellation = default) =>
+        WriteToNodeAsync(node, peer => peer.DeleteLocalAsync(key), cancellation);
+
+    /// <inheritdoc/>
+    public async ValueTask<KeysResult> GetKeysAsync(string? node, string? after, CancellationToken cancellation = default)
     {
-        MasterView? view = await _locator.CurrentAsync(writer: null);
-        foreach (MasterId master in view?.InSyncSet.Reverse() ?? [])
+        (CallOutcome outcome, KeysResult? result) = await _named.CallAsync(node, peer => peer.GetKeysAsync(after), cancellation);
+        return result ?? (outcome == CallOutcome.NoSuchNode
+            ? new KeysResult(KeysOutcome.UnknownNode, [], null, Name, $"no live node has the name {node}")
+            : new KeysResult(KeysOutcome.Unavailable, [], null, Name, $"{node} does not answer"));
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<BackupPart> ReadBackupAsync(string node, Guid id, CancellationToken cancellation = default)
+    {
+        (_, BackupPart? part) = await _named.CallAsync(node, peer => peer.ReadBackupAsync(id), cancellation);
+        return part ?? new BackupPart(null);
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask EndBackupAsync(string node, Guid id) => await _named.CallAsync(node, peer => peer.EndBackupAsync(id), CancellationToken.None);
+
+    private async ValueTask<WriteResult> WriteToNodeAsync(string? node, Func<IPeer, Task<WriteResult>> write, CancellationToken cancellation)
+    {
+        (CallOutcome outcome, WriteResult result) = await _named.CallAsync(node, write, cancellation);
+        return outcome switch
         {
-            BackupStart? start = await _context.CallAsync(
-                master.Name, static peer => peer.StartBackupAsync(), _context.Settings.ReplyTimeout);
-            if (start is { Outcome: not BackupOutcome.Unavailable })
-            {
-                return start;
-            }
+            CallOutcome.Answered => result,
+            CallOutcome.NoSuchNode => new WriteResult(WriteOutcome.UnknownNode, default, Name, $"no live node has the name {node}"),
+            _ => new WriteResult(WriteOutcome.Unknown, default, Name, $"{node} did not answer"),
+        };
+    }
+
+    // Requests of other nodes and of the registry.
+
+    /// <summary>Handles a datagram from the live node <paramref name="sender"/>. Any thread.</summary>
+    public void ReceiveDatagram(string sender, ReadOnlySpan<byte> datagram) => _datagrams.Receive(sender, datagram);
+
+    /// <inheritdoc/>
+    public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request) =>
+        _context.OnSchedulerAsync(() => _partition.Primary is { } primary
+            ? primary.Writes.WriteAsync(request)
+            : Task.FromResult(new WriteReply(WriteOutcome.NotPrimary, default, _partition.Views.Newest)));
+
+    /// <inheritdoc/>
+    public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) =>
+        AsPrimaryAsync(
+            primary => primary.Deletes.DeleteAsync(request), newest => new PrefixDeleteReply(WriteOutcome.NotPrimary, 0, request.After, newest));
+
+    /// <inheritdoc/>
+    public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) => _context.OnSchedulerAsync(() => _partition.Replication.ReplicateAsync(request));
+
+    /// <summary>
+    /// Handles a batch of the primary, and calls <paramref name="reply"/> on the node's scheduler. That saves a change of threads.
+    /// </summary>
+    public Task ReplicateAsync(ReplicateRequest request, Action<ReplicateReply> reply) =>
+        _context.OnSchedulerAsync(async () =>
+        {
+            reply(await _partition.Replication.ReplicateAsync(request));
+            return true;
+        });
+
+    /// <summary>Confirms an epoch, and calls <paramref name="reply"/> on the node's scheduler.</summary>
+    public Task ConfirmEpochAsync(ConfirmRequest request, Action<MasterReply> reply) =>
+        _context.OnSchedulerAsync(async () =>
+        {
+            reply(await _partition.Replication.ConfirmAsync(request));
+            return true;
+        });
+
+    /// <inheritdoc/>
+    public Task<ReplicateReply> AlignAsync(AlignRequest request) => _context.OnSchedulerAsync(() => _partition.Replication.AlignAsync(request));
+
+    /// <inheritdoc/>
+    public Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request) => _context.OnSchedulerAsync(() => _partition.Replication.ConfirmAsync(request));
+
+    /// <inheritdoc/>
+    public Task<MasterReply> ScrubAsync() =>
+        _context.OnSchedulerAsync(() =>
+        {
+            _partition.Scrubber.Request();
+            return Task.FromResult(new MasterReply(true, null));
+        });
+
+    /// <inheritdoc/>
+    public Task AnnounceAsync(MasterView view) =>
+        _context.OnSchedulerAsync(() =>
+        {
+            _partition.Views.Adopt(view);
+            return Task.FromResult(true);
+        });
+
+    /// <inheritdoc/>
+    public Task<LogReply> FindInLogAsync(LogRequest request) =>
+        AsPrimaryAsync(primary => Task.FromResult(primary.FindInLog(request)), static newest => new LogReply(LogPresence.Unknown, newest));
+
+    /// <inheritdoc/>
+    public Task<Entry?[]> ReadVersionsAsync(KeyVersion[] wanted) => _context.OnSchedulerAsync(() => _versions.ReadAsync(wanted));
+
+    /// <inheritdoc/>
+    public Task<KeyVersion[]> ReadKeptIndexAsync(long after) => _context.OnSchedulerAsync(() => _versions.ReadKeptIndexAsync(after));
+
+    /// <inheritdoc/>
+    public Task<SyncStartReply> StartSyncAsync(SyncStartRequest request) =>
+        AsPrimaryAsync(primary => Task.FromResult(primary.OtherMaster.StartSync(request)), newest => new SyncStartReply(SyncKind.Refused, newest));
+
+    /// <inheritdoc/>
+    public Task<SyncPageReply> ReadPageAsync(SyncPageRequest request) =>
+        AsPrimaryAsync(primary => primary.OtherMaster.ReadPageAsync(request), newest => new SyncPageReply(null, newest));
+
+    /// <inheritdoc/>
+    public Task<SyncChangesReply> ReadSyncChangesAsync(SyncChangesRequest request) =>
+        AsPrimaryAsync(primary => primary.OtherMaster.ReadChangesAsync(request), newest => new SyncChangesReply(null, false, newest));
+
+    /// <inheritdoc/>
+    public Task<MasterReply> StartStreamAsync(StreamRequest request) =>
+        AsPrimaryAsync(primary => Task.FromResult(primary.OtherMaster.StartStream(request)), newest => new MasterReply(false, newest));
+
+    /// <inheritdoc/>
+    public Task<MasterReply> CheckStreamAsync(StreamRequest request) =>
+        AsPrimaryAsync(
+            primary => Task.FromResult(new MasterReply(primary.OtherMaster.IsStreamingTo(request), _partition.Views.Newest)),
+            newest => new MasterReply(false, newest));
+
+    /// <inheritdoc/>
+    public Task<FetchReply?[]> FetchAsync(FetchRequest[] requests) => _context.OnSchedulerAsync(() => _fetchHandler.HandleAsync(requests));
+
+    /// <inheritdoc/>
+    public Task<SnapshotReply> ReadSnapshotAsync(MultiGetRequest query) => _context.OnSchedulerAsync(() => _snapshots.HandleAsync(query));
+
+    /// <inheritdoc/>
+    public Task<SnapshotPart> ReadSnapshotRestAsync(Guid id, int from) => _context.OnSchedulerAsync(() => Task.FromResult(_snapshots.ReadRest(id, from)));
+
+    /// <inheritdoc/>
+    public Task<LocalReply> FetchLocalAsync(string key) => _context.OnSchedulerAsync(async () => new LocalReply(await _context.Store.ReadLocalOnlyAsync(key)));
+
+    /// <inheritdoc/>
+    public Task<InvalidationReply> GetInvalidationsAsync(InvalidationRequest request) =>
+        AsPrimaryAsync(
+            primary => primary.Invalidations.HandleAsync(request),
+            static newest => new InvalidationReply(newest));
+
+    /// <inheritdoc/>
+    public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellation = default) =>
+        new(_requests.ServeAsync(() => _gatewayFeed.HandleAsync(request), null, cancellation));
+
+    /// <inheritdoc/>
+    public Task<ListResult?> ListFromPrimaryAsync(ListQuery query) =>
+        AsPrimaryAsync<ListResult?>(primary => primary.Listings.ListAsync(query), static _ => null);
+
+    /// <inheritdoc/>
+    public Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request) => _context.OnSchedulerAsync(() => _messages.HandleAsync(request));
+
+    /// <inheritdoc/>
+    public Task<WatchReply> WatchAsync(ChangesQuery query) =>
+        AsPrimaryAsync(primary => primary.Watchers.WatchAsync(query), newest => new WatchReply(null, false, newest));
+
+    /// <inheritdoc/>
+    public Task<BackupStart> StartBackupAsync() =>
+        _context.OnSchedulerAsync(async () =>
+            // Polls first: the secondary may not know yet that the last acknowledged batch is committed.
+            await _poller.RefreshAsync() && _partition.ReadSource.IsFromStore
+                ? _backups.Start()
+                : new BackupStart(BackupOutcome.Unavailable, Name, default));
+
+    /// <inheritdoc/>
+    public Task<BackupPart> ReadBackupAsync(Guid id) => _context.OnSchedulerAsync(() => _backups.ReadAsync(id));
+
+    /// <inheritdoc/>
+    public Task<bool> EndBackupAsync(Guid id) => _context.OnSchedulerAsync(() => Task.FromResult(_backups.End(id)));
+
+    /// <inheritdoc/>
+    public Task<WriteResult> PutLocalAsync(string key, byte[] value, string? contentType) =>
+        _context.OnSchedulerAsync(() => _locals.PutAsync(new Entry(key, value, contentType, LogPosition.Zero)));
+
+    /// <inheritdoc/>
+    public Task<WriteResult> DeleteLocalAsync(string key) =>
+        _context.OnSchedulerAsync(async () => await _locals.DeleteAsync(key)
+            ? new WriteResult(WriteOutcome.Deleted, default, Name)
+            : new WriteResult(WriteOutcome.NotFound, default, Name, "this node does not have this key local-only"));
+
+    /// <inheritdoc/>
+    public async Task<ReadResult> GetLocalAsync(string key)
+    {
+        LookupResult found = await _localLookup.FindAsync(key);
+        if (Hit(found, default) is null && (found.Entry is not null || found.IsExpiryUnknown) && await _context.OnSchedulerAsync(_poller.RefreshAsync))
+        {
+            found = await _localLookup.FindAsync(key);
         }
 
-        return new BackupStart(BackupOutcome.Unavailable, Name, default);
+        if (Hit(found, default) is { } hit)
+        {
+            return hit;
+        }
+
+        return await _context.Store.ReadLocalOnlyAsync(key) is { } local ? new ReadResult(ReadOutcome.Found, local, Name)
+            : found is { Entry: null, IsExpiryUnknown: false } ? new ReadResult(ReadOutcome.NotFound, null, Name, "this node does not have this key")
+            : new ReadResult(ReadOutcome.Unavailable, null, Name, "this node has this key, but no master confirmed that it is current");
     }
 
-    private async Task<ClusterStatus> CollectStatusAsync()
-    {
-        string[] members = [.. _context.Transport.Members];
-        PingReply?[] pings = await Task.WhenAll(members.Select(PingAsync));
-        MasterView? newest = _partition.Views.Newest;
+    /// <inheritdoc/>
+    public Task<KeysResult> GetKeysAsync(string? after) => _keys.ReadAsync(after);
 
-        // A node that does not know the newest view yet will soon take the role that this view gives it.
-        NodeRole RoleOf(PingReply ping) => newest is not null && ping.HighestEpoch < newest.Epoch ? newest.RoleOf(ping.Id) : ping.Role;
-        NodeStatus[] nodes = [.. members.Zip(pings, (name, ping) => ping is null
-            ? new NodeStatus(name, newest?.RoleOf(name) ?? NodeRole.Copies, false, 0, default, default, 0)
-            : new NodeStatus(
-                name, RoleOf(ping), true, ping.Keys, ping.Applied, ping.Last, ping.HighestEpoch, ping.Url, ping.Version, ping.RequiresToken))];
-        PingReply[] replies = [.. pings.OfType<PingReply>()];
-        PartitionStatus? partition = _observer.Update(replies);
-        VoterStatus[] voters = VoterReport.Merge([.. replies.Select(static reply => reply.Voters).OfType<VoterReport>()]).Voters;
-        DownNode[] down = [.. _context.Settings.Down().ExceptBy(members, static node => node.Name)];
+    /// <inheritdoc/>
+    public Task<PingReply> PingAsync(bool write) => _context.OnSchedulerAsync(() => _status.HandlePingAsync(write));
 
-        // The status names these elsewhere.
-        string[] missing = [.. partition?.Missing.Select(static master => master.Name) ?? []];
-        string[] absent = [.. missing, .. down.Select(static node => node.Name), .. members.Except(replies.Select(static reply => reply.Id.Name))];
-        string[] warnings =
-        [
-            .. NodeComparison.WarningsOf(replies),
-            .. down.ExceptBy(missing, static node => node.Name).Select(node =>
-                $"{node.Name}: this node is down since {node.Since.UtcDateTime:s}Z; start it, or "
-                + (voters.Any(voter => voter.Name == node.Name) ? "replace it as a voter" : $"run 'diststore forget {node.Name}'")),
-            .. voters.Where(voter => !voter.Answers && !absent.Contains(voter.Name)).Select(static voter => $"{voter}: this voter does not answer"),
-        ];
-        return new ClusterStatus(partition is null ? [] : [partition], nodes, Name, Availability, warnings, voters, down);
-    }
-
-    // Answers for this node without a call. A busy process would otherwise report itself as unreachable.
-    private async Task<PingReply?> PingAsync(string member) => member == Name
-        ? await HandlePingAsync(write: false)
-        : await _context.CallAsync(member, static peer => peer.PingAsync(write: false), _context.Settings.ReplyTimeout);
+    private Task<T> AsPrimaryAsync<T>(Func<PrimaryRole, Task<T>> handle, Func<MasterView?, T> refuse) =>
+        _context.OnSchedulerAsync(() => _partition.Primary is { } primary ? handle(primary) : Task.FromResult(refuse(_partition.Views.Newest)));
 
     /// <summary>Runs one tombstone collection now. For tests.</summary>
-    internal Task CollectTombstonesAsync() => OnSchedulerAsync(async () =>
+    internal Task CollectTombstonesAsync() => _context.OnSchedulerAsync(async () =>
     {
         await _cleanup.CollectTombstonesAsync();
         return true;
     });
 
     /// <summary>Expires and purges idempotency records now. For tests.</summary>
-    internal Task PurgeIdempotencyRecordsAsync() => OnSchedulerAsync(async () =>
+    internal Task PurgeIdempotencyRecordsAsync() => _context.OnSchedulerAsync(async () =>
     {
         await (_partition.Primary?.IdempotencyExpiry.ExpireAsync() ?? Task.CompletedTask);
         await _cleanup.PurgeIdempotencyRecordsAsync();
@@ -374,6 +690,8 @@ public sealed partial class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     private void OnDataChanged() => _gatewayFeed.OnChanged();
 
+    private Task<PingReply?> PingAsync(string member) => _status.PingAsync(member);
+
     private void OnPollRound() => _responder.UpdateFilter();
 
     // Never report a disk read error as "not found". End this node instead.
@@ -388,7 +706,7 @@ public sealed partial class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     });
 
     private void FailOnScheduler(Action fail) =>
-        _ = OnSchedulerAsync(() =>
+        _ = _context.OnSchedulerAsync(() =>
         {
             fail();
             return Task.FromResult(true);
@@ -420,6 +738,4 @@ public sealed partial class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         _context.Stop();
         Failed?.Invoke(reason);
     }
-
-    private Task<T> OnSchedulerAsync<T>(Func<Task<T>> work) => NodeScheduler.RunAsync(_scheduler, work);
 }

@@ -33,6 +33,8 @@ internal sealed class NodeContext
 
     public required ITransport Transport { get; init; }
 
+    public required TaskScheduler Scheduler { private get; init; }
+
     public required TimeProvider Time { get; init; }
 
     public required Random Random { get; init; }
@@ -48,6 +50,9 @@ internal sealed class NodeContext
     public required Action<Exception> Fail { get; init; }
 
     public CancellationToken Stopping => _stopping.Token;
+
+    /// <summary>Runs work on the node's scheduler. Any thread.</summary>
+    public Task<T> OnSchedulerAsync<T>(Func<Task<T>> work) => NodeScheduler.RunAsync(Scheduler, work);
 
     /// <summary>
     /// Records the newest view. If a former primary is no longer in sync, calls to it end soon, because it may hang. The delay is for replies

@@ -1,0 +1,43 @@
+namespace Diststore.Core.Nodes;
+
+/// <summary>Runs the requests of users, and counts them so that a stop can wait for them. Thread-safe.</summary>
+internal sealed class ActiveRequests(NodeContext context)
+{
+    private int _count;
+
+    /// <summary>Counts a request that runs on the caller's thread, until <see cref="End"/>.</summary>
+    public void Begin() => Interlocked.Increment(ref _count);
+
+    public void End() => Interlocked.Decrement(ref _count);
+
+    /// <summary>
+    /// Runs a request on the node's scheduler. If the node ends or its store fails while the request still looks for a
+    /// node to call, nothing was done, and the result is <paramref name="whenStopped"/>.
+    /// </summary>
+    public async Task<T> ServeAsync<T>(Func<Task<T>> request, T whenStopped, CancellationToken cancellation)
+    {
+        Begin();
+        try
+        {
+            return await context.OnSchedulerAsync(request).WaitAsync(cancellation);
+        }
+        catch (Exception e) when (e is StoreFailedException || (e is OperationCanceledException && context.Stopping.IsCancellationRequested))
+        {
+            return whenStopped;
+        }
+        finally
+        {
+            End();
+        }
+    }
+
+    /// <summary>Waits until no request is in progress, at most for a time. Node scheduler only.</summary>
+    public async Task DrainAsync(TimeSpan timeout)
+    {
+        long started = context.Time.GetTimestamp();
+        while (Volatile.Read(ref _count) > 0 && context.Time.GetElapsedTime(started) < timeout)
+        {
+            await Task.Delay(NodeContext.RetryPause, context.Time);
+        }
+    }
+}

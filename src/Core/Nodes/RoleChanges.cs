@@ -1,0 +1,124 @@
+namespace Diststore.Core.Nodes;
+
+/// <summary>Changes roles at an operator's request, and before the node stops. Node scheduler only.</summary>
+internal sealed class RoleChanges(NodeContext context, Partition partition, TimeSpan answerTimeout)
+{
+    // How long a stopping node waits for another one to take its role. A learner may have to sync first.
+    private static readonly TimeSpan HandOverTimeout = TimeSpan.FromSeconds(15);
+
+    private volatile bool _isStopping;
+
+    /// <summary>Whether the node is leaving or stopping. Thread-safe.</summary>
+    public bool IsStopping => _isStopping;
+
+    /// <summary>Whether the node has given up its role at an operator's request.</summary>
+    public bool HasSteppedDown { get; private set; }
+
+    private string Name => context.Settings.Name;
+
+    /// <summary>Records that the node is leaving or stopping. Thread-safe.</summary>
+    public void OnStopping() => _isStopping = true;
+
+    /// <summary>Passes an operator's request to the registry.</summary>
+    public async Task<RoleResult> CallRegistryAsync(Func<IRegistry, Task<OperatorReply>> request)
+    {
+        try
+        {
+            Task<OperatorReply> call = request(context.Transport.Registry);
+            OperatorReply reply = await call.WaitAsync(answerTimeout, context.Time, context.Stopping);
+            if (reply.View is { } view)
+            {
+                partition.Views.Adopt(view);
+            }
+
+            return new RoleResult(reply.Outcome, Name, reply.Detail);
+        }
+        catch (Exception e) when (e is not OperationCanceledException || !context.Stopping.IsCancellationRequested)
+        {
+            context.Log.RegistryLost(e.Message);
+            return new RoleResult(RoleOutcome.Unavailable, Name, "the registry does not answer; the outcome is unknown");
+        }
+    }
+
+    /// <summary>Gives up this node's role.</summary>
+    public async Task<RoleResult> StepDownAsync()
+    {
+        MasterView? view = partition.Views.Active;
+        switch (partition.Role)
+        {
+            case NodeRole.Primary when view is { OtherInSync: false }:
+                return new RoleResult(RoleOutcome.Refused, Name, $"{Name} is the only in-sync master; no other node can take its role");
+            case NodeRole.Primary:
+                await partition.Primary!.HandOverAsync();
+                break;
+            case NodeRole.Secondary or NodeRole.Learner:
+                HasSteppedDown = true;
+                await LeaveAsync(partition.Views.Active!);
+                break;
+            default:
+                return new RoleResult(RoleOutcome.Refused, Name, $"{Name} is not a master");
+        }
+
+        return partition.Views.Newest!.Epoch > view!.Epoch
+            ? new RoleResult(RoleOutcome.Done, Name)
+            : new RoleResult(RoleOutcome.Unavailable, Name, "the registry did not create a new view; try again");
+    }
+
+    /// <summary>Tries for a limited time to give this node's role to another node.</summary>
+    /// <param name="isServing">Whether the node still serves the requests of its own process.</param>
+    public async Task TryLeaveMastersAsync(bool isServing)
+    {
+        try
+        {
+            await LeaveMastersAsync(isServing).WaitAsync(HandOverTimeout, context.Time, context.Stopping);
+        }
+        catch (Exception e) when (e is TimeoutException or StoreFailedException)
+        {
+            context.Log.StoppedWithRole(partition.Role);
+        }
+        catch (OperationCanceledException) when (context.Stopping.IsCancellationRequested)
+        {
+            // The node has failed meanwhile, and has no role any more.
+        }
+    }
+
+    // Repeats until this node has no role, or no other node remains that could take it. If all nodes stop at once, a
+    // handover would only move the role to another stopping node. Silent nodes are asked again, but not for long.
+    // If this node still serves its process, so do the others: the primary then waits for those that are leaving.
+    private async Task LeaveMastersAsync(bool isServing)
+    {
+        long heard = context.Time.GetTimestamp();
+        while (partition.Role != NodeRole.Copies)
+        {
+            PingReply?[] others = await context.PingOthersAsync();
+            if (others.Any(other => other is not null && (isServing || other.CanTakeRole)))
+            {
+                heard = context.Time.GetTimestamp();
+            }
+            else if (others.All(static other => other is not null) || context.Time.GetElapsedTime(heard) >= context.Settings.StallLimit)
+            {
+                return;
+            }
+
+            MasterView view = partition.Views.Active!;
+            if (partition.Primary is not { } primary)
+            {
+                await LeaveAsync(view);
+            }
+            else if (others.Any(other => other is { IsLeaving: false } && other.Id == view.Other))
+            {
+                await primary.HandOverAsync();
+            }
+
+            await context.Delay(NodeContext.RetryPause);
+        }
+    }
+
+    private async Task LeaveAsync(MasterView view)
+    {
+        if (await context.CallRegistryAsync(r => r.LeaveAsync(view.Epoch, context.Self, _isStopping)) is { } stored)
+        {
+            await partition.Views.AdoptAndWaitAsync(stored);
+        }
+    }
+}
