@@ -62,6 +62,20 @@ internal sealed class Engine : IDisposable
         }
     }
 
+    /// <summary>Runs a function between <see cref="Enter"/> and <see cref="Exit"/>.</summary>
+    public T Use<T>(Func<T> run)
+    {
+        Enter();
+        try
+        {
+            return run();
+        }
+        finally
+        {
+            Exit();
+        }
+    }
+
     /// <summary>True once closing has begun. Long reads stop then.</summary>
     public bool IsClosing => Volatile.Read(ref _users) < 0;
 

@@ -9,16 +9,25 @@ namespace Diststore.Storage;
 /// </summary>
 public sealed partial class RocksStore : IStore, IBackupSource, IDiskMonitor, IKeptStores
 {
+    // Scans for replication (sync pages, changes) and all others (listings, expiry, backups) have separate threads.
+    private const int ReplicationScanThreads = 2;
+    private const int ListingScanThreads = 2;
+
     private readonly RocksStoreOptions _options;
     private readonly DataDirectory _directory;
     private readonly Engine _engine;
-    private readonly EntryCache _cache;
+    private readonly EntryReader _reader;
+    private readonly StoreScanner _scanner;
+    private readonly StoreBackup _backup;
+    private readonly ReadThreads _replicationScans;
+    private readonly ReadThreads _listingScans;
     private readonly StoreWriter _writer;
     private readonly GroupCommitter _committer;
     private readonly StorageInstruments _instruments;
     private readonly KeptStores _kept;
     private int _disposed;
     private byte[]? _nextTombstone; // where the next step begins; one caller at a time
+    private StoreScrub? _scrub; // one caller at a time; closing disposes it when no read is left
 
     private RocksStore(RocksStoreOptions options, DataDirectory directory, RocksDb db, OpenedStore opened)
     {
@@ -27,15 +36,16 @@ public sealed partial class RocksStore : IStore, IBackupSource, IDiskMonitor, IK
         _kept = new KeptStores(options);
         Id = opened.Id;
         _engine = new Engine(db, OnFailed);
-        _cache = new EntryCache(options.HotBytes);
+        var cache = new EntryCache(options.HotBytes);
         _instruments = new StorageInstruments(options.NodeName, options.Path, options.TimeProvider);
-        _entries = new EntryRows(_engine);
-        _pointReads = new ReadThreads($"store-read {options.NodeName}", PointReadThreads);
-        _singleFlight = new SingleFlightReads(_pointReads, (family, key) => WithEngine(() => ReadDisk(family, key)));
-        _headReads = new ReadThreads($"store-head {options.NodeName}", HeadReadThreads);
+        var entries = new EntryRows(_engine);
+        var expiries = new ExpiryScanWatermark();
+        _reader = new EntryReader(_engine, entries, cache, () => State, options.NodeName);
+        _scanner = new StoreScanner(_engine, entries, expiries);
         _replicationScans = new ReadThreads($"store-page {options.NodeName}", ReplicationScanThreads);
         _listingScans = new ReadThreads($"store-walk {options.NodeName}", ListingScanThreads);
-        _writer = new StoreWriter(_engine, _cache, directory, _instruments, options, _expiries, opened);
+        _backup = new StoreBackup(_engine, entries, _listingScans, options.ClusterId);
+        _writer = new StoreWriter(_engine, cache, directory, _instruments, options, expiries, opened);
         _committer = new GroupCommitter(_writer, _engine, directory, _instruments, options.TimeProvider, options.NodeName);
         _instruments.Observe(() => State);
     }
@@ -183,6 +193,37 @@ public sealed partial class RocksStore : IStore, IBackupSource, IDiskMonitor, IK
         });
     }
 
+    /// <summary>Verifies a backup by reading it to its end.</summary>
+    /// <param name="file">The backup, positioned at its start. It need not be seekable.</param>
+    /// <exception cref="InvalidDataException">The file is not a backup, or is incomplete.</exception>
+    public static BackupInfo Verify(Stream file)
+    {
+        ArgumentNullException.ThrowIfNull(file);
+        (string clusterId, StoreState state, long bytes) = BackupFile.Check(file);
+        return new BackupInfo(clusterId, state.Applied, state.Entries, bytes);
+    }
+
+    /// <summary>
+    /// Replaces the store in a folder with a new one from a backup. The new store has its own id and history and no view. Its
+    /// highest epoch is far beyond the backup's, so that no version is used twice. The old store stays in use until the new one
+    /// is complete. Its local-only entries stay. Root works with the permissions of the folder's owner, who also owns the files.
+    /// </summary>
+    /// <param name="file">The backup. It is read twice, so it must be seekable.</param>
+    /// <param name="options">The folder and the cluster.</param>
+    /// <exception cref="StoreOpenException">The backup or the folder cannot be used. The old store stays.</exception>
+    public static BackupInfo Restore(Stream file, RocksStoreOptions options)
+    {
+        ArgumentNullException.ThrowIfNull(file);
+        ArgumentNullException.ThrowIfNull(options);
+        options.Check();
+        return OwnerImpersonation.Run(options.Path, () =>
+        {
+            BackupInfo restored = StoreBackup.RestoreAsOwner(file, options);
+            DataDirectory.Acquire(options.Path).Dispose(); // moves the new store to its place
+            return restored;
+        });
+    }
+
     /// <inheritdoc/>
     public ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary)
     {
@@ -266,6 +307,138 @@ public sealed partial class RocksStore : IStore, IBackupSource, IDiskMonitor, IK
         return new(_committer.RunAsync(CompletionPoint.Synced, writer => writer.DeleteLocal(key)));
     }
 
+    /// <inheritdoc/>
+    public ValueTask<Entry?> ReadAsync(string key) => _reader.ReadAsync(key);
+
+    /// <inheritdoc/>
+    public bool TryRead(string key, out Entry? entry) => _reader.TryRead(key, out entry);
+
+    /// <inheritdoc/>
+    public ValueTask<Entry?> ReadLocalOnlyAsync(string key) =>
+        State.LocalEntries == 0 ? default : _reader.ReadEngineAsync(ColumnFamily.Local, key);
+
+    /// <inheritdoc/>
+    public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes) => _reader.ReadManyAsync(keys, maxBytes);
+
+    /// <inheritdoc/>
+    /// <remarks>Does not use the threads that read heads for writes.</remarks>
+    public ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes) => _reader.ReadSnapshotAsync(keys, maxBytes);
+
+    /// <inheritdoc/>
+    public ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys) => _reader.ReadHeadsAsync(keys);
+
+    /// <inheritdoc/>
+    public ValueTask<LocalKeysPage> ScanLocalOnlyAsync(string? after, string? through, int maxBytes) =>
+        RunAsync(_listingScans, () => _scanner.ScanLocalOnly(after, through, maxBytes));
+
+    /// <inheritdoc/>
+    public ValueTask<KeyPage> ScanAsync(KeyScan scan)
+    {
+        ArgumentNullException.ThrowIfNull(scan);
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(scan.MaxKeys);
+        return RunAsync(_replicationScans, () => _scanner.Scan(scan));
+    }
+
+    /// <inheritdoc/>
+    public ValueTask<HeadPage> ScanHeadsAsync(HeadScan scan)
+    {
+        ArgumentNullException.ThrowIfNull(scan);
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(scan.MaxKeys);
+        return RunAsync(_listingScans, () => _scanner.ScanHeads(scan));
+    }
+
+    /// <inheritdoc/>
+    public ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(DateTimeOffset now, int limit)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(limit);
+        return RunAsync<IReadOnlyList<EntryHead>>(_listingScans, () => _scanner.ReadExpired(now, limit));
+    }
+
+    /// <inheritdoc/>
+    public ValueTask<ChangePage> ReadChangesAsync(long since, int maxBytes)
+    {
+        // Most requests of an up-to-date node find nothing new. Answer them without a scan.
+        StoreState state = State;
+        return since >= state.Applied.Sequence
+            ? new(new ChangePage(
+                [], state.Applied.Sequence, true, state.Applied, state.Epochs, state.CompactedThrough,
+                state.Idempotency.ExpiredThrough, state.ShortIdempotency.ExpiredThrough))
+            : RunAsync(_replicationScans, () => _scanner.ReadChanges(since, maxBytes));
+    }
+
+    /// <inheritdoc/>
+    public ValueTask<ChangeIndexPage> ReadChangeIndexAsync(long since, int maxRows)
+    {
+        StoreState state = State;
+        return since >= state.Applied.Sequence
+            ? new(new ChangeIndexPage([], state.Applied.Sequence, true, state.Applied, state.Epochs, state.CompactedThrough))
+            : RunAsync(_replicationScans, () => _scanner.ReadChangeIndex(since, maxRows));
+    }
+
+    /// <inheritdoc/>
+    public ValueTask<ScrubResult?> ScrubAsync(bool restart) => RunAsync(_listingScans, () =>
+    {
+        if (restart || _scrub is null)
+        {
+            _scrub?.Dispose();
+            _scrub = new StoreScrub(_engine);
+        }
+
+        ScrubResult? result = _scrub.Step();
+        if (result is not null)
+        {
+            _scrub.Dispose();
+            _scrub = null;
+        }
+
+        return result;
+    });
+
+    /// <inheritdoc/>
+    /// <remarks>A read thread searches. The writer thread removes the tombstones that still exist.</remarks>
+    public async ValueTask<bool> CollectTombstonesAsync(DateTimeOffset orderedBefore, long keepFrom)
+    {
+        (List<AgedTombstone> found, byte[]? next) = await RunAsync(_listingScans, () => _scanner.ReadTombstones(_nextTombstone, orderedBefore, keepFrom));
+        if (found.Count > 0)
+        {
+            await _committer.RunAsync(CompletionPoint.Written, writer => writer.PurgeTombstones(found, keepFrom));
+        }
+
+        _nextTombstone = next;
+        return next is not null;
+    }
+
+    /// <inheritdoc/>
+    /// <remarks>
+    /// A read thread searches the change index. The writer thread removes the records that still exist.
+    /// </remarks>
+    public async ValueTask<bool> PurgeIdempotencyRecordsAsync()
+    {
+        long syncs = _writer.LearnerSyncs; // read before the state
+        if (State.NextPurge is not { } purge)
+        {
+            return false;
+        }
+
+        (List<ExpiredIdempotencyRow> found, long through) = purge.IsEmpty
+            ? ([], purge.End)
+            : await RunAsync(_listingScans, () => _scanner.ReadExpiredIdempotencyRecords(purge));
+        bool isDone = await _committer.RunAsync(CompletionPoint.Written, writer => writer.PurgeIdempotencyRecords(purge, found, through, syncs));
+        return !isDone || State.NextPurge is not null;
+    }
+
+    /// <inheritdoc/>
+    Task IBackupSource.WriteBackupAsync(Stream destination, CancellationToken cancellation) =>
+        Task.Run(() => BackupAsync(destination, cancellation), cancellation); // not on the caller's scheduler
+
+    /// <summary>
+    /// Streams a snapshot of the applied entries and tombstones, without blocking writes. Local-only entries and
+    /// pending batches are left out. If this fails, the incomplete file cannot be restored.
+    /// </summary>
+    /// <exception cref="InvalidOperationException">The store is empty, or a full sync is in progress.</exception>
+    /// <exception cref="StoreFailedException">The store is damaged.</exception>
+    public Task<BackupInfo> BackupAsync(Stream destination, CancellationToken cancellation = default) => _backup.WriteAsync(destination, cancellation);
+
     /// <summary>Completes and syncs queued writes, waits for readers, and closes the engine.</summary>
     public async ValueTask DisposeAsync()
     {
@@ -287,23 +460,17 @@ public sealed partial class RocksStore : IStore, IBackupSource, IDiskMonitor, IK
     }
 
     /// <summary>Flushes memory to table files. Tests then damage those.</summary>
-    internal void Flush()
+    internal void Flush() => _engine.Use(() =>
     {
-        _engine.Enter();
-        try
-        {
-            _engine.Flush();
-        }
-        finally
-        {
-            _engine.Exit();
-        }
-    }
+        _engine.Flush();
+        return true;
+    });
+
+    private ValueTask<T> RunAsync<T>(ReadThreads threads, Func<T> read) => new(threads.RunAsync(() => _engine.Use(read)));
 
     private void StopReads()
     {
-        _pointReads.Dispose();
-        _headReads.Dispose();
+        _reader.Dispose();
         _replicationScans.Dispose();
         _listingScans.Dispose();
     }

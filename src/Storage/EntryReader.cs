@@ -3,8 +3,8 @@ using System.Text;
 
 namespace Diststore.Storage;
 
-/// <content>Reads of single keys and of lists of keys.</content>
-public sealed partial class RocksStore
+/// <summary>Reads the keys that a caller names: from the cache, the engine's memory or the disk. Thread-safe.</summary>
+internal sealed class EntryReader : IDisposable
 {
     // Concurrent reads. A multi-key read is split into as many parts, because disks serve several requests at a time.
     private const int PointReadThreads = 4;
@@ -17,13 +17,22 @@ public sealed partial class RocksStore
     private readonly ReadThreads _pointReads;
     private readonly SingleFlightReads _singleFlight;
     private readonly ReadThreads _headReads; // separate, because writes need heads and must not wait for large values
+    private readonly Engine _engine;
     private readonly EntryRows _entries;
+    private readonly EntryCache _cache;
+    private readonly Func<StoreState> _state;
 
-    /// <inheritdoc/>
+    public EntryReader(Engine engine, EntryRows entries, EntryCache cache, Func<StoreState> state, string nodeName)
+    {
+        (_engine, _entries, _cache, _state) = (engine, entries, cache, state);
+        _pointReads = new ReadThreads($"store-read {nodeName}", PointReadThreads);
+        _singleFlight = new SingleFlightReads(_pointReads, (family, key) => _engine.Use(() => ReadDisk(family, key)));
+        _headReads = new ReadThreads($"store-head {nodeName}", HeadReadThreads);
+    }
+
     public ValueTask<Entry?> ReadAsync(string key) =>
         _cache.TryGet(key, out Entry? entry) ? new ValueTask<Entry?>(entry) : ReadEngineAsync(ColumnFamily.Entries, key);
 
-    /// <inheritdoc/>
     public bool TryRead(string key, out Entry? entry)
     {
         if (_cache.TryGet(key, out entry))
@@ -50,11 +59,6 @@ public sealed partial class RocksStore
         }
     }
 
-    /// <inheritdoc/>
-    public ValueTask<Entry?> ReadLocalOnlyAsync(string key) =>
-        State.LocalEntries == 0 ? default : ReadEngineAsync(ColumnFamily.Local, key);
-
-    /// <inheritdoc/>
     public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes)
     {
         ArgumentNullException.ThrowIfNull(keys);
@@ -85,7 +89,7 @@ public sealed partial class RocksStore
         int count = heads.TakeWhile((head, i) => (bytes += head is null ? 0 : head.SizeBytes + head.ValueBytes) <= maxBytes || i == 0).Count();
         var entries = new Entry?[count];
         long atOnce = 0;
-        int[] onDisk = WithEngine(() => Indexes(count, i => heads[i] is { } head && !_cache.TryGet(keys[i], out entries[i])
+        int[] onDisk = _engine.Use(() => Indexes(count, i => heads[i] is { } head && !_cache.TryGet(keys[i], out entries[i])
             && ((atOnce += head.ValueBytes) > MaxCallerThreadBytes || !TryReadMemory(ColumnFamily.Entries, keys[i], out entries[i]))));
         await ReadInParallelAsync(_pointReads, PointReadThreads, onDisk, i => entries[i] = ReadDisk(ColumnFamily.Entries, keys[i]));
 
@@ -94,8 +98,6 @@ public sealed partial class RocksStore
         return new ManyEntries([.. entries.TakeWhile((entry, i) => (bytes += entry?.SizeBytes ?? 0) <= maxBytes || i == 0)]);
     }
 
-    /// <inheritdoc/>
-    /// <remarks>Does not use the threads that read heads for writes.</remarks>
     public async ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes)
     {
         ArgumentNullException.ThrowIfNull(keys);
@@ -136,7 +138,7 @@ public sealed partial class RocksStore
     // Entries from memory are one state if none has changed since the position that was applied before. Returns null otherwise.
     private ManyEntries? ReadUnchanged(IReadOnlyList<string> keys, long maxBytes)
     {
-        long applied = State.Applied.Sequence, left = Math.Min(maxBytes, MaxCallerThreadBytes);
+        long applied = _state().Applied.Sequence, left = Math.Min(maxBytes, MaxCallerThreadBytes);
         var entries = new Entry?[keys.Count];
         for (int i = 0; i < entries.Length; i++)
         {
@@ -147,7 +149,7 @@ public sealed partial class RocksStore
         }
 
         // A key without an entry may have had a later tombstone, which was collected meanwhile.
-        return State.CompactedThrough <= applied ? new ManyEntries(entries) : null;
+        return _state().CompactedThrough <= applied ? new ManyEntries(entries) : null;
     }
 
     private static long SizeBytes(StoredEntry row) => row.Entry?.SizeBytes ?? (row.Head is { } head ? head.SizeBytes + (long)head.ValueBytes : 0);
@@ -155,15 +157,20 @@ public sealed partial class RocksStore
     // The cache knows no snapshots, but a version always identifies the same entry.
     private bool TryGetCached(EntryHead head, out Entry? entry) => _cache.TryGet(head.Key, out entry) && entry.Version == head.Version;
 
-    /// <inheritdoc/>
     public async ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys)
     {
         ArgumentNullException.ThrowIfNull(keys);
         var heads = new EntryHead?[keys.Count];
-        int[] onDisk = WithEngine(() => Indexes(keys.Count, i => !TryReadHeadMemory(keys[i], out heads[i])));
+        int[] onDisk = _engine.Use(() => Indexes(keys.Count, i => !TryReadHeadMemory(keys[i], out heads[i])));
         await ReadInParallelAsync(_headReads, HeadReadThreads, onDisk, i =>
             heads[i] = _engine.Get(ColumnFamily.Entries, RowFormat.Key(keys[i]), row => RowFormat.ReadHead(keys[i], row)));
         return heads;
+    }
+
+    public void Dispose()
+    {
+        _pointReads.Dispose();
+        _headReads.Dispose();
     }
 
     private static int[] Indexes(int count, Func<int, bool> isWanted) => [.. Enumerable.Range(0, count).Where(isWanted)];
@@ -172,15 +179,15 @@ public sealed partial class RocksStore
     {
         if (indexes.Length > 0)
         {
-            await Task.WhenAll(indexes.Chunk((indexes.Length + parts - 1) / parts).Select(part => RunAsync(threads, () =>
+            await Task.WhenAll(indexes.Chunk((indexes.Length + parts - 1) / parts).Select(part => threads.RunAsync(() => _engine.Use(() =>
             {
                 Array.ForEach(part, read);
                 return true;
-            }).AsTask()));
+            }))));
         }
     }
 
-    private ValueTask<Entry?> ReadEngineAsync(ColumnFamily family, string key)
+    public ValueTask<Entry?> ReadEngineAsync(ColumnFamily family, string key)
     {
         ArgumentNullException.ThrowIfNull(key);
         try
@@ -257,20 +264,5 @@ public sealed partial class RocksStore
         }
 
         return entry;
-    }
-
-    private ValueTask<T> RunAsync<T>(ReadThreads threads, Func<T> read) => new(threads.RunAsync(() => WithEngine(read)));
-
-    private T WithEngine<T>(Func<T> read)
-    {
-        _engine.Enter();
-        try
-        {
-            return read();
-        }
-        finally
-        {
-            _engine.Exit();
-        }
     }
 }
