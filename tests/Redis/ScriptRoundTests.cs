@@ -1,0 +1,38 @@
+using System.Text;
+
+namespace Diststore.Redis.Tests;
+
+/// <summary>The calls that scripts make to the cluster, with a clock that stands still.</summary>
+public sealed class ScriptRoundTests
+{
+    private readonly FakeCluster _cluster = new();
+
+    [Fact]
+    public async Task Beyond_64_rounds_a_script_waits_until_one_ends()
+    {
+        var loads = Enumerable.Range(0, 65).ToDictionary(static i => $"k{i}", static _ => new TaskCompletionSource());
+        int begun = 0;
+        _cluster.BeforeCommand = load =>
+        {
+            Interlocked.Increment(ref begun);
+            return loads[load.Keys[0]].Task;
+        };
+
+        // A round that may begin sends its load before the call returns.
+        Task<string>[] scripts = [.. loads.Keys.Select(key => RunAsync(CommandOf($"EVAL return(1) 1 {key}", key)))];
+        Assert.Equal(64, begun);
+
+        loads["k0"].SetResult();
+        await Eventually.TrueAsync(() => Volatile.Read(ref begun) == 65);
+        Array.ForEach([.. loads.Values], static load => load.TrySetResult());
+        Assert.All(await Task.WhenAll(scripts), static reply => Assert.Equal(":1\r\n", reply));
+    }
+
+    private static Command CommandOf(string text, params string[] keys) => new(Array.ConvertAll(text.Split(' '), Encoding.Latin1.GetBytes), keys);
+
+    private async Task<string> RunAsync(Command command)
+    {
+        RunOutcome outcome = await _cluster.Backend.ScriptRunner.RunAsync([command], _cluster.Backend.Time.GetTimestamp()).WaitAsync(Eventually.Timeout);
+        return outcome.Error ?? Encoding.Latin1.GetString(outcome.Result!.Replies[0]!);
+    }
+}
