@@ -28,6 +28,25 @@ public sealed class ScriptRoundTests
         Assert.All(await Task.WhenAll(scripts), static reply => Assert.Equal(":1\r\n", reply));
     }
 
+    [Theory]
+    [InlineData("watched", "*-1\r\n")]
+    [InlineData("k", "*1\r\n+OK\r\n")]
+    public async Task A_key_that_is_set_and_deleted_before_the_commit_aborts_a_transaction_only_if_it_is_watched(string key, string expected)
+    {
+        _cluster.BeforeCommand = command =>
+        {
+            if (!command.ReadsValues)
+            {
+                _cluster.Entries[key] = new Entry(key, null, null, new LogPosition(1, 2));
+            }
+
+            return Task.CompletedTask;
+        };
+        Command script = CommandOf("EVAL return(redis.call('set',KEYS[1],1)) 1 k", "k");
+
+        Assert.Equal(expected, await RunAsync(CommandOf("EXEC", "watched") with { Parts = [script], Versions = [LogPosition.Zero] }));
+    }
+
     private static Command CommandOf(string text, params string[] keys) => new(Array.ConvertAll(text.Split(' '), Encoding.Latin1.GetBytes), keys);
 
     private async Task<string> RunAsync(Command command)

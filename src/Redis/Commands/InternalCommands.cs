@@ -27,10 +27,19 @@ internal static class InternalCommands
     }
 
     /// <summary>Returns a command that stores the changes of loaded keys. Its reply is 0, and it stores nothing, if one of them has changed since.</summary>
-    public static Command Commit(KeySpace loaded)
+    /// <param name="loaded">The keys.</param>
+    /// <param name="watched">The keys of WATCH. They have also changed if they were set and deleted.</param>
+    public static Command Commit(KeySpace loaded, string[] watched)
     {
         using var bytes = new MemoryStream();
         using var writer = new BinaryWriter(bytes);
+        writer.Write(watched.Length);
+        foreach (string key in watched)
+        {
+            writer.Write(key);
+            WriteEntry(writer, loaded.Stored[key].Head?.Version ?? LogPosition.Zero, null, null);
+        }
+
         foreach ((string key, KeyState state) in loaded.Changes)
         {
             writer.Write(key);
@@ -58,8 +67,7 @@ internal static class InternalCommands
                 return true;
             case [[CommitName], byte[] changes]:
                 bool isUnchanged = command.Keys.Select(key => keys.Find(key)?.Version ?? LogPosition.Zero).SequenceEqual(command.Versions!);
-                Apply(isUnchanged ? changes : [], keys);
-                reply.Integer(isUnchanged);
+                reply.Integer(isUnchanged && TryApply(changes, keys));
                 return true;
             default:
                 return false;
@@ -77,9 +85,19 @@ internal static class InternalCommands
         return bytes.ToArray();
     }
 
-    private static void Apply(byte[] changes, KeySpace keys)
+    // Returns false, and stores nothing, if a watched key has another version.
+    private static bool TryApply(byte[] changes, KeySpace keys)
     {
         using var reader = new BinaryReader(new MemoryStream(changes));
+        for (int left = reader.ReadInt32(); left > 0; left--)
+        {
+            Entry watched = ReadEntry(reader, reader.ReadString());
+            if (keys.VersionOf(watched.Key) != watched.Version)
+            {
+                return false;
+            }
+        }
+
         while (reader.BaseStream.Position < changes.Length)
         {
             Entry entry = ReadEntry(reader, reader.ReadString());
@@ -92,6 +110,8 @@ internal static class InternalCommands
                 keys.Put(entry.Key, entry.Value, entry.ContentType, entry.ExpiresAt);
             }
         }
+
+        return true;
     }
 
     private static void WriteEntry(BinaryWriter writer, LogPosition version, EntryHead? live, byte[]? value)

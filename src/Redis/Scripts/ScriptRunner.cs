@@ -158,7 +158,9 @@ internal sealed class ScriptRunner(Backend backend)
         RunOutcome? failure = null;
         if (loaded.Changes.Count > 0)
         {
-            RunOutcome commit = await backend.RunAsync([InternalCommands.Commit(loaded)], mayWrite: true, began: first.Began);
+            // The keys of a transaction itself are the watched ones.
+            string[] watched = [.. round.Take(replies.Count).SelectMany(static one => one.Command.Parts is null ? [] : one.Command.Keys)];
+            RunOutcome commit = await backend.RunAsync([InternalCommands.Commit(loaded, watched)], mayWrite: true, began: first.Began);
             if (commit.Result is { Replies: [[(byte)':', (byte)'0', ..]] })
             {
                 Interlocked.Add(ref _repeats, replies.Count);
