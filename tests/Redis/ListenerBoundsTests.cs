@@ -57,6 +57,22 @@ public sealed class ListenerBoundsTests
         Assert.Null(await next.ExecuteAsync($"CLIENT TRACKING ON BCAST PREFIX {Name(0)}"));
     }
 
+    [Theory]
+    [InlineData("SUBSCRIBE {0}")]
+    [InlineData("UNSUBSCRIBE {0}")]
+    [InlineData("UNSUBSCRIBE")]
+    public async Task A_client_is_disconnected_if_there_is_no_memory_for_its_confirmations(string command)
+    {
+        var client = new FakeListener(_backend);
+        string channels = string.Join(' ', Names(0, 100));
+        await client.ExecuteAsync($"SUBSCRIBE {channels}");
+        client.MaxReplyBytes = channels.Length;
+
+        await client.ExecuteAsync(command.Replace("{0}", channels, StringComparison.Ordinal));
+
+        Assert.True(client.IsDisconnected);
+    }
+
     private static string Name(int number) => $"{number}".PadRight(1024, 'x');
 
     private static IEnumerable<string> Names(int first, int count) => Enumerable.Range(first, count).Select(Name);

@@ -40,12 +40,15 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         switch (name, arguments.Length > 1 ? Call.Option(arguments[1]) : "", arguments.Length)
         {
             case ("subscribe" or "psubscribe", _, _):
-                return FindError(arguments[1..], arePatterns)
+                string? error = FindError(arguments[1..], arePatterns)
                     ?? await backend.Messages.SubscribeAsync(mailbox, names, arePatterns, (one, count) => Confirm(name, one, count));
+                HoldConfirmations();
+                return error;
             case ("unsubscribe" or "punsubscribe", _, _):
                 List<(string? Name, int Count)> removed = backend.Messages.Unsubscribe(mailbox, names, arePatterns);
                 mailbox.MoveTo(replies, int.MaxValue); // after the last confirmation, a client of RESP2 would take a message for a reply
                 removed.ForEach(one => Confirm(name, one.Name, one.Count));
+                HoldConfirmations();
                 return null;
             case ("pubsub", "NUMSUB", <= 2 + MaxNames):
                 return FindError(arguments[2..], arePatterns: false) ?? await CountAsync(arguments[2..]);
@@ -86,6 +89,16 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         replies.Bulk(command);
         replies.Item(name);
         replies.Integer(count);
+    }
+
+    // Confirmations need memory as other pushes do.
+    // Otherwise each client that does not read could keep megabytes beyond the limit.
+    private void HoldConfirmations()
+    {
+        if (!mailbox.Client.TryHoldReplies(replies.Length))
+        {
+            mailbox.Close();
+        }
     }
 
     private string? Ok()
