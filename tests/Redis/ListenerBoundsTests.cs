@@ -73,6 +73,20 @@ public sealed class ListenerBoundsTests
         Assert.True(client.IsDisconnected);
     }
 
+    [Fact]
+    public void A_listener_that_keeps_one_of_many_names_does_not_keep_the_memory_of_the_others()
+    {
+        var listeners = new Listeners<object>(int.MaxValue);
+        string[] names = [.. Enumerable.Range(0, 10_000).Select(static i => $"{i}")];
+        Array.ForEach(names, name => listeners.TryAdd(this, name));
+
+        Array.ForEach(names[1..], name => listeners.Remove(this, name));
+
+        HashSet<string> kept = Assert.IsType<HashSet<string>>(listeners.NamesOf(this));
+        Assert.Equal("0", Assert.Single(kept));
+        Assert.InRange(kept.Capacity, 1, 16);
+    }
+
     private static string Name(int number) => $"{number}".PadRight(1024, 'x');
 
     private static IEnumerable<string> Names(int first, int count) => Enumerable.Range(first, count).Select(Name);

@@ -60,6 +60,22 @@ internal sealed class Listeners<T>(int maxBytes)
         (sets.GetValueOrDefault(key) ?? (sets[key] = [])).Add(value);
 
     private static bool Remove<TKey, TValue>(Dictionary<TKey, HashSet<TValue>> sets, TKey key, TValue value)
-        where TKey : notnull =>
-        sets.TryGetValue(key, out HashSet<TValue>? set) && set.Remove(value) && (set.Count > 0 || sets.Remove(key));
+        where TKey : notnull
+    {
+        if (!sets.TryGetValue(key, out HashSet<TValue>? set) || !set.Remove(value))
+        {
+            return false;
+        }
+
+        if (set.Count == 0)
+        {
+            sets.Remove(key);
+        }
+        else if (set.Count < set.Capacity / 4)
+        {
+            set.TrimExcess(); // otherwise each listener could keep megabytes that the limit does not count
+        }
+
+        return true;
+    }
 }
