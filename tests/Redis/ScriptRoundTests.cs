@@ -47,6 +47,28 @@ public sealed class ScriptRoundTests
         Assert.Equal(expected, await RunAsync(CommandOf("EXEC", "watched") with { Parts = [script], Versions = [LogPosition.Zero] }));
     }
 
+    [Fact]
+    public async Task A_transaction_reads_each_of_its_scripts_once()
+    {
+        string[] digests = [Store("return(1)"), Store("return(2)")];
+        Command[] parts = [.. Enumerable.Range(0, 100).Select(i => CommandOf($"EVALSHA {digests[i % 2]} 0 {i}"))];
+
+        Command resolved = await _cluster.Backend.Scripts.ResolveAsync(CommandOf("EXEC") with { Parts = parts }, _cluster.Backend.Time.GetTimestamp());
+
+        Assert.Equal(2, _cluster.Gets);
+        Assert.Equal(
+            Enumerable.Range(0, 100).Select(static i => $"EVAL return({1 + (i % 2)}) 0 {i}"),
+            resolved.Parts!.Select(static part => string.Join(' ', part.Arguments.Select(Encoding.Latin1.GetString))));
+
+        string Store(string script)
+        {
+            byte[] source = Encoding.Latin1.GetBytes(script);
+            string digest = ScriptStore.DigestOf(source), key = ScriptStore.Prefix + digest;
+            _cluster.Entries[key] = new Entry(key, source, null, new LogPosition(1, 1));
+            return digest;
+        }
+    }
+
     private static Command CommandOf(string text, params string[] keys) => new(Array.ConvertAll(text.Split(' '), Encoding.Latin1.GetBytes), keys);
 
     private async Task<string> RunAsync(Command command)

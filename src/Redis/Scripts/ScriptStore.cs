@@ -19,7 +19,7 @@ internal sealed class ScriptStore(Backend backend)
     /// <summary>Returns the script with a digest, or the error.</summary>
     public async ValueTask<(byte[]? Source, string? Error)> FindAsync(byte[] digest, long began)
     {
-        string name = Errors.Quote(digest).ToLowerInvariant();
+        string name = NameOf(digest);
         if (name.Length != 2 * SHA1.HashSizeInBytes || !name.All(char.IsAsciiHexDigit))
         {
             return (null, Errors.NoScript);
@@ -86,14 +86,19 @@ internal sealed class ScriptStore(Backend backend)
     }
 
     /// <summary>Returns a command or a transaction with EVAL in the place of EVALSHA, and stores the scripts of EVAL.</summary>
-    public async ValueTask<Command> ResolveAsync(Command command, long began)
+    public ValueTask<Command> ResolveAsync(Command command, long began) => ResolveAsync(command, began, found: []);
+
+    private static string NameOf(byte[] digest) => Errors.Quote(digest).ToLowerInvariant();
+
+    // Each digest is looked up once. Otherwise one transaction could read and hash a script 29,000 times.
+    private async ValueTask<Command> ResolveAsync(Command command, long began, Dictionary<string, (byte[]?, string?)> found)
     {
         if (command.Parts is { } parts)
         {
             var resolved = new List<Command>(parts.Length);
             foreach (Command part in parts)
             {
-                resolved.Add(await ResolveAsync(part, began));
+                resolved.Add(await ResolveAsync(part, began, found));
             }
 
             return command with { Parts = [.. resolved] };
@@ -106,7 +111,10 @@ internal sealed class ScriptStore(Backend backend)
                 _ = await AddAsync(command.Arguments[1], expires: true, began);
                 return command;
             case "evalsha":
-                (byte[]? source, string? error) = await FindAsync(command.Arguments[1], began);
+                string name = NameOf(command.Arguments[1]);
+                (byte[]? source, string? error) = found.TryGetValue(name, out (byte[]?, string?) known)
+                    ? known
+                    : found[name] = await FindAsync(command.Arguments[1], began);
                 return source is null
                     ? InternalCommands.Literal(RespWriter.ErrorOf(error!))
                     : command with { Arguments = ["EVAL"u8.ToArray(), source, .. command.Arguments.AsSpan(2)] };
