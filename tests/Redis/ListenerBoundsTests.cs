@@ -57,6 +57,21 @@ public sealed class ListenerBoundsTests
         Assert.Null(await next.ExecuteAsync($"CLIENT TRACKING ON BCAST PREFIX {Name(0)}"));
     }
 
+    [Fact]
+    public async Task A_command_that_is_refused_for_its_prefixes_does_not_redirect_the_invalidations()
+    {
+        FakeListener client = new(_backend), subscriber = new(_backend);
+        await subscriber.ExecuteAsync($"SUBSCRIBE {KeyTracker.Channel}");
+        foreach (string prefix in Names(0, NamesIn256KiB))
+        {
+            await client.ExecuteAsync($"CLIENT TRACKING ON BCAST PREFIX {prefix}");
+        }
+
+        string? error = await client.ExecuteAsync($"CLIENT TRACKING ON BCAST PREFIX {Name(NamesIn256KiB)} REDIRECT {subscriber.Commands.Mailbox.Id}");
+
+        Assert.Equal(("OOM this process tracks too many prefixes", 0), (error, client.Commands.Tracking!.Redirect));
+    }
+
     [Theory]
     [InlineData("SUBSCRIBE {0}")]
     [InlineData("UNSUBSCRIBE {0}")]

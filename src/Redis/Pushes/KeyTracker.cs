@@ -36,8 +36,8 @@ internal sealed partial class KeyTracker(Backend backend)
     private readonly Listeners<Tracking> _prefixes = new(1 << 18); // as clients know them; each change is compared with each
     private volatile Task? _started; // completes with the first poll; null while there is no loop; written under the lock
 
-    /// <summary>Begins to track for a connection. Returns the error, or null.</summary>
-    public async Task<string?> AddAsync(Tracking tracking, string[] prefixes)
+    /// <summary>Begins to track for a connection. Returns null, or the error if nothing has changed.</summary>
+    public async Task<string?> AddAsync(Tracking tracking, string[] prefixes, int redirect)
     {
         Task started;
         lock (_lock)
@@ -49,6 +49,7 @@ internal sealed partial class KeyTracker(Backend backend)
                 return "OOM this process tracks too many prefixes";
             }
 
+            tracking.Redirect = redirect;
             _all.Add(tracking);
             started = _started ??= Start();
         }

@@ -186,8 +186,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         if (error is null && Call.Option(arguments[2]) == "ON")
         {
             Tracking tracking = Tracking ?? new Tracking(mailbox, isBroadcast);
-            tracking.Redirect = (int)redirect;
-            error = await backend.Tracker.AddAsync(tracking, isBroadcast && prefixes.Count == 0 ? [""] : [.. prefixes]);
+            error = await backend.Tracker.AddAsync(tracking, isBroadcast && prefixes.Count == 0 ? [""] : [.. prefixes], (int)redirect);
             Tracking = error is null ? tracking : Tracking;
         }
         else if (error is null)
