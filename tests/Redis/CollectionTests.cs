@@ -1,3 +1,5 @@
+using System.Text;
+
 namespace Diststore.Redis.Tests;
 
 /// <summary>The format and the bounds of values that are no strings. <see cref="ComparisonTests"/> has what their commands reply.</summary>
@@ -54,6 +56,15 @@ public sealed class CollectionTests
             [":2", "[b a]", "[0 [a]]", "+zset", $"-{Errors.Malformed}"],
             await client.SendAsync("SADD s b a b", "SMEMBERS s", "SSCAN s 0 MATCH a", "TYPE z", "ZRANGE z 0 -1"));
     }
+
+    [Theory]
+    [InlineData("inf", double.PositiveInfinity)]
+    [InlineData("+INF", double.PositiveInfinity)]
+    [InlineData("-inf", double.NegativeInfinity)]
+    [InlineData("--inf", null)]
+    [InlineData("+-inf", null)]
+    public void An_infinite_score_has_at_most_one_sign(string text, double? expected) =>
+        Assert.Equal(expected, Numbers.ParseFloat(Encoding.ASCII.GetBytes(text)));
 
     [Theory]
     [InlineData("")]

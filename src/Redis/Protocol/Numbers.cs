@@ -50,7 +50,8 @@ internal static class Numbers
     /// <summary>Parses a number with a fraction, or an infinity. Returns null for another text.</summary>
     public static double? ParseFloat(ReadOnlySpan<byte> text) =>
         text.Length > MaxFloatBytes || text.ContainsAny(" \0"u8) ? null
-        : Ascii.EqualsIgnoreCase(text.TrimStart("+-"u8), "inf"u8) ? (text[0] == '-' ? double.NegativeInfinity : double.PositiveInfinity)
+        : Ascii.EqualsIgnoreCase(text is [(byte)'+' or (byte)'-', .. var rest] ? rest : text, "inf"u8)
+            ? (text[0] == '-' ? double.NegativeInfinity : double.PositiveInfinity)
         : double.TryParse(text, Float, CultureInfo.InvariantCulture, out double number) && !double.IsNaN(number) ? number
         : null;
 }
