@@ -72,6 +72,19 @@ public sealed class MessageHubTests : IAsyncLifetime
         Assert.Equal(MessageOutcome.Done, (await SendAsync(join)).Outcome);
     }
 
+    [Fact]
+    public async Task Beyond_4096_publishers_the_late_messages_of_the_newest_ones_are_still_refused()
+    {
+        MessageRequest[] requests = [.. Enumerable.Range(0, 4098).Select(static _ => new MessageRequest(MessageRequestKind.Publish, Guid.NewGuid(), 2))];
+        foreach (MessageRequest request in requests)
+        {
+            await SendAsync(request);
+        }
+
+        Assert.Equal(MessageOutcome.Refused, (await SendAsync(requests[^2] with { Number = 1 })).Outcome);
+        Assert.Equal(MessageOutcome.Done, (await SendAsync(requests[1] with { Number = 1 })).Outcome);
+    }
+
     private bool HasEndedElseAdvance(Task task)
     {
         _time.AdvanceSeconds(task.IsCompleted ? 0 : 1);

@@ -26,7 +26,7 @@ internal sealed class MessageHub(NodeContext context, Partition partition, Prima
     private static readonly MessageReply Done = new(MessageOutcome.Done);
 
     private readonly Dictionary<Guid, Link> _links = [];
-    private readonly Dictionary<Guid, long> _publishers = []; // the highest number of each, unless it is 0
+    private readonly OrderedDictionary<Guid, long> _publishers = []; // the highest number of each, unless it is 0; the oldest first
     private long _bytes;
 
     /// <summary>Closes all links if this node is not the primary. Another one may have passed messages on meanwhile.</summary>
@@ -105,8 +105,12 @@ internal sealed class MessageHub(NodeContext context, Partition partition, Prima
 
         if (request.Number > 0)
         {
-            _ = _publishers.Count >= MaxProcesses && _publishers.Remove(_publishers.Keys.First());
             _publishers[request.Id] = request.Number;
+        }
+
+        if (_publishers.Count > MaxProcesses)
+        {
+            _publishers.RemoveAt(0);
         }
 
         CloseSilentLinks();
