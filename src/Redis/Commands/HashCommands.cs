@@ -141,13 +141,14 @@ internal static class HashCommands
             return error;
         }
 
-        string[] names = [.. fields.Keys];
-        names = count >= 0 || names.Length == 0 ? [.. names.Shuffle().Take(int.CreateSaturating(count))] : Random.Shared.GetItems(names, (int)-count);
+        // Names are drawn with their values. Otherwise 10,000 look-ups of a long name would hash gigabytes.
+        KeyValuePair<string, string>[] drawn = [.. fields];
+        drawn = count >= 0 || drawn.Length == 0 ? [.. drawn.Shuffle().Take(int.CreateSaturating(count))] : Random.Shared.GetItems(drawn, (int)-count);
         return call.Count switch
         {
-            2 => call.ItemOrNull(names.FirstOrDefault()),
-            3 => call.Array(names),
-            _ => call.Array([.. names.SelectMany(name => new[] { name, fields[name] })], inPairs: call.Reply.Protocol == 3),
+            2 => call.ItemOrNull(drawn.FirstOrDefault().Key),
+            3 => call.Array([.. drawn.Select(static field => field.Key)]),
+            _ => call.Array([.. drawn.SelectMany(static field => new[] { field.Key, field.Value })], inPairs: call.Reply.Protocol == 3),
         };
     }
 
