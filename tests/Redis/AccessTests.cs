@@ -40,6 +40,16 @@ public sealed class AccessTests : IDisposable
     }
 
     [Fact]
+    public async Task A_script_cannot_choose_its_outcome_in_the_audit_log()
+    {
+        await using TestServer server = await StartAsync();
+        using Wire client = await server.ConnectAsync();
+
+        Assert.Equal(["+OK", "-NOPERM"], await CodesAsync(client, "AUTH s", "EVAL redis.call('set',KEYS[1],1)return{err='NOPERM'} 1 shop/a"));
+        Assert.Contains("token=shop address=127.0.0.1 method=REDIS route=EVAL key=shop/a outcome=ERR", server.Log.AllOf(Served));
+    }
+
+    [Fact]
     public async Task A_token_limits_channels_broadcasts_and_scripts_too()
     {
         await using TestServer server = await StartAsync();

@@ -237,6 +237,8 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         replies.Raw(reply);
         if (step.Command is { } command)
         {
+            // A script chooses its own error. Otherwise it could have its writes logged as refused, or log a value.
+            reply = step.Kind == CommandKind.Script && !HasFailed && reply is [(byte)'-', ..] ? "-ERR\r\n"u8 : reply;
             client.OnCommand(step.Info!, command.Parts is null ? command.Keys : [.. command.Parts.SelectMany(static part => part.Keys)], reply, isForwarded);
         }
     }
