@@ -69,6 +69,16 @@ public sealed class ScriptRoundTests
         }
     }
 
+    [Fact]
+    public async Task A_transaction_whose_time_is_over_reads_no_further_script()
+    {
+        long began = _cluster.Backend.Time.GetTimestamp() - Backend.MaxWait.Ticks;
+
+        (_, string? error) = await _cluster.Backend.Scripts.FindAsync(Encoding.Latin1.GetBytes(ScriptStore.DigestOf([])), began);
+
+        Assert.Equal(("LOADING", 0), (error?.Split(' ')[0], _cluster.Gets));
+    }
+
     private static Command CommandOf(string text, params string[] keys) => new(Array.ConvertAll(text.Split(' '), Encoding.Latin1.GetBytes), keys);
 
     private async Task<string> RunAsync(Command command)

@@ -20,6 +20,7 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     // No attempt begins later. A run that was never sent then ends in time to say that nothing was done.
     private static readonly TimeSpan LastAttempt = MaxWait - TimeSpan.FromMilliseconds(250);
 
+    private static readonly ReadResult LateRead = new(ReadOutcome.Unavailable, null, "", TooSlow);
     private static readonly byte[] NoFingerprint = new byte[32];
 
     private int _sessions; // interlocked
@@ -106,17 +107,19 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     /// <summary>Reads a key.</summary>
     public ValueTask<ReadResult> GetAsync(string key, bool isStrong, long? began = null)
     {
+        // Otherwise a transaction with thousands of scripts would start all its remaining reads at once.
+        if (began is { } timestamp && time.GetElapsedTime(timestamp) >= MaxWait)
+        {
+            return new(LateRead);
+        }
+
         ValueTask<ReadResult> read = store.GetAsync(key, OptionsOf(isStrong));
-        return read.IsCompletedSuccessfully
-            ? read
-            : WithinAsync(read, began ?? time.GetTimestamp(), new ReadResult(ReadOutcome.Unavailable, null, "", TooSlow));
+        return read.IsCompletedSuccessfully ? read : WithinAsync(read, began ?? time.GetTimestamp(), LateRead);
     }
 
     /// <summary>Reads the first of many keys, at least one. A strong read returns them from one state.</summary>
     public ValueTask<MultiGetResult> GetManyAsync(string[] keys, bool isStrong) => WithinAsync(
-        store.ReadManyAsync(new MultiGetRequest(keys, OptionsOf(isStrong))),
-        time.GetTimestamp(),
-        new MultiGetResult(new ReadResult(ReadOutcome.Unavailable, null, "", TooSlow), [], null));
+        store.ReadManyAsync(new MultiGetRequest(keys, OptionsOf(isStrong))), time.GetTimestamp(), new MultiGetResult(LateRead, [], null));
 
     /// <summary>Lists a page of keys for a command that <paramref name="began"/> at that timestamp.</summary>
     public ValueTask<ListResult> ListAsync(ListQuery query, long began) =>
