@@ -26,7 +26,7 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
     private string? _awaited; // the master that must reply before the registry restores a lost view
     private OlderStore? _older; // refused as the primary; may be outdated while there is one
     private long _seenEpoch; // of the newest view at the last update
-    private long _checkedEpoch; // of the newest view that the registry's last reply is about
+    private long _checkedEpoch; // a view up to this epoch existed when the registry last replied
     private string? _conflict; // the one that was logged last
     private int _outageRounds; // rounds in a row without a possible primary, up to RoundsBeforeOutage
 
@@ -129,7 +129,8 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
 
     private async Task CheckRegistryAsync()
     {
-        // A view that appears later may be the first one. If the registry had none before, it has not lost that.
+        // A view that appears during the call may be the first one, which the registry has not lost.
+        // But if the registry awaits a master, it has surely lost a view.
         long seenBefore = _seenEpoch;
         StorageReport? report = null;
         await context.CallRegistryAsync(async registry => (report = await registry.CheckStorageAsync()).View);

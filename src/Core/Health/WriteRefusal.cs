@@ -126,6 +126,6 @@ internal static class RefusalText
             $"{OfSilent(silent)}, and a majority has to; start {WhichOf(silent, seen.Voters.Count)}",
         RegistryState.ReadOnly => "the registry's storage accepts no writes",
         RegistryState.Silent => "the registry does not answer: its storage is down, or the node that ran it has failed",
-        _ => "wait if nodes are starting, or else see their logs",
+        _ => "the registry answers, so nodes may still be starting; if this lasts, see their logs",
     };
 }
