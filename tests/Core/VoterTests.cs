@@ -2,20 +2,22 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests;
 
-/// <summary>The only voter of a register. The simulation has several.</summary>
+/// <summary>Voters in given states. The simulation has the random faults.</summary>
 public sealed class VoterTests
 {
+    private static readonly Guid Register = Guid.NewGuid();
+
     [Fact]
     public async Task A_voter_that_cannot_write_its_state_does_not_vote_until_it_can()
     {
         ChangeOutcome outcome = await NodeScheduler.RunAsync(new NodeScheduler(usesCallers: false), static async () =>
         {
-            var disk = new Disk();
-            var voter = new Voter(new VoterContext("a", ["a"], disk, disk, TimeProvider.System, new Random(1), NullLogger.Instance), state: null);
+            var world = new World();
+            var voter = new Voter(new VoterContext("a", ["a"], world, world, TimeProvider.System, new Random(1), NullLogger.Instance), state: null);
             RegisterValue value = await voter.GetAsync();
-            disk.IsFull = true;
+            world.IsFull = true;
             await Assert.ThrowsAsync<RegisterUnavailableException>(() => voter.ChangeAsync(ChangeOf(value)));
-            disk.IsFull = false;
+            world.IsFull = false;
             return (await voter.ChangeAsync(ChangeOf(await voter.GetAsync()))).Outcome;
         });
         Assert.Equal(ChangeOutcome.Done, outcome);
@@ -29,17 +31,64 @@ public sealed class VoterTests
         Assert.NotEqual(ChangeOutcome.Done, outcome);
 
         static Voter VoterOf(int seed) =>
-            new(new VoterContext("a", ["a"], new Disk(), new Disk(), TimeProvider.System, new Random(seed), NullLogger.Instance), state: null);
+            new(new VoterContext("a", ["a"], new World(), new World(), TimeProvider.System, new Random(seed), NullLogger.Instance), state: null);
+    }
+
+    [Fact]
+    public Task A_restored_voter_does_not_vote_by_a_majority_of_former_voters() => NodeScheduler.RunAsync(new NodeScheduler(usesCallers: false), async () =>
+    {
+        VoterId[] all = [.. "abcde".Select(static name => new VoterId($"{name}", Guid.NewGuid()))];
+        var present = new VoterSet(3, all[..3], []);
+        var world = new World();
+        Voter restored = Start(world, all[0], new VoterSet(1, all, []));
+        Start(world, all[3], present);
+        Start(world, all[4], present);
+        Assert.False((await restored.ReadAcceptedAsync(all[0].Id)).IsGranted);
+
+        Start(world, all[1], present);
+        Assert.True((await restored.ReadAcceptedAsync(all[0].Id)).IsGranted);
+        return true;
+    });
+
+    [Fact]
+    public Task A_restored_voter_does_not_become_the_only_one_under_its_former_id() => NodeScheduler.RunAsync(new NodeScheduler(usesCallers: false), async () =>
+    {
+        VoterId a = new("a", Guid.NewGuid()), b = new("b", Guid.NewGuid());
+        var voters = new VoterSet(1, [a], []);
+        var world = new World();
+        Voter only = Start(world, a, voters, counts: new() { [b.Id] = 5 }), restored = Start(world, b, voters);
+
+        await Assert.ThrowsAsync<RegisterUnavailableException>(() => only.ChangeAsync(new VotersChange(Guid.NewGuid(), 1, [b])));
+        Assert.Equal(voters, (await only.GetAsync()).Voters);
+
+        b = b with { Id = (await restored.DescribeAsync(Guid.Empty)).Id };
+        await only.ChangeAsync(new VotersChange(Guid.NewGuid(), 1, [b]));
+        Assert.Equal([b], (await restored.GetAsync()).Voters.Members);
+        return true;
+    });
+
+    // Starts a voter that has written its state once, with a value of these voters.
+    private static Voter Start(World world, VoterId own, VoterSet voters, Dictionary<Guid, long>? counts = null)
+    {
+        var ballot = new Ballot(voters.Number, Guid.Empty);
+        var value = new RegisterValue(Register, voters, RegisterDocument.None, RegisterDocument.None);
+        return world.Voters[own.Address] = new Voter(
+            new VoterContext(own.Address, ["a"], world, world, TimeProvider.System, new Random(), NullLogger.Instance),
+            new VoterState(own.Id, Syncs: 1, ballot, ballot, value, new KnownVoters(ballot, voters), Register: Register, Counts: counts));
     }
 
     private static DocumentChange ChangeOf(RegisterValue value) => new(Guid.NewGuid(), DocumentKind.View, value.View.Tag, [1]);
 
-    private sealed class Disk : IVoterStorage, IVoterTransport
+    // The disks and the network.
+    private sealed class World : IVoterStorage, IVoterTransport
     {
         public bool IsFull { get; set; }
 
+        /// <summary>The voters that run, by address.</summary>
+        public Dictionary<string, Voter> Voters { get; } = [];
+
         public Task SaveAsync(VoterState state) => IsFull ? Task.FromException(new IOException("no space left")) : Task.CompletedTask;
 
-        public IVoter At(string address) => throw new NotSupportedException("there is no other voter");
+        public IVoter At(string address) => Voters.GetValueOrDefault(address) ?? throw new IOException($"{address} is down");
     }
 }

@@ -40,10 +40,6 @@ public sealed class RegisterTests(ITestOutputHelper output)
         Assert.True(runs.Sum(static run => run.RestoredDisks) > (to - from) / 10);
     }
 
-    /// <summary>In this run, a disk goes back to a time with five voters, and two of the former ones answer before the present ones.</summary>
-    [Fact]
-    public void A_restored_voter_does_not_vote_by_a_majority_of_former_voters() => new SimRegister(9912).Run(FaultDuration);
-
     /// <summary>
     /// Each node changes the membership twice, as a silo does: it inserts its row, then it becomes active. A change that comes too
     /// late is tried again after a pause, as Orleans does.

@@ -128,12 +128,6 @@ internal sealed class SimRegister
                 members.Add(new VoterId(one.Name, (await CallAsync(one, clock, static voter => voter.DescribeAsync(Guid.Empty))).Id));
             }
 
-            // A restored voter becomes another one when it finds that out. As the only voter, it would take the register with it.
-            if (next is [{ IsBack: true }])
-            {
-                return;
-            }
-
             var change = new VotersChange(RandomIds.Create(_pump.Random), read.Voters.Number, [.. members]);
             ChangeReply reply = await CallAsync(machine, clock, voter => voter.ChangeAsync(change));
             VoterChanges += reply.Outcome == ChangeOutcome.Done ? 1 : 0;

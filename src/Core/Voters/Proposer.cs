@@ -41,6 +41,10 @@ internal sealed class Proposer(VoterContext context, Voter own)
         return IsChosen(voters, replies) && replies[0].Value is { } value && value.Voters == voters && voters.Leaving.Length == 0 ? value : null;
     }
 
+    /// <summary>Returns whether a majority of these voters answers, and may vote.</summary>
+    public async Task<bool> IsMajorityVotingAsync(VoterSet voters) =>
+        HasMajority(voters, await AskAsync(voters, static (voter, id) => voter.ReadAcceptedAsync(id)));
+
     /// <summary>Changes the value and returns the chosen one.</summary>
     /// <param name="edit">
     /// Returns the next value, or the same one. It is called again if an attempt fails; then the value may have its change.

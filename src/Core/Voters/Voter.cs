@@ -111,7 +111,7 @@ public sealed partial class Voter : IVoter
         }
 
         VoterId[] next = [.. voters.Members.Select(voter => voter == place ? own : voter)];
-        ChangeReply reply = await ChangeAsync(new VotersChange(RandomIds.Create(_context.Random), voters.Number, next));
+        ChangeReply reply = await _queue.ChangeAsync(new VotersChange(RandomIds.Create(_context.Random), voters.Number, next));
         if (reply.Outcome == ChangeOutcome.Done)
         {
             LogReplaced(place, own);
@@ -189,7 +189,7 @@ public sealed partial class Voter : IVoter
     public Task<RegisterValue> GetAsync() => _queue.GetAsync();
 
     /// <inheritdoc/>
-    public Task<ChangeReply> ChangeAsync(RegisterChange change) => _queue.ChangeAsync(change);
+    public Task<ChangeReply> ChangeAsync(RegisterChange change) => change is VotersChange voters ? ChangeVotersAsync(voters) : _queue.ChangeAsync(change);
 
     /// <inheritdoc/>
     public Task<SignsOfLife> ReportAliveAsync(SignOfLife? own)
@@ -243,6 +243,12 @@ public sealed partial class Voter : IVoter
             _state = _state with { Counts = new Dictionary<Guid, long>(_counts) };
         }
     }
+
+    // A restored voter has its former id until it finds that out. If a majority needed that id, the register would be lost.
+    private async Task<ChangeReply> ChangeVotersAsync(VotersChange change) =>
+        await _proposer.IsMajorityVotingAsync(new VoterSet(change.Expected + 1, change.Members, []))
+            ? await _queue.ChangeAsync(change)
+            : throw new RegisterUnavailableException("no majority of the new voters can vote yet; see their logs, and try again");
 
     // Returns null if the voters are known, but no majority of them answers.
     private async Task<RegisterValue?> TryGetAsync()
