@@ -40,7 +40,7 @@ public sealed class AccessTests : IDisposable
     }
 
     [Fact]
-    public async Task A_script_cannot_choose_its_outcome_in_the_audit_log()
+    public async Task A_script_cannot_have_its_writes_logged_as_refused()
     {
         await using TestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync();

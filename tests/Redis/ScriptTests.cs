@@ -140,6 +140,16 @@ public sealed class ScriptTests
     }
 
     [Fact]
+    public async Task A_transaction_finds_a_missing_script_after_its_EVAL()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+        string byDigest = $"EVALSHA {ScriptStore.DigestOf("return(7)"u8.ToArray())} 0";
+
+        Assert.Equal($"[-{Errors.NoScript} :7 :7]", (await client.SendAsync("MULTI", byDigest, "EVAL return(7) 0", byDigest, "EXEC"))[^1]);
+    }
+
+    [Fact]
     public async Task Large_keys_fail_only_the_script_that_names_them()
     {
         await using TestServer server = await TestServer.StartAsync();

@@ -119,10 +119,11 @@ public sealed class TrackingTests
 
     private Task<TestServer> StartAsync() => TestServer.StartAsync(portTime: _time, store: node => new SlowStore(node)
     {
-        OnPoll = request =>
+        OnPoll = async request =>
         {
             _hasPosition = request.Since is not null;
-            return _isCutOff ? default : node.GetInvalidationsAsync(request);
+            GatewayInvalidationReply? reply = await node.GetInvalidationsAsync(request);
+            return _isCutOff ? null : reply;
         },
     });
 

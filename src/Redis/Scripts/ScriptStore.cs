@@ -109,6 +109,7 @@ internal sealed class ScriptStore(Backend backend)
             case "eval":
                 // The script runs even if it cannot be stored: a full store must not keep a lock. EVALSHA then tells the client.
                 _ = await AddAsync(command.Arguments[1], expires: true, began);
+                found.Remove(DigestOf(command.Arguments[1])); // it may have been missing
                 return command;
             case "evalsha":
                 string name = NameOf(command.Arguments[1]);
