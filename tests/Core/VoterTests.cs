@@ -73,7 +73,7 @@ public sealed class VoterTests
         var ballot = new Ballot(voters.Number, Guid.Empty);
         var value = new RegisterValue(Register, voters, RegisterDocument.None, RegisterDocument.None);
         return world.Voters[own.Address] = new Voter(
-            new VoterContext(own.Address, ["a"], world, world, TimeProvider.System, new Random(), NullLogger.Instance),
+            new VoterContext(own.Address, ["a"], world, world, new TestTime(), new Random(), NullLogger.Instance),
             new VoterState(own.Id, Syncs: 1, ballot, ballot, value, new KnownVoters(ballot, voters), Register: Register, Counts: counts));
     }
 

@@ -8,7 +8,7 @@ internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answe
 
     private readonly ConcurrencyLimiter _slots = new(MaxRunning, MaxWaiting, answerTimeout / 2, context.Time); // node scheduler only
 
-    /// <summary>Runs a request on the named node, or with null on this one. Any exception means that the outcome is unknown.</summary>
+    /// <summary>Runs a request on the named node, or with null on this one. A failure has an unknown outcome.</summary>
     public async Task<(CallOutcome Outcome, T? Result)> CallAsync<T>(string? node, Func<IPeer, Task<T>> request, CancellationToken cancellation)
     {
         if (node is null || node == context.Settings.Name)

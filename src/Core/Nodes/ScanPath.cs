@@ -1,6 +1,6 @@
 namespace Diststore.Core.Nodes;
 
-/// <summary>Forwards listings and reads of changes to the primary, and the start of a backup to a master. Node scheduler only.</summary>
+/// <summary>Forwards listings, reads of changes and the start of backups to a master. Node scheduler only.</summary>
 internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, ClusterObserver observer)
 {
     private string Name => context.Settings.Name;

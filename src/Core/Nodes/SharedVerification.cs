@@ -1,6 +1,6 @@
 namespace Diststore.Core.Nodes;
 
-/// <summary>Lets strong reads on any thread share the primary's verifications, with one task on the node's scheduler for each. Thread-safe.</summary>
+/// <summary>Lets concurrent strong reads share one verification and one task of the scheduler. Thread-safe.</summary>
 internal sealed class SharedVerification(NodeContext context, Partition partition)
 {
     private TaskCompletionSource<bool>? _nextVerification; // of the primary; has not begun. Interlocked

@@ -1,6 +1,6 @@
 namespace Diststore.Core.Nodes;
 
-/// <summary>Describes this node in replies to pings, and the cluster from the replies of all nodes. Node scheduler only.</summary>
+/// <summary>Answers pings, and describes the cluster from the replies of all nodes. Node scheduler only.</summary>
 internal sealed class StatusReporter(
     NodeContext context, Partition partition, CopyCache copies, ClusterObserver observer, RoleChanges roles, IDiskMonitor? disk)
 {
@@ -41,7 +41,7 @@ internal sealed class StatusReporter(
         return new ClusterStatus(masters is null ? [] : [masters], nodes, Name, observer.Now, warnings, voters, down);
     }
 
-    /// <summary>Pings a node. Answers for this one without a call, because a busy process would report itself as unreachable.</summary>
+    /// <summary>Pings a node, but calls this one directly. Otherwise a busy process would seem unreachable.</summary>
     public async Task<PingReply?> PingAsync(string member) => member == Name
         ? await HandlePingAsync(write: false)
         : await context.CallAsync(member, static peer => peer.PingAsync(write: false), context.Settings.ReplyTimeout);

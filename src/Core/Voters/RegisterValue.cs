@@ -71,7 +71,7 @@ public sealed record DocumentChange(Guid Tag, DocumentKind Kind, Guid Expected, 
 /// <summary>Replaces the voters.</summary>
 /// <param name="Tag">The tag of this change.</param>
 /// <param name="Expected">The number of the set of voters to replace.</param>
-/// <param name="Members">The new voters. The change begins only if a majority of them can vote.</param>
+/// <param name="Members">The new voters. The change begins only if a majority of them answers with these ids.</param>
 public sealed record VotersChange(Guid Tag, long Expected, VoterId[] Members) : RegisterChange(Tag)
 {
     internal override RegisterValue? Apply(RegisterValue value) =>

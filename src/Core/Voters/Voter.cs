@@ -244,11 +244,12 @@ public sealed partial class Voter : IVoter
         }
     }
 
-    // A restored voter has its former id until it finds that out. If a majority needed that id, the register would be lost.
+    // A restored voter has its former id until it finds that out. A register that needs that id would be lost.
     private async Task<ChangeReply> ChangeVotersAsync(VotersChange change) =>
         await _proposer.IsMajorityVotingAsync(new VoterSet(change.Expected + 1, change.Members, []))
             ? await _queue.ChangeAsync(change)
-            : throw new RegisterUnavailableException("no majority of the new voters can vote yet; see their logs, and try again");
+            : throw new RegisterUnavailableException(
+                $"no majority of {string.Join(", ", change.Members.Select(static voter => voter.Address))} can vote now; start them, and try again");
 
     // Returns null if the voters are known, but no majority of them answers.
     private async Task<RegisterValue?> TryGetAsync()
