@@ -169,6 +169,11 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
                 isRefused = exception.HttpRequestError is not (HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError);
                 throw;
             }
+            catch (SocketException exception)
+            {
+                // HttpClient does not wrap it if the connection is reset just after it was accepted.
+                throw new HttpRequestException(HttpRequestError.ConnectionError, exception.Message, exception);
+            }
             catch (OperationCanceledException exception)
             {
                 throw new TimeoutException($"{address} does not answer", exception);

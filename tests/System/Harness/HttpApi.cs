@@ -56,7 +56,7 @@ internal sealed class HttpApi : IDisposable
             request.Headers.IfMatch.ParseAdd(ifMatch);
         }
 
-        using HttpResponseMessage response = await _client.SendAsync(request);
+        using HttpResponseMessage response = await SendAsync(request, HttpCompletionOption.ResponseContentRead);
         byte[] body = await response.Content.ReadAsByteArrayAsync();
         string? node = response.Headers.TryGetValues("Diststore-Node", out IEnumerable<string>? values) ? values.First() : null;
         return new Answer((int)response.StatusCode, body, response.Headers.ETag?.ToString(), node, response.Content.Headers.ContentType?.ToString());
@@ -66,7 +66,7 @@ internal sealed class HttpApi : IDisposable
     public async Task<HttpResponseMessage> OpenAsync(HttpMethod method, string target)
     {
         using HttpRequestMessage request = Request(method, target, null);
-        return await _client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
+        return await SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
     }
 
     /// <summary>Sends a GET request.</summary>
@@ -164,6 +164,19 @@ internal sealed class HttpApi : IDisposable
 
     /// <inheritdoc/>
     public void Dispose() => _client.Dispose();
+
+    // HttpClient does not wrap this exception if a node is killed just after its system has accepted the connection.
+    private async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, HttpCompletionOption completion)
+    {
+        try
+        {
+            return await _client.SendAsync(request, completion);
+        }
+        catch (SocketException exception)
+        {
+            throw new HttpRequestException(HttpRequestError.ConnectionError, exception.Message, exception);
+        }
+    }
 
     // Otherwise .NET would normalize the path.
     private HttpRequestMessage Request(HttpMethod method, string target, HttpContent? content)
