@@ -67,6 +67,21 @@ public sealed class VoterTests
         return true;
     });
 
+    [Theory]
+    [InlineData(2, true)] // a change that it has not accepted yet
+    [InlineData(3, false)]
+    public Task The_only_voter_knows_that_it_was_restored_if_the_voters_have_changed_without_it(int number, bool keepsId) =>
+        NodeScheduler.RunAsync(new NodeScheduler(usesCallers: false), async () =>
+        {
+            VoterId a = new("a", Guid.NewGuid()), b = new("b", Guid.NewGuid());
+            var world = new World();
+            Start(world, a, new VoterSet(number, [a], keepsId ? [b] : []));
+            Voter former = Start(world, b, new VoterSet(1, [b], []));
+
+            Assert.Equal(keepsId, (await former.ReadAcceptedAsync(b.Id)).IsGranted);
+            return true;
+        });
+
     // Starts a voter that has written its state once, with a value of these voters.
     private static Voter Start(World world, VoterId own, VoterSet voters, Dictionary<Guid, long>? counts = null)
     {

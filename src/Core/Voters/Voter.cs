@@ -282,7 +282,11 @@ public sealed partial class Voter : IVoter
             return true; // an operator has begun a new register meanwhile
         }
 
-        if (found.Any(info => info.Syncs > _state.Syncs))
+        // The others drop the count of a voter that has left. But no change gets past its first step
+        // without the only voter.
+        VoterSet? newest = _proposer.FindNewest(found)?.Voters;
+        bool hasForgottenChange = own?.Voters.Members is [var only] && only.Id == Id && newest!.Number > own.Voters.Number + 1;
+        if (hasForgottenChange || found.Any(info => info.Syncs > _state.Syncs))
         {
             LogCopied(Id);
             BecomeAnother(_state.Known, _state.Generation);
@@ -290,7 +294,6 @@ public sealed partial class Voter : IVoter
 
         // The voters that it knows may have been replaced, and then know nothing of its later promises. They count only while they are leaving.
         var there = found.Select(static info => info.Id).Append(Id).ToHashSet();
-        VoterSet? newest = _proposer.FindNewest(found)?.Voters;
         _mayVote |= own is null || newest!.HasMajority(there) || (own.Voters.HasMajority(there) && own.Voters.Members.SequenceEqual(newest.Leaving));
         return _mayVote;
     }
