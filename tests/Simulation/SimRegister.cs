@@ -265,9 +265,10 @@ internal sealed class SimRegister
             {
                 if (!_isHealed)
                 {
-                    bool isKnown = other.Knows(copy);
+                    // Another disk may have been restored meanwhile. Two would be a majority.
+                    bool mayRestore = other.Knows(copy) && CanLoseDisk(restored);
                     Array.ForEach(_machines, static machine => machine.Kill());
-                    if (isKnown)
+                    if (mayRestore)
                     {
                         RestoredDisks++;
                         restored.RollBack(copy);
