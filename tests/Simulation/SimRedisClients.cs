@@ -163,6 +163,8 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
 
         public string Prefix => "";
 
+        public CancellationToken Gone => CancellationToken.None;
+
         public bool TryAuthenticate(string name, string token) => true;
 
         public void LogOut()

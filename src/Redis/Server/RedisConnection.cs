@@ -45,6 +45,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     public string Prefix => _principal?.Prefix ?? "";
 
+    public CancellationToken Gone => _connection.ConnectionClosed;
+
     private PipeReader Input => _connection.Transport.Input;
 
     /// <summary>Serves the client until it has gone, or the host stops. Commands that have arrived are executed even then.</summary>

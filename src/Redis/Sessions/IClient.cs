@@ -22,6 +22,9 @@ internal interface IClient
     /// <summary>The prefix of the stored keys that it may use; empty for all.</summary>
     string Prefix { get; }
 
+    /// <summary>Cancelled when the client has closed the connection.</summary>
+    CancellationToken Gone { get; }
+
     /// <summary>Uses a token from now on. Returns false, and changes nothing, if it is not valid or has another name.</summary>
     bool TryAuthenticate(string name, string token);
 
