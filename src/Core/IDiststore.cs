@@ -11,8 +11,8 @@ public interface IDiststore
     ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellation = default);
 
     /// <summary>
-    /// Does all writes of a transaction or none. Returns when every in-sync master has them. If it is cancelled before the
-    /// transaction was sent to the primary, nothing is done.
+    /// Does all writes of a transaction or none. Returns when every in-sync master has them. After a cancellation,
+    /// the primary drops the transaction unless it has evaluated it. The result still tells the outcome.
     /// </summary>
     ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellation = default);
 
@@ -148,18 +148,27 @@ public enum WriteOutcome
 
     /// <summary>Only between nodes: the node is not the primary of that epoch. Nothing was done, and the sender tries another one.</summary>
     NotPrimary = 14,
+
+    /// <summary>
+    /// The primary has no record of the request, and may have lost one since <see cref="IdempotencyToken.Position"/>.
+    /// This attempt did nothing, and no attempt with that position will do anything from now on.
+    /// </summary>
+    Outdated = 15,
 }
 
 /// <summary>The result of a write.</summary>
 /// <param name="Outcome">The outcome.</param>
 /// <param name="Version">The version that the write created, if it is acknowledged.</param>
 /// <param name="Node">The node that answered the caller.</param>
-/// <param name="Detail">A text for the caller, if the write is not acknowledged.</param>
+/// <param name="Detail">
+/// The reason, if the write is not acknowledged. It does not repeat the outcome, which a sender of several attempts changes.
+/// </param>
 /// <param name="History">The history of the version.</param>
 /// <param name="Results">The outcome of each operation, if <paramref name="Version"/> does not say it all.</param>
 /// <param name="Failed">The indexes of the transaction's conditions that do not hold.</param>
 /// <param name="IsReplay">Whether this is the stored outcome of an earlier request with the same key.</param>
 /// <param name="Run">The result of a run of commands, if it is acknowledged.</param>
+/// <param name="Committed">The position for the next idempotency tokens, if the primary has evaluated the write.</param>
 [GenerateSerializer, Immutable, Alias("diststore.writeresult")]
 public readonly record struct WriteResult(
     [property: Id(0)] WriteOutcome Outcome,
@@ -170,7 +179,8 @@ public readonly record struct WriteResult(
     [property: Id(5)] OperationResult[]? Results = null,
     [property: Id(6)] int[]? Failed = null,
     [property: Id(7)] bool IsReplay = false,
-    [property: Id(8)] RunResult? Run = null)
+    [property: Id(8)] RunResult? Run = null,
+    [property: Id(9)] CommittedPosition? Committed = null)
 {
     /// <summary>Whether the write is acknowledged.</summary>
     public bool IsAcknowledged => Outcome is WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done;

@@ -300,7 +300,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             }
         }
 
-        return otherwise(WriteOutcome.Unavailable, "", _nodes.NotReadyBecause ?? "no node could be reached, so nothing was done");
+        return otherwise(WriteOutcome.Unavailable, "", _nodes.NotReadyBecause ?? "no node could be reached");
     }
 
     private async ValueTask<WriteResult> WriteLocalAsync(string? node, Func<INodeGrain, Task<WriteResult>> write)

@@ -130,8 +130,13 @@ public sealed class IdempotencyTests : IAsyncLifetime
 
         protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
         {
-            Requests++;
             HttpResponseMessage answer = await base.SendAsync(request, cancellationToken);
+            if (request.Headers.TryGetValues("Idempotency-Position", out IEnumerable<string>? position) && position.Contains("none"))
+            {
+                return answer; // it only fetches a position
+            }
+
+            Requests++;
             if (!Loses)
             {
                 return answer;

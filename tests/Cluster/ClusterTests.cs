@@ -69,6 +69,7 @@ public sealed class ClusterTests
                 InternalKeys.IdempotencyRecord(SHA256.HashData(Encoding.UTF8.GetBytes(node.Name))), new byte[32], TimeSpan.FromSeconds(30));
             INodeGrain grain = nodes.Client.GetGrain<INodeGrain>(node.Name); // gateways make the same call
             Transaction write = Transaction.Of(new Write(node.Name, [1]), token);
+            write = write.WithPosition((await grain.WriteAsync(write)).Committed);
             Assert.Equal((WriteOutcome.Created, false), await grain.WriteAsync(write) is var first ? (first.Outcome, first.IsReplay) : default);
             Assert.Equal((WriteOutcome.Created, true), await grain.WriteAsync(write) is var again ? (again.Outcome, again.IsReplay) : default);
         }

@@ -211,14 +211,56 @@ public sealed class BatchBuilderTests
     }
 
     [Fact]
-    public void Expired_records_and_requests_without_writes_are_not_replayed()
+    public void After_its_record_has_expired_a_request_is_done_again_only_with_a_later_position()
     {
         Transaction request = Transaction.Of(Add("n", 5), Token(1));
         Evaluate(request);
         _limits = new WriteLimits(IsFull: false, new(IsFull: false, ExpiredThrough: 12), default);
-        WriteEvaluation again = Evaluate(request).Evaluation;
-        Assert.Equal((WriteOutcome.Replaced, 10L, false), (again.Status, again.Results![0].Number, again.IsReplay));
 
+        Refused(WriteOutcome.Outdated, request);
+        Refused(WriteOutcome.Outdated, request.WithPosition(new(Guid.Empty, 11)));
+        WriteEvaluation again = Evaluate(request.WithPosition(new(Guid.Empty, 12))).Evaluation;
+        Assert.Equal((WriteOutcome.Replaced, 10L, false), (again.Status, again.Results![0].Number, again.IsReplay));
+    }
+
+    [Fact]
+    public void A_request_of_another_history_or_without_a_position_is_outdated_unless_it_has_a_record()
+    {
+        Transaction request = Transaction.Of(Add("n", 5), Token(1));
+        Transaction foreign = request.WithPosition(new(Guid.NewGuid(), Before.Sequence));
+        Refused(WriteOutcome.Outdated, foreign);
+        Refused(WriteOutcome.Outdated, request.WithPosition(null));
+
+        Evaluate(request);
+        Assert.True(Evaluate(foreign).Evaluation.IsReplay);
+    }
+
+    [Fact]
+    public void A_refused_repeat_is_recorded_so_that_its_first_attempt_cannot_succeed_later()
+    {
+        KeyCondition[] conditions = [new("n", Condition.Absent), new("k", Condition.Exists)];
+        var first = new Transaction([Add("n", 5)], conditions, IdempotencyToken: Token(1));
+        Assert.Equal(WriteOutcome.ConditionFailed, Evaluate(first with { IsRepeat = true }).Evaluation.Status);
+        Hold("k", "1");
+
+        WriteEvaluation late = Refused(WriteOutcome.ConditionFailed, first);
+
+        Assert.True(late.IsReplay);
+        Assert.Equal([1], late.Failed!);
+    }
+
+    [Fact]
+    public void At_the_limit_of_records_a_repeat_is_not_refused_for_its_condition()
+    {
+        _limits = new WriteLimits(IsFull: false, new(IsFull: true, ExpiredThrough: 0), default);
+        Transaction first = Transaction.Of(new Write("k", [1], Condition: Condition.Exists), Token(1));
+
+        Refused(WriteOutcome.Busy, first with { IsRepeat = true });
+    }
+
+    [Fact]
+    public void A_first_attempt_without_writes_is_not_replayed()
+    {
         Transaction refused = Transaction.Of(new Write("k", [1], Condition: Condition.Exists), Token(2));
         Assert.Equal(WriteOutcome.ConditionFailed, Evaluate(refused).Evaluation.Status);
         Hold("k", "1");
@@ -251,7 +293,8 @@ public sealed class BatchBuilderTests
         Assert.Equal(WriteOutcome.IdempotencyKeyReused, Evaluate(other).Evaluation.Status);
 
         _limits = new WriteLimits(IsFull: false, default, new(IsFull: false, ExpiredThrough: 12));
-        Assert.Equal(10, Evaluate(request).Evaluation.Results![0].Number);
+        Refused(WriteOutcome.Outdated, request);
+        Assert.Equal(WriteOutcome.Replaced, Evaluate(Transaction.Of(Add("n", 5), Token(2))).Evaluation.Status);
     }
 
     [Fact]
@@ -345,7 +388,7 @@ public sealed class BatchBuilderTests
     {
         byte[] hash = new byte[32];
         hash[0] = (byte)number;
-        return new IdempotencyToken(InternalKeys.IdempotencyRecord(hash), hash);
+        return new IdempotencyToken(InternalKeys.IdempotencyRecord(hash), hash, Position: new(Guid.Empty, Before.Sequence));
     }
 
     private static IdempotencyToken ShortToken(int number) => Token(number) with { Lifetime = TimeSpan.FromSeconds(30) };

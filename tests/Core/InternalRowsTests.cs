@@ -108,7 +108,7 @@ public sealed class InternalRowsTests : IAsyncLifetime
     private async Task PutAsync(string key)
     {
         var token = new IdempotencyToken(Memory(key), SHA256.HashData(Encoding.UTF8.GetBytes(key)));
-        Assert.Equal(WriteOutcome.Created, (await Running.WriteAsync(Transaction.Of(new Write(key, [1]), token))).Outcome);
+        Assert.Equal(WriteOutcome.Created, (await Running.WriteWithPositionAsync(Transaction.Of(new Write(key, [1]), token))).Outcome);
     }
 
     private sealed class Listening : ITransport

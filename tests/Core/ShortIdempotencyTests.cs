@@ -114,7 +114,7 @@ public sealed class ShortIdempotencyTests : IAsyncLifetime
         }
     }
 
-    private ValueTask<WriteResult> WriteAsync(IdempotencyToken? token) => _node.WriteAsync(Transaction.Of(new Write("k", [1]), token));
+    private Task<WriteResult> WriteAsync(IdempotencyToken? token) => _node.WriteWithPositionAsync(Transaction.Of(new Write("k", [1]), token));
 
     private IdempotencyToken Token()
     {

@@ -165,7 +165,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
             }
         }
 
-        pending.AnswerAsEvaluated(null);
+        pending.AnswerAsEvaluated(null, new CommittedPosition(Guid.Empty, _sequence));
         return WritePath.ToResult(await pending.Reply, Name);
     }
 

@@ -26,6 +26,42 @@ public sealed class IdempotencyTests : IAsyncLifetime
         Assert.Equal((first.Status, "true", first.Body), (second.Status, second.Header("Idempotency-Replayed"), second.Body));
     }
 
+    [Fact]
+    public async Task The_position_of_a_client_is_passed_on_unchanged()
+    {
+        const string Key = "Idempotency-Key: once\r\n";
+        Answer first = await _server.SendAsync("POST", "/v1/kv/n?add=1", Key + "Idempotency-Position: none\r\n");
+        Answer foreign = await _server.SendAsync("POST", "/v1/kv/n?add=1", Key + $"Idempotency-Position: {Guid.NewGuid():N}-7\r\n");
+        Assert.Equal((409, 409), (first.Status, foreign.Status));
+        Assert.Contains("outdated-position", first.Body, StringComparison.Ordinal);
+
+        string position = first.Header("Idempotency-Position")!;
+        Answer done = await _server.SendAsync("POST", "/v1/kv/n?add=1", Key + $"Idempotency-Position: {position}\r\nIdempotency-Repeat: true\r\n");
+
+        Assert.Equal((200, "1"), (done.Status, done.Body));
+        Assert.Equal(position, _server.Store.AskedTransaction!.IdempotencyToken!.Position!.ToString());
+        Assert.True(_server.Store.AskedTransaction.IsRepeat);
+        Assert.NotNull(CommittedPosition.Parse(done.Header("Idempotency-Position")));
+    }
+
+    [Theory]
+    [InlineData("Idempotency-Position: 3-17")]
+    [InlineData("Idempotency-Position: 00000000000000000000000000000000--1")]
+    [InlineData("Idempotency-Position: none\r\nIdempotency-Position: none")]
+    [InlineData("Idempotency-Repeat: yes")]
+    public async Task An_invalid_position_is_refused(string header) =>
+        Assert.Equal(400, (await _server.SendAsync("DELETE", "/v1/kv/k", $"Idempotency-Key: once\r\n{header}\r\n")).Status);
+
+    [Fact]
+    public async Task Without_the_header_a_client_never_gets_outdated_position()
+    {
+        _server.Store.Write = new WriteResult(WriteOutcome.Outdated, default, "a", Committed: new(Guid.NewGuid(), 1));
+
+        Answer answer = await _server.SendAsync("DELETE", "/v1/kv/k", "Idempotency-Key: once\r\n");
+
+        Assert.Contains("nothing-done", answer.Body, StringComparison.Ordinal);
+    }
+
     [Theory]
     [InlineData("PATCH", "/v1/kv/k?ttl=60", "/v1/kv/k?ttl=none")]
     [InlineData("PATCH", "/v1/kv/k?ttl=60", "/v1/kv/k?ttl=60.0000001")]

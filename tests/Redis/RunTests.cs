@@ -49,6 +49,84 @@ public sealed class RunTests
         Assert.Empty(await server.KeysAsync());
     }
 
+    [Fact]
+    public async Task An_attempt_that_arrives_after_its_record_has_expired_does_nothing()
+    {
+        var attempts = new List<Transaction>();
+        await using TestServer server = await StartAsync(
+            (node, run) =>
+            {
+                attempts.Add(run);
+                return node.WriteAsync(run).AsTask();
+            },
+            forgetsAtOnce: true);
+        using Wire client = await server.ConnectAsync();
+        Assert.Equal(["+OK", ":1"], await client.SendAsync("SET k old", "INCR n"));
+        Transaction late = attempts[0];
+        await server.Node.PurgeIdempotencyRecordsAsync();
+        Assert.Equal("+OK", await client.AskAsync("SET k new")); // its position is outdated too, and renewed
+
+        Assert.Equal(WriteOutcome.Outdated, (await server.Node.WriteAsync(late)).Outcome);
+
+        Assert.Equal(["new", "1"], await client.SendAsync("GET k", "GET n"));
+    }
+
+    [Fact]
+    public async Task A_run_that_is_outdated_after_a_lost_answer_stays_unknown_and_is_settled()
+    {
+        int attempts = 0;
+        await using TestServer server = await StartAsync(
+            async (node, run) =>
+            {
+                WriteResult result = await node.WriteAsync(run);
+                await node.PurgeIdempotencyRecordsAsync();
+                return ++attempts == 1 ? new WriteResult(WriteOutcome.Unknown, default, "") : result;
+            },
+            forgetsAtOnce: true);
+        using Wire client = await server.ConnectAsync();
+
+        Assert.StartsWith("-UNKNOWN", await client.AskAsync("INCR n"), StringComparison.Ordinal);
+        Assert.Equal(2, attempts);
+        Assert.Equal(":2", await client.AskAsync("INCR n"));
+    }
+
+    [Fact, Trait("Category", "long")]
+    public async Task An_outdated_token_settles_an_unknown_outcome()
+    {
+        Transaction? late = null;
+        await using TestServer server = await StartAsync(
+            (node, run) => (late ??= run) == run ? new TaskCompletionSource<WriteResult>().Task : node.WriteAsync(run).AsTask(),
+            forgetsAtOnce: true);
+        using Wire client = await server.ConnectAsync(), other = await server.ConnectAsync();
+        Assert.StartsWith("-UNKNOWN", await client.AskAsync("SET a old"), StringComparison.Ordinal);
+        Assert.Equal("+OK", await other.AskAsync("SET b 1"));
+        await server.Node.PurgeIdempotencyRecordsAsync();
+
+        Assert.Equal("+OK", await client.AskAsync("SET a new"));
+
+        Assert.Equal(WriteOutcome.Outdated, (await server.Node.WriteAsync(late!)).Outcome);
+    }
+
+    [Fact, Trait("Category", "long")]
+    public async Task An_unknown_outcome_never_says_that_nothing_was_done()
+    {
+        await using TestServer server = await StartAsync(static async (node, run) =>
+        {
+            if (!run.IsRepeat)
+            {
+                return new WriteResult(WriteOutcome.Unknown, default, "");
+            }
+
+            return await node.WriteAsync(run, new CancellationToken(canceled: true)); // as without a primary
+        });
+        using Wire client = await server.ConnectAsync();
+
+        string reply = await client.AskAsync("INCR n");
+
+        Assert.StartsWith("-UNKNOWN", reply, StringComparison.Ordinal);
+        Assert.DoesNotContain("nothing was done", reply, StringComparison.Ordinal);
+    }
+
     [Fact, Trait("Category", "long")]
     public async Task A_write_with_an_unknown_outcome_cannot_overwrite_the_next_one()
     {
@@ -129,6 +207,12 @@ public sealed class RunTests
         Assert.Equal("+OK", await client.AskAsync("SET more 1"));
     }
 
-    private static Task<TestServer> StartAsync(Func<Node, Transaction, Task<WriteResult>> write) =>
-        TestServer.StartAsync(store: node => new SlowStore(node) { OnWrite = run => write(node, run) });
+    // The node itself answers a run without a position. That only fetches one.
+    private static Task<TestServer> StartAsync(Func<Node, Transaction, Task<WriteResult>> write, bool forgetsAtOnce = false) =>
+        TestServer.StartAsync(
+            settings: usual => forgetsAtOnce ? usual with { ShortIdempotencyRetention = TimeSpan.Zero } : usual,
+            store: node => new SlowStore(node)
+            {
+                OnWrite = run => run.IdempotencyToken is { Position: null } ? node.WriteAsync(run).AsTask() : write(node, run),
+            });
 }

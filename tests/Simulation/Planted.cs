@@ -72,6 +72,7 @@ internal static class Planted
             "LossNotCompared" or "LossComparedLate" => () => new SimCluster(seed).RunRollingBackDisks(rounds: 3),
             "ScrubTrustsUnverified" => () => new SimCluster(seed).RunCorruptingDisks(both: true),
             "ScrubKeepsWrongStore" => () => new SimCluster(seed).RunCorruptingDisks(both: false),
+            "LateAttemptDoneAgain" => () => new SimCluster(seed).RunLongPauses(TimeSpan.FromSeconds(20)),
             "RepairAlwaysComplete" => () => new SimCluster(seed).RunDamagingSameKeys(),
             "RepairTakesAnyVersion" => () => new SimCluster(seed).RunDamagingDisks(),
             _ when name.StartsWith("Commands", StringComparison.Ordinal) => () => new SimCluster(seed).RunCommands(TimeSpan.FromSeconds(20)),

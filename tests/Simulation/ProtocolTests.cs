@@ -133,6 +133,20 @@ public sealed class ProtocolTests
         Assert.True(clients is { Runs: > 50, Transactions: { Done: > 20, Prevented: > 0 } }, $"seed {seed}: {clients.Runs} runs, {clients.Transactions}");
     });
 
+    [Theory]
+    [MemberData(nameof(SeedRanges))]
+    public void No_transfer_is_done_again_after_a_long_pause(int from, int to)
+    {
+        int lateAttempts = 0;
+        Parallel.For(from, to, seed =>
+        {
+            var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1 });
+            cluster.RunLongPauses(FaultDuration);
+            Interlocked.Add(ref lateAttempts, cluster.Bank.LateAttempts);
+        });
+        Assert.True(to - from < SeedsForMeans || lateAttempts > 0, "no attempt came after its record had expired");
+    }
+
     // A disk that is rolled back loses local-only entries too, so there are none.
     [Theory]
     [MemberData(nameof(SeedRanges))]

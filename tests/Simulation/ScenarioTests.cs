@@ -58,7 +58,8 @@ public sealed class ScenarioTests
         (SimNode writer, SimNode primary) = (NonMaster(), _cluster.Masters[0]);
         TimeSpan replacedAt = default;
         _cluster.Storage.ViewStored += _ => replacedAt = replacedAt == default ? _cluster.Elapsed : replacedAt;
-        IdempotencyToken? token = hasToken ? new(InternalKeys.IdempotencyRecord(new byte[32]), new byte[32]) : null;
+        CommittedPosition position = new(_cluster.Storage.View!.History, primary.Disk.State.Applied.Sequence);
+        IdempotencyToken? token = hasToken ? new(InternalKeys.IdempotencyRecord(new byte[32]), new byte[32], Position: position) : null;
         primary.Scheduler.Pause();
 
         WriteResult result = Call(writer, node => node.WriteAsync(Transaction.Of(new Write("key", [2, 0, 0, 0]), token)));

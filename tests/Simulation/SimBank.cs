@@ -37,11 +37,18 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(1.5);
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
 
+    private readonly List<Task<WriteResult>> _givenUp = []; // attempts with a position
     private int _tokens;
 
     private static TimeSpan ShortLifetime => TimeSpan.FromSeconds(3);
 
     public bool IsStopped { get; set; }
+
+    /// <summary>Whether clients also call paused nodes. Such an attempt goes on when the node resumes.</summary>
+    public bool CallsPausedNodes { get; set; }
+
+    /// <summary>Attempts that the primary refused as outdated after their client had given them up.</summary>
+    public int LateAttempts => _givenUp.Count(static attempt => attempt is { IsCompletedSuccessfully: true, Result.Outcome: WriteOutcome.Outdated });
 
     /// <summary>Transfers that were acknowledged.</summary>
     public int Transfers { get; private set; }
@@ -121,7 +128,20 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
                 return;
             }
 
-            mayHaveTakenEffect |= result is null or { Outcome: WriteOutcome.Unknown };
+            CommittedPosition? position = transaction.IdempotencyToken!.Position;
+            if (result is { Outcome: WriteOutcome.Outdated, Committed: { } current })
+            {
+                pump.Require(position?.History != current.History, $"a transfer in {bank} was forgotten within its lifetime");
+                if (mayHaveTakenEffect)
+                {
+                    break;
+                }
+
+                transaction = transaction.WithPosition(current);
+                continue;
+            }
+
+            mayHaveTakenEffect |= position is not null && result is (null or { Outcome: WriteOutcome.Unknown });
             bool canRetry = result is null or { Outcome: WriteOutcome.Unknown or WriteOutcome.Unavailable or WriteOutcome.Busy };
             pump.Require(canRetry, $"a transfer in {bank} ended with {result?.Outcome}");
             isRetry = true;
@@ -145,13 +165,23 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
     // Returns null after a timeout.
     private async Task<WriteResult?> SendAsync(Transaction transaction, SimClock clock)
     {
-        if (nodes.Where(static node => node.IsResponsive).ToList() is not { Count: > 0 } candidates)
+        if (nodes.Where(node => CallsPausedNodes ? node.IsUp : node.IsResponsive).ToList() is not { Count: > 0 } candidates)
         {
             return new WriteResult(WriteOutcome.Unavailable, default, "");
         }
 
         Task<WriteResult> request = pump.Pick(candidates).Node!.WriteAsync(transaction).AsTask();
         await Task.WhenAny(request, Task.Delay(Timeout, clock));
-        return request.IsCompleted ? await request : null;
+        if (request.IsCompleted)
+        {
+            return await request;
+        }
+
+        if (transaction.IdempotencyToken!.Position is not null)
+        {
+            _givenUp.Add(request);
+        }
+
+        return null;
     }
 }

@@ -232,6 +232,26 @@ internal sealed partial class SimCluster
         Run(faultDuration, clients: 1, localClients: 0, gatewayClients: 0, bankClients: 0);
     }
 
+    /// <summary>
+    /// Runs transfers under random faults. Two nodes are also paused for longer than idempotency records live, and
+    /// clients go on calling them.
+    /// </summary>
+    public void RunLongPauses(TimeSpan faultDuration)
+    {
+        Bank.CallsPausedNodes = true;
+        for (int i = 0; i < 2; i++)
+        {
+            _pump.Schedule(TimeSpan.FromMilliseconds(_pump.Random.Next(1000, 6000)), () =>
+            {
+                SimScheduler paused = _pump.Pick(Nodes).Scheduler;
+                paused.Pause();
+                _pump.Schedule(1.5 * SimBank.Retention, paused.Resume);
+            });
+        }
+
+        Run(faultDuration, clients: 1, localClients: 0, gatewayClients: 0, bankClients: 2 * BankClientCount);
+    }
+
     /// <summary>Repeatedly sets the wall clock of a random node one hour ahead.</summary>
     public void JumpClocks(TimeSpan every) => _pump.Schedule(every, () =>
     {

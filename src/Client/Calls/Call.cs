@@ -42,6 +42,9 @@ internal sealed record Call(string Operation, HttpMethod Method, string Target, 
     /// </summary>
     public bool HasShortLivedKey { get; init; }
 
+    /// <summary>The position of a write that the client may repeat. <see cref="CallRunner"/> sets it.</summary>
+    public CallPosition? Position { get; init; }
+
     public TimeSpan? Timeout { get; init; }
 
     /// <summary>The keys that the call can change. Near caches drop their copies.</summary>

@@ -38,6 +38,7 @@ internal sealed partial class CallRunner : IDisposable
     private readonly Backoff _backoff;
     private readonly ClientInstruments _instruments;
     private readonly ILogger _logger;
+    private readonly RecentPosition _position;
     private ImmutableArray<NearCache> _nearCaches = [];
     private volatile bool _isDisposed;
 
@@ -49,6 +50,7 @@ internal sealed partial class CallRunner : IDisposable
         _backoff = new Backoff(options.FirstRetryDelay, options.MaxRetryDelay, options.RandomSource);
         _instruments = instruments;
         _logger = logger;
+        _position = new RecentPosition(options.TimeProvider);
     }
 
     public TimeProvider Time => _options.TimeProvider;
@@ -76,6 +78,7 @@ internal sealed partial class CallRunner : IDisposable
     {
         TimeSpan timeout = call.Timeout ?? _options.Timeout;
         DiststoreClientOptions.CheckTimeout(timeout);
+        call = WithPosition(call);
         ClientInstruments.Operation operation = _instruments.Start(call.Operation);
         int address = _endpoints.Next();
         try
@@ -99,8 +102,12 @@ internal sealed partial class CallRunner : IDisposable
                     return result.Value;
                 }
 
-                mayBeApplied |= call.RetryCondition != RetryCondition.Always
-                    && failure.Kind is (FailureKind.Unknown or FailureKind.InvalidResponse or FailureKind.ResponseTooLarge);
+                if (call.RetryCondition != RetryCondition.Always && failure.MayBeApplied)
+                {
+                    mayBeApplied = true;
+                    call.Position?.OnUnknown();
+                }
+
                 bool isOutweighed = failure.Kind == FailureKind.NotSent && lastReason?.Failure.Status is not null; // a server has said why
                 lastReason = failure.IsLate || isOutweighed ? lastReason : (failure, _endpoints[current]);
                 address = IsTransient(failure.Kind) ? _endpoints.MoveOn(current) : current;
@@ -166,24 +173,33 @@ internal sealed partial class CallRunner : IDisposable
         SendTrackingContent? body = null;
         try
         {
-            using HttpRequestMessage request = await CreateRequestAsync(call, token, address, linked.Token).ConfigureAwait(false);
-            (isSent, body) = (true, request.Content as SendTrackingContent);
-            HttpResponseMessage message = await _http.SendAsync(request, linked.Token).ConfigureAwait(false);
-            if (bodyTime > TimeSpan.Zero && limit + bodyTime - Time.GetElapsedTime(began) is { Ticks: > 0 } left)
+            // A write whose position was outdated is sent once more, within the same attempt.
+            for (bool mayRenew = true; ; mayRenew = false)
             {
-                deadline.CancelAfter(left);
-            }
+                using HttpRequestMessage request = await CreateRequestAsync(call, token, address, linked.Token).ConfigureAwait(false);
+                (isSent, body) = (true, request.Content as SendTrackingContent);
+                HttpResponseMessage message = await _http.SendAsync(request, linked.Token).ConfigureAwait(false);
+                var response = new ServerResponse(message, _options.MaxResponseBytes);
+                try
+                {
+                    Problem? problem = response.Status >= 400 ? await response.ReadProblemAsync(linked.Token).ConfigureAwait(false) : null;
+                    if (call.Position?.TryRenew(response, problem) == true && mayRenew)
+                    {
+                        continue;
+                    }
 
-            var response = new ServerResponse(message, _options.MaxResponseBytes);
-            try
-            {
-                Problem? problem = response.Status >= 400 ? await response.ReadProblemAsync(linked.Token).ConfigureAwait(false) : null;
-                ParsedResponse<T> result = await parse(response, problem, linked.Token).ConfigureAwait(false);
-                return new Attempt<T>(result, result.IsResult ? null : Failure.Of(response, problem), response.Status);
-            }
-            finally
-            {
-                response.Release();
+                    if (bodyTime > TimeSpan.Zero && limit + bodyTime - Time.GetElapsedTime(began) is { Ticks: > 0 } left)
+                    {
+                        deadline.CancelAfter(left);
+                    }
+
+                    ParsedResponse<T> result = await parse(response, problem, linked.Token).ConfigureAwait(false);
+                    return new Attempt<T>(result, result.IsResult ? null : Failure.Of(response, problem), response.Status);
+                }
+                finally
+                {
+                    response.Release();
+                }
             }
         }
         catch (Exception e) when (e is not (DiststoreException or ArgumentException))
@@ -206,6 +222,10 @@ internal sealed partial class CallRunner : IDisposable
 
     // Indicates whether another address may succeed.
     public static bool IsTransient(FailureKind kind) => kind is FailureKind.NotSent or FailureKind.NothingDone or FailureKind.Unknown;
+
+    // A body that can be sent only once cannot be sent again with a new position. The server then sets the position.
+    private Call WithPosition(Call call) =>
+        call.IdempotencyKey is null || call.HasSingleUseBody ? call : call with { Position = new CallPosition(_position) };
 
     // An early end helps only if the call can then go to another address.
     private TimeSpan GetAttemptTime(Call call, TimeSpan timeout) =>
@@ -268,6 +288,7 @@ internal sealed partial class CallRunner : IDisposable
             request.Headers.TryAddWithoutValidation("Idempotency-Key", IdempotencyKeys.Quote(key));
         }
 
+        call.Position?.AddTo(request);
         if (call.HasShortLivedKey)
         {
             double seconds = Math.Ceiling((call.Timeout ?? _options.Timeout).TotalSeconds);

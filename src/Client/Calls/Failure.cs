@@ -46,6 +46,9 @@ internal sealed record Failure(FailureKind Kind, string Text)
 
     public TimeSpan? RetryAfter { get; init; }
 
+    /// <summary>Indicates whether a write that failed in this way may have been applied.</summary>
+    public bool MayBeApplied => Kind is FailureKind.Unknown or FailureKind.InvalidResponse or FailureKind.ResponseTooLarge;
+
     /// <summary>A value of low cardinality for the <c>error.type</c> tag.</summary>
     public string ErrorType => Problem ?? Status?.ToString(provider: null) ?? Cause?.GetType().FullName ?? "lost";
 

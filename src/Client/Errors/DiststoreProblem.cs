@@ -51,6 +51,9 @@ public static class DiststoreProblem
     /// <summary>The idempotency key belongs to another request.</summary>
     public const string IdempotencyKeyReused = "key-reused";
 
+    /// <summary>The cluster may have forgotten an earlier attempt of the write. This attempt was not applied.</summary>
+    public const string OutdatedPosition = "outdated-position";
+
     /// <summary>The masters, or the local-only entries of a node, have reached their quota.</summary>
     public const string OverQuota = "over-quota";
 

@@ -11,7 +11,7 @@ namespace Diststore.Core.Concurrency;
 public sealed class WriteForwardingLimiter(TimeSpan timeout, TimeProvider time, TaskCreationOptions options = TaskCreationOptions.None)
 {
     /// <summary>The message for a rejected write.</summary>
-    public const string RejectionMessage = "too many writes are in progress; nothing was done";
+    public const string RejectionMessage = "too many writes are in progress";
 
     /// <summary>The maximum bytes of short writes in progress.</summary>
     public const long MaxShortBytes = 4L << 20;

@@ -10,7 +10,9 @@ namespace Diststore.Core.Entries;
 /// <param name="IdempotencyToken">Identifies the request, so that it is done only once if it is sent again.</param>
 /// <param name="MaxBytes">The maximum bytes of all resulting values, including unchanged ones, and of those in conditions.</param>
 /// <param name="Commands">A run of commands instead of operations, see <see cref="OfRun"/>.</param>
-/// <param name="IsRepeat">Whether an earlier attempt of this run may still be on its way. The outcome is then recorded even without a change.</param>
+/// <param name="IsRepeat">
+/// Whether an earlier attempt may still be on its way. The outcome is then recorded even without a change.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.transaction")]
 public sealed record Transaction(
     [property: Id(0)] Write[] Operations,
@@ -48,6 +50,10 @@ public sealed record Transaction(
     /// <param name="maxValueBytes">The maximum length of each value.</param>
     public static Transaction OfRun(Command[] commands, IdempotencyToken? token, int maxValueBytes) =>
         new([], NeverHolds, IsSingleKey: false, token, maxValueBytes, commands);
+
+    /// <summary>Returns this transaction with another <see cref="IdempotencyToken.Position"/>.</summary>
+    public Transaction WithPosition(CommittedPosition? position) =>
+        this with { IdempotencyToken = IdempotencyToken! with { Position = position } };
 }
 
 /// <summary>A condition for a key that a transaction does not have to write.</summary>
@@ -65,9 +71,16 @@ public sealed record KeyCondition([property: Id(0)] string Key, [property: Id(1)
 /// <param name="Key">The internal key of its idempotency record, see <see cref="InternalKeys"/>.</param>
 /// <param name="Fingerprint">The SHA-256 of the request, to detect a key that is used for another one.</param>
 /// <param name="Lifetime">How long the client may repeat the request, if it said so.</param>
+/// <param name="Position">
+/// A committed position from before the first attempt. The record of the request can only lie after it. Only the
+/// process that made the token sets it. Without it the request is always <see cref="WriteOutcome.Outdated"/>.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.idempotencytoken")]
 public sealed record IdempotencyToken(
-    [property: Id(0)] string Key, [property: Id(1)] byte[] Fingerprint, [property: Id(2)] TimeSpan? Lifetime = null)
+    [property: Id(0)] string Key,
+    [property: Id(1)] byte[] Fingerprint,
+    [property: Id(2)] TimeSpan? Lifetime = null,
+    [property: Id(3)] CommittedPosition? Position = null)
 {
     /// <summary>The longest <see cref="Lifetime"/> of a short-lived record. It is the default timeout of the .NET client.</summary>
     public static TimeSpan MaxShortLifetime { get; } = TimeSpan.FromSeconds(30);

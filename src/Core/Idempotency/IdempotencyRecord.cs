@@ -18,13 +18,14 @@ internal static class IdempotencyRecord
     private const int HeaderBytes = 1 + 1 + PositionBytes + 2; // without the fingerprint
     private const int ResultBytes = 1 + PositionBytes + 1 + 8;
 
-    /// <summary>Encodes the record of a request that has written.</summary>
+    /// <summary>Encodes the record of a request. The indexes of failed conditions come last, one byte each.</summary>
     public static byte[] Of(WriteEvaluation evaluation, byte[] fingerprint, bool isShort)
     {
         OperationResult[] results = evaluation.Results ?? [];
+        int[] failed = evaluation.Failed ?? [];
         byte version = isShort ? ShortFormatVersion : FormatVersion;
         ReadOnlySpan<byte> storedFingerprint = fingerprint.AsSpan(0, FingerprintBytesOf(version));
-        byte[] record = new byte[HeaderBytes + storedFingerprint.Length + (results.Length * ResultBytes)];
+        byte[] record = new byte[HeaderBytes + storedFingerprint.Length + (results.Length * ResultBytes) + failed.Length];
         Span<byte> rest = record;
         Put(ref rest, version);
         storedFingerprint.CopyTo(rest);
@@ -40,6 +41,11 @@ internal static class IdempotencyRecord
             Put(ref rest, result.Number is null ? (byte)0 : (byte)1);
             BinaryPrimitives.WriteInt64LittleEndian(rest, result.Number ?? 0);
             rest = rest[8..];
+        }
+
+        foreach (int index in failed)
+        {
+            Put(ref rest, (byte)index);
         }
 
         return record;
@@ -75,7 +81,14 @@ internal static class IdempotencyRecord
             rest = rest[8..];
         }
 
-        return new WriteEvaluation(status, version, Results: results, IsReplay: true);
+        var replay = new WriteEvaluation(status, version, Results: results, IsReplay: true);
+        if (replay.IsAcknowledged)
+        {
+            return replay;
+        }
+
+        int[] failed = Array.ConvertAll(rest.ToArray(), static index => (int)index);
+        return replay with { Failed = failed, Detail = "the primary has refused an earlier attempt of this request" };
     }
 
     /// <summary>

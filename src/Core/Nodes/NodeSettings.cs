@@ -32,8 +32,7 @@ public sealed record NodeSettings
 
     /// <summary>
     /// How long short-lived idempotency records are kept. This is 15 seconds more than the longest
-    /// <see cref="IdempotencyToken.Lifetime"/>: a request that the client has given up can be on its way through a gateway
-    /// and a node for that long.
+    /// <see cref="IdempotencyToken.Lifetime"/>: the position in a token can be that much older than its first attempt.
     /// </summary>
     internal TimeSpan ShortIdempotencyRetention { get; init; } = IdempotencyToken.MaxShortLifetime + TimeSpan.FromSeconds(15);
 

@@ -43,10 +43,15 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
             last = null; // this node ends
         }
 
-        last = last is null or { Status: WriteOutcome.Unavailable or WriteOutcome.Busy } ? unknown ?? last : last;
+        // These refusals say nothing about an earlier attempt.
+        if (last is null or { Status: WriteOutcome.Unavailable or WriteOutcome.Busy or WriteOutcome.Outdated })
+        {
+            last = unknown ?? last;
+        }
+
         return last is not null
             ? await OnReplyAsync(transaction, last, sentAt)
-            : new WriteResult(WriteOutcome.Unavailable, default, Name, $"nothing was done: {observer.Now.NoAnswerReason}");
+            : new WriteResult(WriteOutcome.Unavailable, default, Name, observer.Now.NoAnswerReason);
 
         async Task<PrimaryAttempt<WriteReply>> TryOnceAsync(MasterView view)
         {
@@ -67,7 +72,8 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
             if (reply.Status == WriteOutcome.Unknown && transaction.IdempotencyToken is not null
                 && reply.View?.History == view.History && reply.View.Primary != view.Primary)
             {
-                unknown = reply;
+                // No primary accepts a token without a position.
+                unknown = transaction.IdempotencyToken.Position is null ? null : reply;
                 return PrimaryAttempt<WriteReply>.Failed(reply.View);
             }
 
@@ -147,5 +153,15 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
 
     /// <summary>Converts the primary's reply to the result for the user.</summary>
     public static WriteResult ToResult(WriteReply reply, string node) =>
-        new(reply.Status, reply.Version, node, reply.Detail, reply.View?.History ?? Guid.Empty, reply.Results, reply.Failed, reply.IsReplay, reply.Run);
+        new(
+            reply.Status,
+            reply.Version,
+            node,
+            reply.Detail,
+            reply.View?.History ?? Guid.Empty,
+            reply.Results,
+            reply.Failed,
+            reply.IsReplay,
+            reply.Run,
+            reply.Committed);
 }

@@ -22,6 +22,9 @@ internal sealed class BatchBuilder(
     /// <summary>Whether commands have filled the batch. The size of their results is not known before they are evaluated.</summary>
     public bool IsFull => _commandBytes >= Command.MaxBytes;
 
+    /// <summary>The history of the log.</summary>
+    public Guid History { get; init; }
+
     private LogPosition Last => _entries.Count > 0 ? _entries[^1].Version : before;
 
     /// <summary>Returns the batch, or <see langword="null"/> if no request wrote anything.</summary>
@@ -45,6 +48,11 @@ internal sealed class BatchBuilder(
                 : new WriteEvaluation(WriteOutcome.IdempotencyKeyReused);
         }
 
+        if (request.IdempotencyToken is { } unrecorded && MayHaveLostRecord(unrecorded))
+        {
+            return new WriteEvaluation(WriteOutcome.Outdated);
+        }
+
         // Write tombstones for expired keys now. A later primary with a slower clock would otherwise see them as live.
         foreach (string key in waiting.Keys)
         {
@@ -54,9 +62,37 @@ internal sealed class BatchBuilder(
             }
         }
 
-        return request.Commands is null ? Refusal(request) ?? Write(request, waiting.RecordKey)
-            : evaluator is null ? new WriteEvaluation(WriteOutcome.ConditionFailed, Failed: [0])
+        if (request.Commands is null)
+        {
+            return WriteOrRefuse(request, waiting.RecordKey);
+        }
+
+        return evaluator is null ? new WriteEvaluation(WriteOutcome.ConditionFailed, Failed: [0])
             : RecordRefusal(request) ?? Run(request, waiting.RecordKey);
+    }
+
+    // A paused process can deliver a request at any later time. Without this check it would be done a second time.
+    private bool MayHaveLostRecord(IdempotencyToken token) =>
+        token.Position is not { } position
+        || position.History != History
+        || position.Sequence < limits.Of(token).ExpiredThrough;
+
+    // A repeat is recorded even if it changes nothing. Otherwise its first attempt could arrive later, and succeed.
+    private WriteEvaluation WriteOrRefuse(Transaction request, string? recordKey)
+    {
+        WriteEvaluation evaluation = Refusal(request) ?? Write(request);
+        if (request.IdempotencyToken is not { } token || !(evaluation.Wrote || request.IsRepeat))
+        {
+            return evaluation;
+        }
+
+        if (RecordRefusal(request) is { } full)
+        {
+            return full; // only a refused repeat gets here
+        }
+
+        Add(recordKey!, IdempotencyRecord.Of(evaluation, token.Fingerprint, token.IsShortLived), null, null);
+        return evaluation with { Wrote = true };
     }
 
     // Evaluates the first command, and further ones until the batch is full. Each key gets one entry, however often it has changed.
@@ -174,7 +210,7 @@ internal sealed class BatchBuilder(
         _ => null,
     };
 
-    private WriteEvaluation Write(Transaction request, string? recordKey)
+    private WriteEvaluation Write(Transaction request)
     {
         int first = _entries.Count;
         var results = new OperationResult[request.Operations.Length];
@@ -185,15 +221,9 @@ internal sealed class BatchBuilder(
 
         bool wrote = _entries.Count > first;
         LogPosition last = wrote || !request.IsSingleKey ? Last : default;
-        WriteEvaluation evaluation = request.IsSingleKey
+        return request.IsSingleKey
             ? new WriteEvaluation(results[0].Outcome, last, wrote, results[0].Number is null ? null : results)
             : new WriteEvaluation(WriteOutcome.Done, last, wrote, results);
-        if (wrote && request.IdempotencyToken is { } token)
-        {
-            Add(recordKey!, IdempotencyRecord.Of(evaluation, token.Fingerprint, token.IsShortLived), null, null);
-        }
-
-        return evaluation;
     }
 
     private OperationResult Apply(Write operation)

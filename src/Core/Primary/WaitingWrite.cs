@@ -64,7 +64,7 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
     }
 
     /// <summary>Replies with the evaluated outcome, unless a reply was sent.</summary>
-    public void AnswerAsEvaluated(MasterView? view)
+    public void AnswerAsEvaluated(MasterView? view, CommittedPosition committed)
     {
         WriteEvaluation evaluation = Evaluation!;
         Answer(new WriteReply(
@@ -75,7 +75,8 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
             evaluation.Results,
             evaluation.Failed,
             evaluation.IsReplay,
-            evaluation.Run));
+            evaluation.Run,
+            committed));
     }
 
     /// <summary>

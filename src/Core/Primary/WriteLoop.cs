@@ -135,7 +135,11 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
             return;
         }
 
-        var builder = new BatchBuilder(states, primary.Log.Last, primary.View.Epoch, context.Time.GetUtcNow(), Limits, context.Settings.Commands);
+        var builder = new BatchBuilder(
+            states, primary.Log.Last, primary.View.Epoch, context.Time.GetUtcNow(), Limits, context.Settings.Commands)
+        {
+            History = primary.View.History,
+        };
         int taken = 0;
         for (; taken < fitting && !builder.IsFull; taken++)
         {
@@ -233,7 +237,8 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         }
         else
         {
-            writes.ForEach(write => write.AnswerAsEvaluated(primary.View));
+            var committed = new CommittedPosition(primary.View.History, context.Store.State.Applied.Sequence);
+            writes.ForEach(write => write.AnswerAsEvaluated(primary.View, committed));
         }
     }
 

@@ -15,6 +15,7 @@ public sealed record WriteRequest([property: Id(0)] long Epoch, [property: Id(1)
 /// <param name="Failed">The indexes of a transaction's conditions that do not hold.</param>
 /// <param name="IsReplay">Whether this is the stored outcome of an earlier request.</param>
 /// <param name="Run">The result of a run of commands.</param>
+/// <param name="Committed">The primary's committed position, if it has evaluated the write.</param>
 [GenerateSerializer, Immutable, Alias("diststore.writereply")]
 public sealed record WriteReply(
     [property: Id(0)] WriteOutcome Status,
@@ -24,7 +25,8 @@ public sealed record WriteReply(
     [property: Id(4)] OperationResult[]? Results = null,
     [property: Id(5)] int[]? Failed = null,
     [property: Id(6)] bool IsReplay = false,
-    [property: Id(7)] RunResult? Run = null);
+    [property: Id(7)] RunResult? Run = null,
+    [property: Id(8)] CommittedPosition? Committed = null);
 
 /// <summary>Asks the primary of an epoch to delete the next keys with a prefix, after a key if one is given.</summary>
 [GenerateSerializer, Immutable, Alias("diststore.prefixdeleterequest")]

@@ -6,7 +6,7 @@ using Microsoft.AspNetCore.Http.Features;
 namespace Diststore.Http.Endpoints;
 
 /// <summary><c>PUT</c>, <c>DELETE</c>, <c>PATCH</c> and <c>POST /v1/kv/{key}</c>: writes of one key.</summary>
-internal sealed class KeyWriteRoutes(IDiststore diststore, DiststoreHttpOptions options, MemoryLimiter memory)
+internal sealed class KeyWriteRoutes(IdempotentWriter writer, DiststoreHttpOptions options, MemoryLimiter memory)
 {
     public Task InvokeAsync(HttpContext context, RequestTarget target)
     {
@@ -84,8 +84,8 @@ internal sealed class KeyWriteRoutes(IDiststore diststore, DiststoreHttpOptions 
     private async Task WriteAsync(HttpContext context, Write write, string? idempotencyKey)
     {
         IdempotencyToken? token = IdempotencyKeys.CreateToken(context.Request, idempotencyKey, write);
-        WriteResult result = await diststore.WriteAsync(
-            Transaction.Of(write, token) with { MaxBytes = options.MaxValueBytes }, context.RequestAborted);
+        WriteResult result = await writer.WriteAsync(
+            context, Transaction.Of(write, token) with { MaxBytes = options.MaxValueBytes });
         await ResponseWriter.WriteAsync(context, result, null, static (context, result) =>
         {
             if (result.Results is [{ Number: { } number }])

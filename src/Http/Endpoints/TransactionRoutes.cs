@@ -5,7 +5,7 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.Http.Endpoints;
 
 /// <summary><c>POST /v1/transaction</c>: applies several operations atomically if all conditions hold.</summary>
-internal sealed class TransactionRoutes(IDiststore diststore, DiststoreHttpOptions options, MemoryLimiter memory)
+internal sealed class TransactionRoutes(IdempotentWriter writer, DiststoreHttpOptions options, MemoryLimiter memory)
 {
     public Task InvokeAsync(HttpContext context, RequestTarget target) =>
         target.TryGetNoParameters(out string? problem) && IdempotencyKeys.TryRead(context.Request.Headers, out string? idempotencyKey, out problem)
@@ -39,7 +39,7 @@ internal sealed class TransactionRoutes(IDiststore diststore, DiststoreHttpOptio
             IdempotencyToken = IdempotencyKeys.CreateToken(context.Request, idempotencyKey, body!),
             MaxBytes = options.MaxValueBytes,
         };
-        WriteResult result = await diststore.WriteAsync(transaction, context.RequestAborted);
+        WriteResult result = await writer.WriteAsync(context, transaction);
         Write[] operations = transaction.Operations;
         await (result.Outcome == WriteOutcome.ConditionFailed
             ? Problems.WriteAsync(context, ApiProblem.ConditionsFailed(result.Node, result.Failed ?? []))

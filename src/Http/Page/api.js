@@ -83,20 +83,29 @@ export async function getJson(path, options) {
 
 /**
  * Sends a write until a node has done it or refused it. The idempotency key makes repeating safe: the write is done
- * once, however often it is sent.
+ * once, however often it is sent. The first attempt has no position, so it only fetches one.
  */
 export async function write(path, options) {
-  const headers = { ...options.headers, 'Idempotency-Key': randomKey() };
+  const headers = { ...options.headers, 'Idempotency-Key': randomKey(), 'Idempotency-Position': 'none' };
   const end = Date.now() + repeatMs;
   let unknown = null;
   for (;;) {
     try {
       return await send(path, { ...options, headers });
     } catch (error) {
-      if (![0, 503].includes(error.status)) throw error;
-      if (error.type === 'outcome-unknown') unknown = error;
-      if (Date.now() > end) throw unknown ?? error;
-      await new Promise(resolve => setTimeout(resolve, 300));
+      const isOutdated = error.type === 'outdated-position';
+      if (!isOutdated && ![0, 503].includes(error.status)) throw error;
+      if (error.type === 'outcome-unknown' && headers['Idempotency-Position'] !== 'none') {
+        unknown = error;
+        headers['Idempotency-Repeat'] = 'true';
+      }
+
+      if (Date.now() > end || (isOutdated && unknown)) throw unknown ?? error;
+      if (isOutdated) {
+        headers['Idempotency-Position'] = error.position;
+      } else {
+        await new Promise(resolve => setTimeout(resolve, 300));
+      }
     }
   }
 }
@@ -135,7 +144,9 @@ async function request(url, options, timeout, signal) {
 
 async function problemOf(response) {
   const problem = await response.json().catch(() => ({}));
-  return new ApiError(response.status, (problem.type ?? '').split(':').at(-1), problem.detail ?? `status ${response.status}`);
+  const error = new ApiError(response.status, (problem.type ?? '').split(':').at(-1), problem.detail ?? `status ${response.status}`);
+  error.position = response.headers.get('Idempotency-Position');
+  return error;
 }
 
 // crypto.randomUUID is missing on pages that came by plain HTTP.

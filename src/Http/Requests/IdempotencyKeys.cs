@@ -12,17 +12,19 @@ namespace Diststore.Http.Requests;
 /// <summary>
 /// Parses <c>Idempotency-Key</c> (draft-ietf-httpapi-idempotency-key-header). A repeated write with the same key is not
 /// done again and gets the first response. The key is a string (RFC 9651, section 3.3.3), or a token if the client
-/// omits the quotes. <c>Idempotency-Lifetime</c> says how long the client may repeat the write.
+/// omits the quotes. <c>Idempotency-Lifetime</c> says how long the client may repeat the write, and
+/// <c>Idempotency-Position</c> has its <see cref="IdempotencyToken.Position"/>.
 /// </summary>
 internal static class IdempotencyKeys
 {
     private const int MaxCharacters = 255;
     private const int MaxLifetimeSeconds = 300;
+    private const string NoPosition = "none";
 
     private static readonly SearchValues<char> TokenCharacters =
         SearchValues.Create("!#$%&'*+-.^_`|~:/0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz");
 
-    /// <summary>Parses the key, and checks its lifetime. The key is null if the request has none.</summary>
+    /// <summary>Parses the key, and checks the headers that go with it. The key is null if the request has none.</summary>
     public static bool TryRead(IHeaderDictionary headers, out string? key, [NotNullWhen(false)] out string? problem)
     {
         key = null;
@@ -33,13 +35,13 @@ internal static class IdempotencyKeys
         }
 
         key = values.Count == 1 && values[0]?.Trim(' ', '\t') is { } text ? Unquote(text) : null;
-        problem = key?.Length is not (>= 1 and <= MaxCharacters)
-                ? $"{KnownHeaders.IdempotencyKey} must be one string of 1 to {MaxCharacters} visible characters in double quotes, like \"8e03-40d5\""
-            : headers.ContainsKey(KnownHeaders.IdempotencyLifetime) && ReadLifetime(headers) is null
-                ? $"{KnownHeaders.IdempotencyLifetime} must be a whole number of seconds from 1 to {MaxLifetimeSeconds}"
-            : null;
+        problem = FindProblem(headers, key);
         return problem is null;
     }
+
+    /// <summary>Returns the client's position; null if it has none, or the header is invalid.</summary>
+    public static CommittedPosition? ReadPosition(IHeaderDictionary headers) =>
+        CommittedPosition.Parse(headers[KnownHeaders.IdempotencyPosition].ToString());
 
     /// <summary>
     /// Returns the token for a write of one key, or null if the request has no idempotency key. Its fingerprint covers
@@ -71,6 +73,34 @@ internal static class IdempotencyKeys
         Append(hash, request.HttpContext.Features.Get<TokenPrincipal>() is { } principal ? principal.Id : []);
         Append(hash, Encoding.UTF8.GetBytes(key));
         return new IdempotencyToken(InternalKeys.IdempotencyRecord(hash.GetHashAndReset()), fingerprint, ReadLifetime(request.Headers));
+    }
+
+    private static string? FindProblem(IHeaderDictionary headers, string? key)
+    {
+        if (key?.Length is not (>= 1 and <= MaxCharacters))
+        {
+            return $"{KnownHeaders.IdempotencyKey} must be one string of 1 to {MaxCharacters} visible characters "
+                + "in double quotes, like \"8e03-40d5\"";
+        }
+
+        if (headers.ContainsKey(KnownHeaders.IdempotencyLifetime) && ReadLifetime(headers) is null)
+        {
+            return $"{KnownHeaders.IdempotencyLifetime} must be a whole number of seconds from 1 to {MaxLifetimeSeconds}";
+        }
+
+        if (headers.TryGetValue(KnownHeaders.IdempotencyPosition, out StringValues position)
+            && position != NoPosition
+            && ReadPosition(headers) is null)
+        {
+            return $"{KnownHeaders.IdempotencyPosition} must be '{NoPosition}', or that header of an earlier response";
+        }
+
+        if (headers.TryGetValue(KnownHeaders.IdempotencyRepeat, out StringValues repeat) && repeat != KnownHeaders.True)
+        {
+            return $"{KnownHeaders.IdempotencyRepeat} must be 'true', or missing";
+        }
+
+        return null;
     }
 
     // Returns null if the header is missing or invalid.

@@ -14,6 +14,7 @@ namespace Diststore.Http.Responses;
 /// <param name="Size">With 416, the length of the value in bytes.</param>
 /// <param name="CacheControl">The value of <c>Cache-Control</c>; <c>no-store</c> by default for JSON.</param>
 /// <param name="Failed">With 412, the indexes of the conditions that a transaction did not meet.</param>
+/// <param name="Position">The position for the client's next attempt, if its own is outdated.</param>
 internal sealed record ApiProblem(
     int Status,
     string Type,
@@ -24,7 +25,8 @@ internal sealed record ApiProblem(
     bool Closes = false,
     int Size = 0,
     StringValues CacheControl = default,
-    int[]? Failed = null)
+    int[]? Failed = null,
+    CommittedPosition? Position = null)
 {
     public static ApiProblem BadRequest(string detail) => new(StatusCodes.Status400BadRequest, ProblemType.BadRequest, detail);
 
@@ -72,6 +74,14 @@ internal sealed record ApiProblem(
         ProblemType.IdempotencyKeyReused,
         $"this {KnownHeaders.IdempotencyKey} was already used for a different request; nothing was done",
         Node: node);
+
+    public static ApiProblem OutdatedPosition(string? node, CommittedPosition? position) => new(
+        StatusCodes.Status409Conflict,
+        ProblemType.OutdatedPosition,
+        $"the {KnownHeaders.IdempotencyPosition} is outdated, so this attempt did nothing; if all earlier attempts were "
+            + "refused too, send the request again with the position of this response",
+        Node: node,
+        Position: position);
 
     public static ApiProblem Range(int size) =>
         new(StatusCodes.Status416RangeNotSatisfiable, ProblemType.Range, $"the range is outside the value, which has {size} bytes", Size: size);

@@ -28,6 +28,12 @@ internal static class KnownHeaders
     /// <summary>How long the client may repeat the write, in whole seconds.</summary>
     public const string IdempotencyLifetime = "Idempotency-Lifetime";
 
+    /// <summary>A <see cref="CommittedPosition"/>. In a request it is from before the first attempt.</summary>
+    public const string IdempotencyPosition = "Idempotency-Position";
+
+    /// <summary>Marks a write whose earlier attempt may still be on its way.</summary>
+    public const string IdempotencyRepeat = "Idempotency-Repeat";
+
     /// <summary>Marks the stored response to an earlier request with the same key.</summary>
     public const string Replayed = "Idempotency-Replayed";
 

@@ -35,6 +35,9 @@ internal static class ProblemType
     /// <summary>409: the request conflicts with the stored value or the state of the cluster.</summary>
     public const string Conflict = "conflict";
 
+    /// <summary>409: the Idempotency-Position is too old. The response has a new one.</summary>
+    public const string OutdatedPosition = "outdated-position";
+
     /// <summary>410: the resume token is too old. The client has to list the keys again.</summary>
     public const string Gone = "gone";
 

@@ -59,6 +59,7 @@ internal static class Problems
             headers.RetryAfter = "1";
         }
 
+        headers[KnownHeaders.IdempotencyPosition] = error.Position?.ToString();
         headers.CacheControl = error.CacheControl.Count > 0 || !json ? error.CacheControl : KnownHeaders.NoStore;
         if (!json)
         {

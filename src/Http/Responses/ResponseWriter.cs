@@ -25,7 +25,7 @@ internal static class ResponseWriter
         switch (result.Outcome)
         {
             case WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done:
-                SetWritten(context.Response.Headers, result);
+                SetWritten(context, result);
                 return done(context, result);
             case WriteOutcome.NotFound:
                 return Problems.WriteAsync(context, new ApiProblem(
@@ -47,13 +47,16 @@ internal static class ResponseWriter
                     StatusCodes.Status413PayloadTooLarge, ProblemType.TooLarge, $"nothing was done: {result.Detail}", Node: result.Node));
             case WriteOutcome.IdempotencyKeyReused:
                 return Problems.WriteAsync(context, ApiProblem.IdempotencyKeyReused(result.Node));
+            case WriteOutcome.Outdated:
+                return Problems.WriteAsync(context, ApiProblem.OutdatedPosition(result.Node, result.Committed));
             case WriteOutcome.UnknownNode:
                 return Problems.WriteAsync(context, ApiProblem.UnknownNode(nodeAsked));
             case WriteOutcome.Unavailable:
-                const string NoMaster = "nothing was stored: no master accepts writes now";
-                return WriteUnavailable(context, ProblemType.NothingDone, result.Detail ?? NoMaster, result.Node);
+                string reason = result.Detail ?? "no master accepts writes now";
+                return WriteUnavailable(context, ProblemType.NothingDone, $"nothing was done: {reason}", result.Node);
             case WriteOutcome.Busy:
-                return WriteUnavailable(context, ProblemType.Busy, result.Detail ?? "nothing was stored: too many writes are waiting", result.Node);
+                string limit = result.Detail ?? "too many writes are waiting";
+                return WriteUnavailable(context, ProblemType.Busy, $"nothing was done: {limit}", result.Node);
             default:
                 string detail = result.Detail is null ? "" : $": {result.Detail}";
                 string unknown = $"the outcome is unknown, the write may or may not have been done{detail}";
@@ -103,12 +106,18 @@ internal static class ResponseWriter
         headers[KnownHeaders.ResourcePolicy] = KnownHeaders.SameOrigin;
     }
 
-    private static void SetWritten(IHeaderDictionary headers, in WriteResult result)
+    private static void SetWritten(HttpContext context, in WriteResult result)
     {
+        IHeaderDictionary headers = context.Response.Headers;
         NodeHeaders.Set(headers, result.Node);
         if (result.IsReplay)
         {
             headers[KnownHeaders.Replayed] = KnownHeaders.True;
+        }
+
+        if (context.Request.Headers.ContainsKey(KnownHeaders.IdempotencyPosition))
+        {
+            headers[KnownHeaders.IdempotencyPosition] = result.Committed?.ToString();
         }
 
         // Local-only entries have no log position.

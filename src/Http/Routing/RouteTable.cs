@@ -59,9 +59,10 @@ internal sealed class RouteTable
         const string Get = "GET, HEAD";
         const TokenRole Read = TokenRole.Read;
         const TokenRole Write = TokenRole.Write;
-        var keyWrites = new KeyWriteRoutes(diststore, options, memory);
+        var writer = new IdempotentWriter(diststore, time);
+        var keyWrites = new KeyWriteRoutes(writer, options, memory);
         var multiGets = new MultiGetRoutes(diststore, requests, options, memory);
-        var transactions = new TransactionRoutes(diststore, options, memory);
+        var transactions = new TransactionRoutes(writer, options, memory);
         var plain = new PlainRoutes(diststore, nodes, options, memory);
         var service = new ServiceRoutes(nodes, metrics, time);
         var roles = new RoleRoutes(nodes, events);

@@ -69,7 +69,8 @@ internal sealed record OriginCheck(string Origin, bool IsNode)
         context.Response.StatusCode = StatusCodes.Status204NoContent;
         IHeaderDictionary headers = context.Response.Headers;
         headers.AccessControlAllowMethods = "GET, HEAD, PUT, POST, DELETE, PATCH";
-        headers.AccessControlAllowHeaders = "Authorization, Cache-Control, Content-Type, Idempotency-Key, Idempotency-Lifetime, If-Match, If-None-Match, Range";
+        headers.AccessControlAllowHeaders = "Authorization, Cache-Control, Content-Type, Idempotency-Key, "
+            + "Idempotency-Lifetime, Idempotency-Position, Idempotency-Repeat, If-Match, If-None-Match, Range";
         headers.AccessControlMaxAge = "600";
         return Task.CompletedTask;
     }

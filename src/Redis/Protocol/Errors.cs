@@ -20,7 +20,7 @@ internal static class Errors
 
     private const int MaxQuotedBytes = 128;
 
-    public static string NothingDone(string? reason) => $"LOADING nothing was done: {reason?.Replace("nothing was done: ", "", StringComparison.Ordinal)}";
+    public static string NothingDone(string? reason) => $"LOADING nothing was done: {reason}";
 
     public static string Unknown(string? reason) => $"UNKNOWN the write may have taken effect: {reason}";
 

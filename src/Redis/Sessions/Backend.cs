@@ -23,6 +23,7 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     private static readonly ReadResult LateRead = new(ReadOutcome.Unavailable, null, "", TooSlow);
     private static readonly byte[] NoFingerprint = new byte[32];
 
+    private readonly RecentPosition _position = new(time);
     private int _sessions; // interlocked
 
     /// <summary>The maximum length of a value, in bytes.</summary>
@@ -143,19 +144,22 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     // The port for the newest values never reads a copy, so it keeps none.
     private static ReadOptions OptionsOf(bool isStrong) => new(IsStrong: isStrong, NoStore: isStrong);
 
-    // An empty run uses up the token of an earlier one. Otherwise that could arrive later, and overwrite the next one. Returns the failure, or null.
+    // An empty run uses up the token of an earlier one. Otherwise that could arrive later, and overwrite the next one.
+    // Returns the failure, or null.
     private async Task<RunOutcome?> SettleAsync(IdempotencyToken unsettled, long began)
     {
         Transaction empty = Transaction.OfRun([InternalCommands.Literal([])], unsettled, MaxValueBytes) with { IsRepeat = true };
-        return (await SendAsync(empty, began)).Result is null ? new RunOutcome(null, Errors.NothingDone(TooSlow), unsettled) : null;
+        RunOutcome outcome = await SendAsync(empty, began);
+        return outcome.Unsettled is null ? null : new RunOutcome(null, Errors.NothingDone(TooSlow), unsettled);
     }
 
+    // From the first unknown outcome on, the run is a repeat, and keeps its position.
     private async ValueTask<RunOutcome> SendAsync(Transaction run, long began)
     {
         TimeSpan left = LastAttempt - time.GetElapsedTime(began);
         if (left <= TimeSpan.Zero)
         {
-            return new RunOutcome(null, Errors.NothingDone(TooSlow));
+            return Failure(run, TooSlow);
         }
 
         using var attempts = new CancellationTokenSource(left, time);
@@ -163,27 +167,53 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
         {
             WriteResult result = await WithinAsync(
                 store.WriteAsync(run, attempts.Token), began, new WriteResult(WriteOutcome.Unknown, default, "", TooSlow));
+            _position.Update(result);
             if (result.Run is not null)
             {
                 return new RunOutcome(result.Run);
             }
 
-            run = run with { IsRepeat = run.IsRepeat || (run.IdempotencyToken is not null && result.Outcome == WriteOutcome.Unknown) };
-            if (result.Outcome == WriteOutcome.ConditionFailed || time.GetElapsedTime(began) + RetryPause >= LastAttempt)
+            if (result.Outcome == WriteOutcome.Outdated && run.IsRepeat)
             {
-                string reason = result.Detail ?? "the primary does not know commands; upgrade it";
-                return run.IsRepeat ? new RunOutcome(null, Errors.Unknown(reason), run.IdempotencyToken) : new RunOutcome(null, Errors.NothingDone(reason));
+                // No attempt can take effect from now on, so the token is settled.
+                return new RunOutcome(null, Errors.Unknown("the primary no longer remembers its outcome"));
             }
 
-            await Task.Delay(RetryPause, time, CancellationToken.None);
+            if (result.Outcome == WriteOutcome.ConditionFailed)
+            {
+                return Failure(run, "the primary does not know commands; upgrade it");
+            }
+
+            if (result.Outcome == WriteOutcome.Unknown && run.IdempotencyToken?.Position is not null)
+            {
+                run = run with { IsRepeat = true };
+            }
+
+            if (time.GetElapsedTime(began) + RetryPause >= LastAttempt)
+            {
+                return Failure(run, result.Detail ?? TooSlow);
+            }
+
+            if (result.Outcome == WriteOutcome.Outdated)
+            {
+                run = run.WithPosition(result.Committed);
+            }
+            else
+            {
+                await Task.Delay(RetryPause, time, CancellationToken.None);
+            }
         }
     }
+
+    private static RunOutcome Failure(Transaction run, string reason) => run.IsRepeat
+        ? new RunOutcome(null, Errors.Unknown(reason), run.IdempotencyToken)
+        : new RunOutcome(null, Errors.NothingDone(reason));
 
     private IdempotencyToken NewToken()
     {
         Span<byte> hash = stackalloc byte[32];
         random.NextBytes(hash);
-        return new IdempotencyToken(InternalKeys.IdempotencyRecord(hash), NoFingerprint, MaxWait);
+        return new IdempotencyToken(InternalKeys.IdempotencyRecord(hash), NoFingerprint, MaxWait, _position.Value);
     }
 }
 
