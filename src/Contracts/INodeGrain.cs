@@ -42,9 +42,9 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     [Alias("BeginSnapshot")]
     Task<SnapshotReply> BeginSnapshotAsync(MultiGetRequest query);
 
-    /// <summary>Runs a transaction on the masters.</summary>
+    /// <summary>Runs a transaction on the masters. A cancellation goes on to the primary.</summary>
     [Alias("Write")]
-    Task<WriteResult> WriteAsync(Transaction transaction);
+    Task<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellation = default);
 
     /// <summary>Deletes the keys with a prefix.</summary>
     [Alias("Delete")]

@@ -75,7 +75,11 @@ internal sealed partial class ClusterConnection(
         {
             client.Configure<ClusterOptions>(cluster => cluster.ServiceId = cluster.ClusterId = settings.ClusterId);
             client.Configure<GatewayOptions>(gateway => gateway.GatewayListRefreshPeriod = GatewayListPeriod);
-            client.Configure<ClientMessagingOptions>(messaging => messaging.ResponseTimeout = NodePool.CallTimeout);
+            client.Configure<ClientMessagingOptions>(messaging =>
+            {
+                messaging.ResponseTimeout = NodePool.CallTimeout;
+                messaging.WaitForCancellationAcknowledgement = true; // the reply tells whether a cancelled write was done
+            });
             if (settings.Identity is { } identity)
             {
                 client.Configure<ClientConnectionOptions>(connections =>

@@ -111,7 +111,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
 
     /// <inheritdoc/>
     public ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellation = default) =>
-        LimitWriteAsync(transaction.SizeBytes, () => WriteThroughAsync(transaction));
+        LimitWriteAsync(transaction.SizeBytes, () => WriteThroughAsync(transaction, cancellation));
 
     /// <inheritdoc/>
     public async ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellation = default)
@@ -233,12 +233,30 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     }
 
     // Keeps a copy of what it has written.
-    private async ValueTask<WriteResult> WriteThroughAsync(Transaction transaction)
+    private async ValueTask<WriteResult> WriteThroughAsync(Transaction transaction, CancellationToken cancellation)
     {
+        if (cancellation.IsCancellationRequested)
+        {
+            return new WriteResult(WriteOutcome.Unavailable, default, "", RefusalText.Abandoned);
+        }
+
         long sent = _time.GetTimestamp();
-        WriteResult result = await WriteAsync(grain => grain.WriteAsync(transaction));
+        WriteResult result = await WriteAsync(grain => WriteAtAsync(grain, transaction, cancellation));
         _copies?.OnWritten(transaction, result, _time.GetElapsedTime(sent));
         return result;
+    }
+
+    // Orleans throws if it cancels a call before the node has begun it. That is no failure of the node.
+    private static async Task<WriteResult> WriteAtAsync(INodeGrain grain, Transaction transaction, CancellationToken cancellation)
+    {
+        try
+        {
+            return await grain.WriteAsync(transaction, cancellation);
+        }
+        catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
+        {
+            return new WriteResult(WriteOutcome.Unknown, default, "", RefusalText.Abandoned);
+        }
     }
 
     private async Task<ReadResult?[]> ReadBatchAsync(string[] keys)

@@ -24,6 +24,9 @@ internal sealed partial class CallerFilter(LocalNode node, ILogger<CallerFilter>
     // Every Orleans client reads the cluster's manifest. The interface is internal to Orleans.
     private const string ManifestInterface = "IClusterManifestSystemTarget";
 
+    // Orleans cancels a call through it. The interface is internal to Orleans.
+    private const string CancellationInterface = "IGrainCallCancellationExtension";
+
     // Exists only in the silos of Orleans' test clusters.
     private const string TestInterface = "ITestHooks";
 
@@ -53,7 +56,8 @@ internal sealed partial class CallerFilter(LocalNode node, ILogger<CallerFilter>
     private static bool IsGateway(GrainId? caller) => caller is { } id && id.IsClient() && !id.Key.AsSpan().StartsWith("hosted-"u8);
 
     private static bool IsForGateways(Type type) =>
-        type == typeof(INodeGrain) || type == typeof(INamedNode) || type == typeof(IMembersGrain) || type.Name is ManifestInterface or TestInterface;
+        type == typeof(INodeGrain) || type == typeof(INamedNode) || type == typeof(IMembersGrain)
+        || type.Name is ManifestInterface or CancellationInterface or TestInterface;
 
     /// <summary>
     /// Refuses calls of gateways to all other grains, which are those of Orleans. Only for silos that have no grains of users.

@@ -48,9 +48,9 @@ internal sealed class NodeGrain(
         return Serving.BeginSnapshotAsync(query);
     }
 
-    public async Task<WriteResult> WriteAsync(Transaction transaction)
+    public async Task<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellation)
     {
-        WriteResult result = await Serving.WriteAsync(requests.Check(transaction));
+        WriteResult result = await Serving.WriteAsync(requests.Check(transaction), cancellation);
         return result.Outcome == WriteOutcome.Unavailable && Node.IsStopping ? throw Stopping : result;
     }
 
@@ -115,7 +115,8 @@ internal sealed class NodeGrain(
     public async Task<MemberList> WaitForMembersAsync(long known, TimeSpan timeout) =>
         await members.WaitAsync(known, timeout) with { Availability = Node.Availability };
 
-    public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request) => Node.WriteOnPrimaryAsync(request);
+    public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellation) =>
+        Node.WriteOnPrimaryAsync(request, cancellation);
 
     public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) => Node.ReplicateAsync(request);
 

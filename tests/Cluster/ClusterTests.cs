@@ -60,6 +60,34 @@ public sealed class ClusterTests
     }
 
     [Fact]
+    public async Task The_cancellation_of_a_write_goes_from_a_gateway_through_a_node_to_the_primary()
+    {
+        var arrived = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        await using TestNodes nodes = await TestNodes.StartAsync(2, configure: silo => silo.AddIncomingGrainCallFilter(async call =>
+        {
+            if (call.MethodName == nameof(IPeer.WriteOnPrimaryAsync))
+            {
+                arrived.TrySetResult();
+                await Eventually.TrueAsync(() => call.Request.GetCancellationToken().IsCancellationRequested);
+            }
+
+            await call.Invoke();
+        }));
+        await nodes.Nodes[0].WriteAsync(new Write("first", [1])); // makes it the primary
+        await nodes.TwoMastersAsync();
+        using var clientGone = new CancellationTokenSource();
+        INodeGrain other = nodes.Client.GetGrain<INodeGrain>(nodes.Nodes[1].Name);
+        Task<WriteResult> write = other.WriteAsync(Transaction.Of(new Write("key", [1])), clientGone.Token);
+        await arrived.Task;
+
+        await clientGone.CancelAsync();
+
+        WriteResult result = await write;
+        Assert.Equal((WriteOutcome.Unavailable, RefusalText.Abandoned), (result.Outcome, result.Detail));
+        Assert.Equal(ReadOutcome.NotFound, (await nodes.Nodes[0].GetAsync("key")).Outcome);
+    }
+
+    [Fact]
     public async Task The_lifetime_of_an_idempotency_key_reaches_the_primary_from_a_gateway_and_from_another_node()
     {
         await using TestNodes nodes = await TestNodes.StartAsync(2);

@@ -5,6 +5,7 @@ using Diststore.Voters;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging.Abstractions;
+using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Runtime;
 using Orleans.TestingHost;
@@ -33,6 +34,8 @@ internal sealed class TestNodes : IAsyncDisposable
             silo.Services.AddHostedService(services => new BusNode(services.GetRequiredService<Node>(), _bus));
             configure?.Invoke(silo);
         });
+        builder.ConfigureClient(static client => client.Configure<ClientMessagingOptions>(
+            static messaging => messaging.WaitForCancellationAcknowledgement = true)); // as a gateway
         _cluster = builder.Build();
     }
 

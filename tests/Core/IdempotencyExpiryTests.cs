@@ -123,10 +123,10 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
         Start(Settings with { DataMaxBytes = 2 });
         await AddAsync(Mark());
         Assert.Equal(WriteOutcome.OverQuota, (await _node.WriteAsync(new Write("k", [1]))).Outcome);
-        Assert.Equal((2L, 2L), (_store.State.LiveBytes, _meters.Writes));
+        Assert.Equal((2L, 3L), (_store.State.LiveBytes, _meters.Writes)); // one write has only fetched a position
 
         await PassUntilAsync(() => _store.State.Idempotency.Count == 0, TimeSpan.FromMinutes(11));
-        Assert.Equal((2L, 2L), (_store.State.LiveBytes, _meters.Writes));
+        Assert.Equal((2L, 3L), (_store.State.LiveBytes, _meters.Writes)); // one write has only fetched a position
     }
 
     [Fact]

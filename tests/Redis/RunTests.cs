@@ -172,6 +172,30 @@ public sealed class RunTests
     }
 
     [Fact]
+    public async Task A_run_that_waits_is_cancelled_soon_after_its_client_has_gone()
+    {
+        var time = new TestTime();
+        var waiting = new TaskCompletionSource<CancellationToken>(TaskCreationOptions.RunContinuationsAsynchronously);
+        await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
+        {
+            BeforeWrite = cancellation =>
+            {
+                waiting.SetResult(cancellation);
+                return Eventually.TrueAsync(() => cancellation.IsCancellationRequested);
+            },
+        });
+        using (Wire client = await server.ConnectAsync())
+        {
+            await client.WriteAsync(Wire.Encode("SET a 1"));
+            await waiting.Task;
+        }
+
+        await time.FireAsync(Backend.MaxWaitWithoutClient);
+
+        Assert.True((await waiting.Task).IsCancellationRequested);
+    }
+
+    [Fact]
     public async Task A_node_that_does_not_know_commands_refuses_a_run()
     {
         await using TestServer server = await StartAsync(static async (node, run) => await node.WriteAsync(run with { Commands = null }));
@@ -207,12 +231,8 @@ public sealed class RunTests
         Assert.Equal("+OK", await client.AskAsync("SET more 1"));
     }
 
-    // The node itself answers a run without a position. That only fetches one.
     private static Task<TestServer> StartAsync(Func<Node, Transaction, Task<WriteResult>> write, bool forgetsAtOnce = false) =>
         TestServer.StartAsync(
             settings: usual => forgetsAtOnce ? usual with { ShortIdempotencyRetention = TimeSpan.Zero } : usual,
-            store: node => new SlowStore(node)
-            {
-                OnWrite = run => run.IdempotencyToken is { Position: null } ? node.WriteAsync(run).AsTask() : write(node, run),
-            });
+            store: node => new SlowStore(node) { OnWrite = run => write(node, run) });
 }

@@ -5,7 +5,10 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus
 {
     public Func<ListQuery, Task?>? BeforeList { get; init; }
 
+    /// <summary>Gets all runs but those that only fetch a position.</summary>
     public Func<Transaction, Task<WriteResult>>? OnWrite { get; init; }
+
+    public Func<CancellationToken, Task>? BeforeWrite { get; init; }
 
     public Func<MessageRequest, Task<MessageReply>>? OnExchange { get; init; }
 
@@ -17,8 +20,11 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus
         return await node.ListAsync(query, cancellation);
     }
 
-    public ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellation = default) =>
-        OnWrite is null ? node.WriteAsync(transaction, cancellation) : new(OnWrite(transaction));
+    public async ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellation = default)
+    {
+        await (BeforeWrite?.Invoke(cancellation) ?? Task.CompletedTask);
+        return OnWrite is null || transaction.IdempotencyToken is { Position: null } ? await node.WriteAsync(transaction, cancellation) : await OnWrite(transaction);
+    }
 
     public ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellation = default) =>
         node.GetAsync(key, options, cancellation);

@@ -53,7 +53,8 @@ internal sealed class SimRegistryProxy(SimNetwork network, SimHost self, string 
 
 internal sealed class SimPeer(SimNetwork network, SimHost self, string node) : IPeer
 {
-    public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request) => CallAsync(p => p.WriteOnPrimaryAsync(request));
+    public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellation) =>
+        CallAsync(p => p.WriteOnPrimaryAsync(request, cancellation));
 
     public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) => CallAsync(p => p.DeletePrefixPageAsync(request));
 

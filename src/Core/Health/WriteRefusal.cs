@@ -60,6 +60,7 @@ internal static class RefusalText
 {
     public const string Contested = "a master of another history has been found; an operator has to force an election";
     public const string DiskFailed = "the disk of the last in-sync master is full or has failed: free space, then restart its node; it serves reads meanwhile";
+    public const string Abandoned = "the deadline of the write has passed, or its client has gone";
     public const string TooFewInSync = "fewer masters are in sync than Masters:MinInSync requires";
     public const string QuotaReached =
         "the masters hold as much as Data:MaxBytes allows: delete keys, or raise that setting on every node";

@@ -490,9 +490,9 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public void ReceiveDatagram(string sender, ReadOnlySpan<byte> datagram) => _datagrams.Receive(sender, datagram);
 
     /// <inheritdoc/>
-    public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request) =>
+    public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellation = default) =>
         _context.OnSchedulerAsync(() => _partition.Primary is { } primary
-            ? primary.Writes.WriteAsync(request)
+            ? primary.Writes.WriteAsync(request, cancellation)
             : Task.FromResult(new WriteReply(WriteOutcome.NotPrimary, default, _partition.Views.Newest)));
 
     /// <inheritdoc/>

@@ -104,7 +104,7 @@ internal sealed class NodeInstruments
         WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done => Acknowledged,
         WriteOutcome.NotFound or WriteOutcome.ConditionFailed or WriteOutcome.OverQuota or WriteOutcome.Conflict or WriteOutcome.TooLarge
             or WriteOutcome.IdempotencyKeyReused => Refused,
-        WriteOutcome.NotPrimary or WriteOutcome.Busy or WriteOutcome.Unavailable => NotTaken,
+        WriteOutcome.NotPrimary or WriteOutcome.Busy or WriteOutcome.Unavailable or WriteOutcome.Outdated => NotTaken,
         _ => Unknown,
     });
 

@@ -51,6 +51,12 @@ public sealed record NodeSettings
     /// </summary>
     internal TimeSpan StallLimit => 2 * ReplyTimeout;
 
+    /// <summary>
+    /// How long a node waits for the primary's answer to a write. Long enough for the primary to lose its secondary and go
+    /// on alone.
+    /// </summary>
+    internal TimeSpan WriteTimeout => 4 * ReplyTimeout;
+
     /// <summary>Memory limit of the copies.</summary>
     public long CopiesMaxBytes { get; init; } = 256L << 20;
 

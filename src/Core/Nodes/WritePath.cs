@@ -16,8 +16,8 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
 {
     private readonly WriteForwardingLimiter _limiter = new(2 * context.Settings.ReplyTimeout, context.Time);
 
-    /// <summary>How long to wait for the primary. Long enough for it to lose its secondary and go on alone.</summary>
-    public TimeSpan AnswerTimeout => 4 * context.Settings.ReplyTimeout;
+    /// <inheritdoc cref="NodeSettings.WriteTimeout"/>
+    public TimeSpan AnswerTimeout => context.Settings.WriteTimeout;
 
     private string Name => context.Settings.Name;
 
@@ -27,7 +27,7 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
     /// </summary>
     /// <param name="transaction">The transaction.</param>
     /// <param name="clientGone">
-    /// Stops further attempts. Otherwise a write whose client has given up could replace a later one of that client.
+    /// Stops further attempts, and lets the primary drop the write. Otherwise it could replace a later one of that client.
     /// </param>
     public async Task<WriteResult> WriteAsync(Transaction transaction, CancellationToken clientGone = default)
     {
@@ -62,7 +62,7 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
             }
 
             sentAt = context.Time.GetTimestamp();
-            WriteReply? reply = await SendAsync(view, new WriteRequest(view.Epoch, transaction));
+            WriteReply? reply = await SendAsync(view, new WriteRequest(view.Epoch, transaction), clientGone);
             if (reply is null)
             {
                 locator.OnPrimaryFailed(view, null);
@@ -82,11 +82,11 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
     }
 
     // Returns null if the outcome is unknown. Limits forwarded writes, which share a connection with replication.
-    private async Task<WriteReply?> SendAsync(MasterView view, WriteRequest request)
+    private async Task<WriteReply?> SendAsync(MasterView view, WriteRequest request, CancellationToken clientGone)
     {
         if (view.Primary == context.Self)
         {
-            return await CallAsync(view, () => WriteHereAsync(view, request));
+            return await CallAsync(view, () => WriteHereAsync(view, request, clientGone), clientGone);
         }
 
         int bytes = request.Transaction.SizeBytes;
@@ -100,7 +100,7 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
             // The primary may have been replaced during the wait. If it hangs, nothing would end this call early.
             return partition.Views.Newest?.Primary != view.Primary
                 ? new WriteReply(WriteOutcome.NotPrimary, default, partition.Views.Newest)
-                : await CallAsync(view, () => context.Transport.Peer(view.Primary.Name).WriteOnPrimaryAsync(request));
+                : await CallAsync(view, () => context.Transport.Peer(view.Primary.Name).WriteOnPrimaryAsync(request, clientGone), clientGone);
         }
         finally
         {
@@ -108,8 +108,13 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
         }
     }
 
-    private async Task<WriteReply?> CallAsync(MasterView view, Func<Task<WriteReply>> write)
+    private async Task<WriteReply?> CallAsync(MasterView view, Func<Task<WriteReply>> write, CancellationToken clientGone)
     {
+        if (clientGone.IsCancellationRequested)
+        {
+            return new WriteReply(WriteOutcome.Unavailable, default, null, RefusalText.Abandoned);
+        }
+
         try
         {
             return await write().WaitAsync(AnswerTimeout, context.Time, context.EndOfCallsTo(view.Primary.Name));
@@ -119,6 +124,11 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
             // The request was not sent.
             return new WriteReply(WriteOutcome.NotPrimary, default, null);
         }
+        catch (OperationCanceledException) when (clientGone.IsCancellationRequested)
+        {
+            // This is no failure of the primary.
+            return new WriteReply(WriteOutcome.Unknown, default, null, RefusalText.Abandoned);
+        }
         catch (Exception e)
         {
             // This includes the cancellation when this node stops or the primary is replaced: the write may be done.
@@ -127,11 +137,11 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
         }
     }
 
-    private async Task<WriteReply> WriteHereAsync(MasterView view, WriteRequest request)
+    private async Task<WriteReply> WriteHereAsync(MasterView view, WriteRequest request, CancellationToken clientGone)
     {
         await partition.Views.AdoptAndWaitAsync(view);
         return partition.Primary is { } primary
-            ? await primary.Writes.WriteAsync(request)
+            ? await primary.Writes.WriteAsync(request, clientGone)
             : new WriteReply(WriteOutcome.NotPrimary, default, partition.Views.Newest);
     }
 

@@ -18,6 +18,12 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
     /// <summary>The trace that the write belongs to; <see langword="null"/> if it is not recorded.</summary>
     public WriteTrace? Trace { get; init; }
 
+    /// <summary>The timestamp at which the sender's write arrived; null for a write of the primary itself.</summary>
+    public long? ArrivedAt { get; init; }
+
+    /// <summary>Cancelled when the deadline of the write has passed, or its client has gone.</summary>
+    public CancellationToken Cancellation { get; init; }
+
     /// <summary>The outcome, which is sent once the batch is committed. Set once.</summary>
     public WriteEvaluation? Evaluation { get; set; }
 

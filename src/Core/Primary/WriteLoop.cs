@@ -13,9 +13,14 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
     // Includes expired ones, but not short-lived ones: NodeSettings.ShortIdempotencyMaxBytes limits those.
     private const long MaxIdempotencyRecords = 1_000_000;
 
+    // After evaluating for so long without waiting for the disk, the loop pauses, so that the node can answer pings.
+    private static readonly TimeSpan MaxEvaluationTime = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan EvaluationPause = TimeSpan.FromMilliseconds(1);
+
     private readonly WriteQueue _queue = new();
     private readonly AsyncCondition _changed = new();
     private UnderWay? _current;
+    private TimeSpan _evaluationTime; // since the loop last waited
 
     /// <summary>Why the loop acknowledges no writes now: a limit of the store, or a batch that takes too long.</summary>
     public PrimaryProblems Problems =>
@@ -40,10 +45,12 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
     }
 
     /// <summary>Orders a write. Completes when it is acknowledged or refused, or its outcome is unknown.</summary>
-    public Task<WriteReply> WriteAsync(WriteRequest request)
+    public Task<WriteReply> WriteAsync(WriteRequest request, CancellationToken cancellation)
     {
         var write = new WaitingWrite(request.Transaction, context.Instruments)
         {
+            ArrivedAt = context.Time.GetTimestamp(),
+            Cancellation = cancellation,
             Trace = RequestTrace.Current is { } span ? new WriteTrace(span.Context, context.Time.GetUtcNow()) : null,
         };
         return request.Epoch == primary.View.Epoch ? EnqueueAsync(write) : write.Refuse(WriteOutcome.NotPrimary, primary.Newest);
@@ -99,7 +106,20 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         primary.SetReady();
         while (!primary.HasEnded)
         {
-            await (primary.MayOrder && !_queue.IsEmpty ? WriteBatchAsync(_queue.TakeBatch()) : _changed.WaitAsync());
+            if (!primary.MayOrder || _queue.IsEmpty)
+            {
+                _evaluationTime = TimeSpan.Zero;
+                await _changed.WaitAsync();
+            }
+            else if (_evaluationTime > MaxEvaluationTime)
+            {
+                _evaluationTime = TimeSpan.Zero;
+                await context.Delay(EvaluationPause);
+            }
+            else if (TakeAwaitedWrites() is { Count: > 0 } writes)
+            {
+                await WriteBatchAsync(writes);
+            }
         }
     }
 
@@ -112,6 +132,24 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         Refuse([.. _queue.TakeAll(), .. _current?.Writes ?? []], outcome, reason);
         _current = null;
         Wake();
+    }
+
+    // Refuses the writes whose sender no longer waits. Otherwise clients that have left could occupy the primary for minutes.
+    private List<WaitingWrite> TakeAwaitedWrites()
+    {
+        List<WaitingWrite> writes = _queue.TakeBatch();
+        long now = context.Time.GetTimestamp();
+        foreach (WaitingWrite write in writes)
+        {
+            bool isLate = write.ArrivedAt is { } arrived && context.Time.GetElapsedTime(arrived, now) >= context.Settings.WriteTimeout;
+            if (isLate || write.Cancellation.IsCancellationRequested)
+            {
+                write.Refuse(WriteOutcome.Unavailable, primary.View, RefusalText.Abandoned);
+            }
+        }
+
+        writes.RemoveAll(static write => write.Reply.IsCompleted);
+        return writes;
     }
 
     private async Task WriteBatchAsync(List<WaitingWrite> writes)
@@ -140,18 +178,21 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         {
             History = primary.View.History,
         };
+        long began = context.Time.GetTimestamp();
         int taken = 0;
         for (; taken < fitting && !builder.IsFull; taken++)
         {
             writes[taken].Evaluation = builder.Evaluate(writes[taken]);
         }
 
+        _evaluationTime += context.Time.GetElapsedTime(began);
         _queue.PutBack(writes[taken..]); // not earlier: after the end of the role they would get no answer
         writes = writes[..taken];
         Batch? batch = builder.ToBatch();
         if (batch is not null)
         {
             _current = new UnderWay(writes, context.Time.GetTimestamp(), BatchTrace.Start(context, writes));
+            _evaluationTime = TimeSpan.Zero;
             await PersistAsync(batch);
             await CommitAsync(batch);
             if (_current is null)

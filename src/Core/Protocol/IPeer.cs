@@ -4,9 +4,9 @@ namespace Diststore.Core.Protocol;
 [Alias("diststore.IPeer")]
 public interface IPeer : INamedNode
 {
-    /// <summary>Orders a write, on the primary.</summary>
+    /// <summary>Orders a write, on the primary. After a cancellation it drops the write, unless it has evaluated it.</summary>
     [Alias("Write"), ResponseTimeout(CallTimeouts.Limit)]
-    Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request);
+    Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellation = default);
 
     /// <summary>Deletes the next keys with a prefix, on the primary.</summary>
     [Alias("DeletePrefixPage"), ResponseTimeout(CallTimeouts.Limit)]

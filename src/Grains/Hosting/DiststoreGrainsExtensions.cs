@@ -49,6 +49,7 @@ public static class DiststoreGrainsExtensions
         builder.Configure<SiloMessagingOptions>(options =>
         {
             options.ResponseTimeout = TimeSpan.Parse(CallTimeouts.Limit, CultureInfo.InvariantCulture);
+            options.WaitForCancellationAcknowledgement = true; // the reply tells whether a cancelled write was done
             options.MaxMessageBodySize = Math.Max(options.MaxMessageBodySize, maxValueBytes + MessageOverheadBytes);
         });
         return builder.ConfigureFailureDetection().ConfigureMembershipTable();

@@ -4,7 +4,8 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.Http.Endpoints;
 
 /// <summary>The routes outside <c>/v1</c> that read and write values.</summary>
-internal sealed class PlainRoutes(IDiststore diststore, INodeAccess nodes, DiststoreHttpOptions options, MemoryLimiter memory)
+internal sealed class PlainRoutes(
+    IDiststore diststore, IdempotentWriter writer, INodeAccess nodes, DiststoreHttpOptions options, MemoryLimiter memory)
 {
     private static readonly byte[] Stored = "stored\n"u8.ToArray();
 
@@ -125,8 +126,7 @@ internal sealed class PlainRoutes(IDiststore diststore, INodeAccess nodes, Dists
     {
         WriteResult result = isLocal
             ? await nodes.PutLocalAsync(node, write.Key, write.Value!, write.ContentType)
-            : await diststore.WriteAsync(
-                Transaction.Of(write, IdempotencyKeys.CreateToken(context.Request, idempotencyKey, write)), context.RequestAborted);
+            : await writer.WriteAsync(context, Transaction.Of(write, IdempotencyKeys.CreateToken(context.Request, idempotencyKey, write)));
         await ResponseWriter.WriteAsync(
             context, result, node, static (context, _) => ResponseWriter.WriteBodyAsync(context, KnownHeaders.PlainText, Stored));
     }

@@ -63,7 +63,7 @@ internal sealed class RouteTable
         var keyWrites = new KeyWriteRoutes(writer, options, memory);
         var multiGets = new MultiGetRoutes(diststore, requests, options, memory);
         var transactions = new TransactionRoutes(writer, options, memory);
-        var plain = new PlainRoutes(diststore, nodes, options, memory);
+        var plain = new PlainRoutes(diststore, writer, nodes, options, memory);
         var service = new ServiceRoutes(nodes, metrics, time);
         var roles = new RoleRoutes(nodes, events);
         var activity = new ActivityRoutes(cluster);

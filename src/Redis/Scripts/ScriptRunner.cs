@@ -28,9 +28,10 @@ internal sealed class ScriptRunner(Backend backend)
     /// <summary>Runs the first commands of a client, at least one. They are scripts, or transactions with scripts.</summary>
     /// <param name="commands">The commands, with EVAL in the place of EVALSHA.</param>
     /// <param name="began">The timestamp at which they began.</param>
-    public Task<RunOutcome> RunAsync(Command[] commands, long began)
+    /// <param name="clientGone">Shortens their wait to <see cref="Backend.MaxWaitWithoutClient"/>.</param>
+    public Task<RunOutcome> RunAsync(Command[] commands, long began, CancellationToken clientGone = default)
     {
-        var job = new Job(commands, began);
+        var job = new Job(commands, began, clientGone);
         string? key = commands[0].AllKeys.FirstOrDefault();
         List<Job> jobs = [job];
         lock (_waiting)
@@ -197,12 +198,16 @@ internal sealed class ScriptRunner(Backend backend)
         return replies;
     }
 
-    private bool IsLate(Job job) => backend.Time.GetElapsedTime(job.Began) >= LastStart;
+    private bool IsLate(Job job) =>
+        backend.Time.GetElapsedTime(job.Began) >= (job.HasClient ? LastStart : Backend.MaxWaitWithoutClient);
 
-    private sealed class Job(Command[] commands, long began) : TaskCompletionSource<RunOutcome>(TaskCreationOptions.RunContinuationsAsynchronously)
+    private sealed class Job(Command[] commands, long began, CancellationToken clientGone)
+        : TaskCompletionSource<RunOutcome>(TaskCreationOptions.RunContinuationsAsynchronously)
     {
         public Command[] Commands => commands;
 
         public long Began => began;
+
+        public bool HasClient => !clientGone.IsCancellationRequested;
     }
 }

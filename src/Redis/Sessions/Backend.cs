@@ -12,6 +12,12 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     /// <summary>The longest wait for a reply. After some 5 s, clients repeat a command themselves, and it could be done twice.</summary>
     public static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(3);
 
+    /// <summary>
+    /// The longest wait of a command whose client has closed the connection. It is not zero, because some clients send
+    /// commands and close at once, or close only their sending side.
+    /// </summary>
+    public static readonly TimeSpan MaxWaitWithoutClient = TimeSpan.FromMilliseconds(500);
+
     /// <summary>The pause before an attempt is repeated.</summary>
     public static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
 
@@ -65,7 +71,9 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     /// <param name="mayWrite">Whether one of them may write.</param>
     /// <param name="unsettled">The token of an earlier run of this client that may still be on its way.</param>
     /// <param name="began">The timestamp at which the client's command began, if that was earlier.</param>
-    public async Task<RunOutcome> RunAsync(Command[] commands, bool mayWrite, IdempotencyToken? unsettled = null, long? began = null)
+    /// <param name="clientGone">Shortens the wait to <see cref="MaxWaitWithoutClient"/>.</param>
+    public async Task<RunOutcome> RunAsync(
+        Command[] commands, bool mayWrite, IdempotencyToken? unsettled = null, long? began = null, CancellationToken clientGone = default)
     {
         began ??= time.GetTimestamp();
         if (mayWrite && unsettled is not null && await SettleAsync(unsettled, began.Value) is { } failure)
@@ -73,12 +81,12 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
             return failure;
         }
 
-        RunOutcome outcome = await SendAsync(Transaction.OfRun(commands, mayWrite ? NewToken() : null, MaxValueBytes), began.Value);
+        RunOutcome outcome = await SendAsync(Transaction.OfRun(commands, mayWrite ? NewToken() : null, MaxValueBytes), began.Value, clientGone);
         return mayWrite ? outcome : outcome with { Unsettled = unsettled };
     }
 
     /// <summary>The same for scripts, and for transactions with scripts.</summary>
-    public async Task<RunOutcome> RunScriptsAsync(Command[] commands, IdempotencyToken? unsettled)
+    public async Task<RunOutcome> RunScriptsAsync(Command[] commands, IdempotencyToken? unsettled, CancellationToken clientGone = default)
     {
         long began = time.GetTimestamp();
         if (unsettled is not null && await SettleAsync(unsettled, began) is { } failure)
@@ -92,7 +100,7 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
             resolved.Add(await Scripts.ResolveAsync(command, began));
         }
 
-        return await ScriptRunner.RunAsync([.. resolved], began);
+        return await ScriptRunner.RunAsync([.. resolved], began, clientGone);
     }
 
     /// <summary>Publishes the messages of PUBLISH commands.</summary>
@@ -135,8 +143,7 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
         }
 
         Task<T> result = call.AsTask();
-        TimeSpan left = MaxWait - time.GetElapsedTime(began);
-        await ((Task)result).WaitAsync(left > TimeSpan.Zero ? left : TimeSpan.Zero, time)
+        await ((Task)result).WaitAsync(TimeLeft(began, MaxWait), time)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
         return result.IsCompleted ? await result : late;
     }
@@ -149,20 +156,22 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     private async Task<RunOutcome?> SettleAsync(IdempotencyToken unsettled, long began)
     {
         Transaction empty = Transaction.OfRun([InternalCommands.Literal([])], unsettled, MaxValueBytes) with { IsRepeat = true };
-        RunOutcome outcome = await SendAsync(empty, began);
+        RunOutcome outcome = await SendAsync(empty, began, CancellationToken.None);
         return outcome.Unsettled is null ? null : new RunOutcome(null, Errors.NothingDone(TooSlow), unsettled);
     }
 
     // From the first unknown outcome on, the run is a repeat, and keeps its position.
-    private async ValueTask<RunOutcome> SendAsync(Transaction run, long began)
+    private async ValueTask<RunOutcome> SendAsync(Transaction run, long began, CancellationToken clientGone)
     {
-        TimeSpan left = LastAttempt - time.GetElapsedTime(began);
-        if (left <= TimeSpan.Zero)
+        TimeSpan left = TimeLeft(began, LastAttempt);
+        if (left == TimeSpan.Zero)
         {
             return Failure(run, TooSlow);
         }
 
         using var attempts = new CancellationTokenSource(left, time);
+        using CancellationTokenRegistration shortens = clientGone.UnsafeRegister(
+            _ => attempts.CancelAfter(TimeLeft(began, MaxWaitWithoutClient)), null);
         while (true)
         {
             WriteResult result = await WithinAsync(
@@ -189,7 +198,7 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
                 run = run with { IsRepeat = true };
             }
 
-            if (time.GetElapsedTime(began) + RetryPause >= LastAttempt)
+            if (attempts.IsCancellationRequested || time.GetElapsedTime(began) + RetryPause >= LastAttempt)
             {
                 return Failure(run, result.Detail ?? TooSlow);
             }
@@ -203,6 +212,12 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
                 await Task.Delay(RetryPause, time, CancellationToken.None);
             }
         }
+    }
+
+    private TimeSpan TimeLeft(long began, TimeSpan limit)
+    {
+        TimeSpan left = limit - time.GetElapsedTime(began);
+        return left > TimeSpan.Zero ? left : TimeSpan.Zero;
     }
 
     private static RunOutcome Failure(Transaction run, string reason) => run.IsRepeat

@@ -200,9 +200,9 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         }
 
         (RunResult? result, string? error, _unsettled) = HasFailed ? new RunOutcome(null, Errors.EarlierFailed, _unsettled)
-            : way == CommandKind.Script ? await backend.RunScriptsAsync([.. commands], _unsettled)
+            : way == CommandKind.Script ? await backend.RunScriptsAsync([.. commands], _unsettled, client.Gone)
             : way == CommandKind.Publish ? await backend.PublishAsync([.. commands], _unsettled)
-            : await backend.RunAsync([.. commands], mayWrite, _unsettled);
+            : await backend.RunAsync([.. commands], mayWrite, _unsettled, clientGone: client.Gone);
         HasFailed = result is null;
         byte[]? failure = error is null ? null : RespWriter.ErrorOf(error);
         for (int i = 0; i < (result?.Replies.Length ?? commands.Count);)

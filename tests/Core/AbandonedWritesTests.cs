@@ -1,0 +1,99 @@
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Diststore.Core.Tests;
+
+/// <summary>A primary with a queue of commands that each fill a batch, change nothing, and take 100 ms of its clock.</summary>
+public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEvaluator
+{
+    private const int Commands = 300;
+
+    private static readonly TimeSpan CommandTime = TimeSpan.FromMilliseconds(100);
+    private static readonly Transaction Costly = Transaction.OfRun([new Command([[1]], ["key"])], null, 1);
+
+    private readonly TestTime _time = new() { HasSystemTimers = true };
+    private Node _node = null!;
+    private Action<int>? _onEvaluated;
+    private int _evaluated;
+
+    public async Task InitializeAsync()
+    {
+        var transport = new OneNode();
+        var settings = new NodeSettings { Name = OneNode.Name, Commands = this };
+        var store = new MemoryStore(Guid.NewGuid(), _time, isDurable: true);
+        _node = new Node(settings, store, transport, new NodeScheduler(), _time, new Random(1), NullLogger<Node>.Instance);
+        transport.Node = _node;
+        _node.Start();
+        await _node.WriteAsync(new Write("key", [1]));
+    }
+
+    public Task DisposeAsync() => _node.StopAsync();
+
+    byte[] ICommandEvaluator.Evaluate(Command command, KeySpace keys)
+    {
+        keys.Spend(Command.MaxBytes);
+        _time.Advance(CommandTime);
+        _evaluated++;
+        _onEvaluated?.Invoke(_evaluated);
+        return [];
+    }
+
+    [Fact]
+    public async Task Commands_that_have_waited_beyond_the_timeout_of_their_sender_are_not_evaluated()
+    {
+        WriteReply[] replies = await QueueAsync(CancellationToken.None);
+
+        int inTime = (int)(new NodeSettings { Name = "" }.WriteTimeout / CommandTime);
+        Assert.InRange(_evaluated, 2, 1 + inTime);
+        Assert.Equal(WriteOutcome.Unavailable, replies[^1].Status);
+    }
+
+    [Fact]
+    public async Task Cancelled_commands_are_not_evaluated()
+    {
+        using var clientsGone = new CancellationTokenSource();
+        _onEvaluated = count =>
+        {
+            if (count == 3)
+            {
+                clientsGone.Cancel();
+            }
+        };
+
+        WriteReply[] replies = await QueueAsync(clientsGone.Token);
+
+        Assert.Equal(3, _evaluated);
+        Assert.Equal(Commands - 2, replies.Count(static reply => reply.Status == WriteOutcome.Unavailable));
+    }
+
+    [Fact]
+    public async Task The_primary_answers_a_ping_between_two_commands()
+    {
+        Task<PingReply>? ping = null;
+        bool wasAnswered = false;
+        _onEvaluated = count =>
+        {
+            ping = count == 2 ? _node.PingAsync(write: false) : ping;
+            wasAnswered |= count == 10 && ping!.IsCompleted;
+        };
+
+        await QueueAsync(CancellationToken.None);
+
+        Assert.True(wasAnswered);
+    }
+
+    // The commands arrive while the primary evaluates another one, so all of them are in its queue at once.
+    private async Task<WriteReply[]> QueueAsync(CancellationToken cancellation)
+    {
+        var request = new WriteRequest(_node.KnownView!.Epoch, Costly);
+        Task<WriteReply>[] replies = [];
+        _onEvaluated += count =>
+        {
+            if (count == 1)
+            {
+                replies = [.. Enumerable.Range(0, Commands).Select(_ => _node.WriteOnPrimaryAsync(request, cancellation))];
+            }
+        };
+        await _node.WriteOnPrimaryAsync(request, CancellationToken.None);
+        return await Task.WhenAll(replies);
+    }
+}
