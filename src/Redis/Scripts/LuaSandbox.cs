@@ -26,7 +26,15 @@ internal sealed class LuaSandbox
     /// <summary>The beginning of the error of a script that has reached a limit.</summary>
     public const string Stopped = "ERR the script was stopped and has changed nothing: ";
 
+    /// <summary>
+    /// The keys of one table, apart from the elements of a list. If a table grows, one instruction inserts all its keys
+    /// again. A script can choose numbers that all collide then: 131,072 of them take half a minute.
+    /// </summary>
+    public const int MaxTableKeys = 1 << 15;
+
     private const int MaxKeptBytes = 1 << 20;
+    private const int TableKeyBytes = 24; // see Node in lobject.h
+    private const int LargeBlockBytes = 4096;
 
     private readonly Lua _lua;
     private readonly LuaAlloc _allocate; // the interpreter has only the addresses of these delegates
@@ -34,13 +42,14 @@ internal sealed class LuaSandbox
     private readonly RespWriter _reply = new();
     private long _bytes;
     private bool _isInLua;
+    private LuaType _lastCreated;
     private Run _run = new(default);
     private (long BeganAt, long CheckedAt, long LongestPause) _clock; // timestamps of the stopwatch
 
     public LuaSandbox()
     {
         _allocate = Allocate;
-        _functions = [_ => Answer(Execute), _ => Answer(CheckTime), _ => Answer(Digest)];
+        _functions = [_ => Answer(Execute), _ => Answer(CheckLimits), _ => Answer(Digest)];
         _lua = new Lua(_allocate, 0);
         _lua.OpenLibs();
         using var source = new StreamReader(typeof(LuaSandbox).Assembly.GetManifestResourceStream("sandbox.lua")!);
@@ -122,16 +131,20 @@ internal sealed class LuaSandbox
     private nint Allocate(nint state, nint block, nuint formerSize, nuint size)
     {
         long growth = (long)Math.Min(size, int.MaxValue) - (block == 0 ? 0 : (long)formerSize);
-        if (growth > 0 && _isInLua && _bytes + growth > MaxBytes)
+        if (growth > 0 && _isInLua && !MayAllocate(growth, isPlain: block == 0 && formerSize == 0))
         {
-            _run.Limit ??= $"it needs more than {MaxBytes >> 20} MiB of memory";
             return 0;
+        }
+
+        if (block == 0)
+        {
+            _lastCreated = (LuaType)formerSize;
         }
 
         // One comparison of such strings can take 100 ms. So the time is checked after each instruction from now on.
         if (growth > MaxKeptBytes / 2 && block == 0 && formerSize == (nuint)LuaType.String && _lua.Hook is { } hook)
         {
-            _lua.SetHook(hook, LuaHookMask.Count, 1);
+            _lua.SetHook(hook, LuaHookMask.Call | LuaHookMask.Count, 1);
         }
 
         _bytes += growth;
@@ -142,6 +155,27 @@ internal sealed class LuaSandbox
         }
 
         return Marshal.ReAllocHGlobal(block, (nint)size);
+    }
+
+    // A plain block is a new one that is no object: the buffer of a userdata, or the places for 2^n keys of a table.
+    private bool MayAllocate(long bytes, bool isPlain)
+    {
+        if (_bytes + bytes > MaxBytes)
+        {
+            _run.Limit ??= $"it needs more than {MaxBytes >> 20} MiB of memory";
+            return false;
+        }
+
+        (long keys, long rest) = Math.DivRem(bytes, TableKeyBytes);
+        if (isPlain && _lastCreated != LuaType.UserData && rest == 0 && long.IsPow2(keys) && keys > MaxTableKeys)
+        {
+            _run.Limit ??= $"a table has more than {MaxTableKeys} keys";
+            return false;
+        }
+
+        // A function of C can rebuild a table again and again. Small blocks are allowed, because each refusal collects
+        // all garbage.
+        return bytes < LargeBlockBytes || !IsStopped();
     }
 
     // Runs a function that Lua has called. It leaves one result.
@@ -165,7 +199,9 @@ internal sealed class LuaSandbox
 
     private void Digest() => _lua.PushString(ScriptStore.DigestOf(_lua.ToBuffer(1, false)));
 
-    private void CheckTime()
+    private void CheckLimits() => _lua.PushBoolean(IsStopped());
+
+    private bool IsStopped()
     {
         long now = Stopwatch.GetTimestamp();
         _clock = (_clock.BeganAt, now, Math.Max(_clock.LongestPause, now - _clock.CheckedAt));
@@ -174,7 +210,7 @@ internal sealed class LuaSandbox
             _run.Limit ??= $"it runs for more than {MaxTime.TotalMilliseconds} ms";
         }
 
-        _lua.PushBoolean(_run.Limit is not null);
+        return _run.Limit is not null;
     }
 
     // redis.call: gets a table of strings, and leaves the reply.

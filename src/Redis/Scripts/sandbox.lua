@@ -1,9 +1,14 @@
 -- Builds what a script of a client can see, and returns the function that runs one. LuaSandbox.cs limits memory and time.
 --
--- Time is checked between instructions. So a script gets no function of C that can run for long without allocating, and no
--- metatables, with which it could make any of them do so. It cannot change what the next script sees.
+-- Nothing can interrupt an instruction or a function of C. These rules keep each of them short:
+--   1. The time is checked between instructions, before each call, and at each large allocation.
+--   2. The arguments of a function of C have a limited size together. Most functions read each of them once.
+--   3. A function that does more has a wrapper here, which estimates its work or makes each step a call.
+--   4. A script has no metatables, and its tables have a limited number of keys.
+-- A script cannot change what the next script sees.
 local execute, is_stopped, sha1hex = ...
 
+local MAX_ARGUMENT_BYTES = 16 << 20 -- only the same long string in many places exceeds this
 local MAX_PATTERN_STEPS = 5e6 -- some 20 ms
 local MAX_ELEMENTS = 1e6      -- of a table with holes; a full one of this length exceeds the memory
 local MAX_REPLY_DEPTH = 100
@@ -11,16 +16,20 @@ local MISSING = { bit = true, cjson = true, cmsgpack = true, struct = true, coro
 
 local find, gsub, sub, byte, format = string.find, string.gsub, string.sub, string.byte, string.format
 local concat, tointeger = table.concat, math.tointeger
+local getlocal = debug.getlocal
 
-local function check_limits()
-  if is_stopped() then error('stopped') end
-end
+-- The hook. It also runs if a function of C calls another one, with no instruction in between.
+local function check_limits(event)
+  if is_stopped() then error('stopped', 0) end
 
--- A function of C can call another one again and again, with no instruction in between.
-local function checked(call)
-  return function(...)
-    check_limits()
-    return call(...)
+  -- The locals of a function of C are its arguments. Up to three of them are not worth counting.
+  if event == 'count' or getlocal(2, 5) ~= '(C temporary)' then return end
+  local bytes = 0
+  for i = 1, math.maxinteger do
+    local name, value = getlocal(2, i)
+    if not name then return end
+    if type(value) == 'string' then bytes = bytes + #value end
+    if bytes > MAX_ARGUMENT_BYTES then error('the arguments of a function come to more than 16 MiB', 3) end
   end
 end
 
@@ -41,6 +50,7 @@ end
 -- Returns at least the number of steps of a search. Each repetition, and the start, can divide the text in one more place.
 local function steps_of(length, pattern)
   local items = gsub(pattern, '%%(.)', function(class) return find(class, '[b%d]') and '*' or 'x' end) -- %b and %1 read on too
+  if find(pattern, '%b', 1, true) then items = gsub(pattern, '%%[b%d]', '*') end -- in %bx%, the last % escapes nothing
   local _, repetitions = gsub(items, '[*+-]', '')
   local _, options = gsub(items, '%?', '')
   local steps = 2.0 ^ options * (#pattern + 1)
@@ -56,8 +66,11 @@ for name, search in pairs(pick(string, 'find gmatch gsub match')) do
       or steps_of(length, name == 'gmatch' and 'x' .. items or items) -- its ^ is no anchor
     if name == 'gsub' and type((...)) == 'string' then steps = steps + length * #(...) end
     if steps > MAX_PATTERN_STEPS then error('this pattern could take too long for a text of ' .. length .. ' bytes', 2) end
-    if name == 'gmatch' then return checked(search(text, pattern)) end
-    if name == 'gsub' and type((...)) == 'function' then return search(text, pattern, checked((...)), select(2, ...)) end
+    if name == 'gmatch' then return search(text, pattern) end
+    if name == 'gsub' and type((...)) == 'table' then
+      local replacements = ... -- a look-up is slow if many keys collide
+      return search(text, pattern, function(key) return replacements[key] end, select(2, ...))
+    end
     return search(text, pattern, ...)
   end
 end
@@ -91,7 +104,7 @@ local tables = {
   insert = bounded(table.insert),
   remove = bounded(table.remove),
   sort = bounded(function(list, less)
-    table.sort(list, checked(less or function(a, b) return a < b end))
+    table.sort(list, less or function(a, b) return a < b end) -- a call for each comparison
   end),
 }
 
@@ -166,9 +179,7 @@ function redis.pcall(...)
       return { err = 'ERR Lua redis lib command arguments must be strings or integers' }
     end
   end
-  local reply = execute(arguments)
-  check_limits()
-  return (decode(reply, 1))
+  return (decode(execute(arguments), 1))
 end
 
 function redis.call(...)
@@ -183,8 +194,8 @@ local function message_of(problem)
   return type(problem) == 'table' and rawget(problem, 'err') or problem
 end
 
+-- A script cannot catch its end, because the hook fails this call too.
 local function caught(succeeded, ...)
-  check_limits() -- otherwise a script could catch its end
   if succeeded then return true, ... end
   return false, message_of((...))
 end
@@ -211,10 +222,9 @@ return function(source, null, keys, arguments)
   if not keys then return '' end
 
   globals.KEYS, globals.ARGV = keys, arguments
-  debug.sethook(check_limits, '', collectgarbage('count') > 1024 and 1 or 25) -- the comparison of long strings is slow
+  debug.sethook(check_limits, 'c', collectgarbage('count') > 1024 and 1 or 25) -- the comparison of long strings is slow
   local succeeded, result = pcall(script)
   globals.KEYS, globals.ARGV = nil, nil
-  check_limits()
   if not succeeded then
     local message = message_of(result)
     result = { err = (message == result and 'ERR ' or '') .. tostring(message) .. ' (script: ' .. sha1hex(source) .. ')' }
