@@ -39,6 +39,8 @@ public sealed class AvailabilityTests
         (s_healthy with { InSync = [s_a], Primary = PrimaryProblems.RegistryNeeded, Registry = RegistryState.Silent }, WriteRefusal.RegistryNeeded, ["a"]),
         (With(PrimaryProblems.Stalled), WriteRefusal.Stalled, ["a", "b"]),
         (With(PrimaryProblems.QuotaReached), WriteRefusal.QuotaReached, ["a", "b"]),
+        (With(PrimaryProblems.RedisQuotaReached), WriteRefusal.RedisQuotaReached, ["a", "b"]),
+        (With(PrimaryProblems.RedisQuotaReached | PrimaryProblems.QuotaReached), WriteRefusal.QuotaReached, ["a", "b"]),
         (With(PrimaryProblems.IdempotencyFull), WriteRefusal.IdempotencyFull, ["a", "b"]),
         (With(PrimaryProblems.Changing), WriteRefusal.PrimaryChanging, ["a", "b"]),
     ];

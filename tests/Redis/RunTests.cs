@@ -227,8 +227,12 @@ public sealed class RunTests
         Assert.StartsWith("-OOM ", await client.AskAsync("SET more 1"), StringComparison.Ordinal);
         Assert.StartsWith("-EXECABORT ", (await client.SendAsync("MULTI", "DEL cache", "INCR n", "EXEC"))[^1], StringComparison.Ordinal);
         Assert.True((await server.Node.WriteAsync(new Write("configuration", [1]))).IsAcknowledged);
+        await Eventually.TrueAsync(() => !server.Node.Availability.IsWritable);
+        Assert.Contains("90 % of Data:MaxBytes", server.Node.Availability.Reason, StringComparison.Ordinal);
+
         Assert.Equal(":1", await client.AskAsync("DEL cache"));
         Assert.Equal("+OK", await client.AskAsync("SET more 1"));
+        await Eventually.TrueAsync(() => server.Node.Availability.IsWritable);
     }
 
     private static Task<TestServer> StartAsync(Func<Node, Transaction, Task<WriteResult>> write, bool forgetsAtOnce = false) =>

@@ -35,15 +35,20 @@ public sealed class AvailabilityTests : IDisposable
     public async Task A_lone_node_says_that_its_quota_is_reached_until_there_is_room()
     {
         using SiloProcess node = await StartAsync("Data:MaxBytes=1048576");
-        string value = new('x', 1 << 20);
-        await node.Http.PutUntilDoneAsync("first", "1", () => node.Tail);
+        string value = new('x', 100_000);
+        await node.Http.PutUntilDoneAsync("first", new string('x', 950_000), () => node.Tail);
+        await WaitForStatusAsync(node.Http, new WriteStatus("redis-quota-reached", true, 1), () => node.Tail);
+        await WaitForEventAsync(node.Http, "90 % of Data:MaxBytes");
+
         Answer large = await HttpApi.SteadyAsync(() => node.Http.PutAsync("large", value));
         Assert.True(large.Status is 201 or 507, $"{large}"); // 507 if it was repeated and the first one had been done
         await WaitForStatusAsync(node.Http, new WriteStatus("quota-reached", true, 1), () => node.Tail);
         Assert.Equal(507, (await node.Http.PutAsync("more", "1")).Status);
+        await WaitForEventAsync(node.Http, "as much as Data:MaxBytes allows");
 
-        await node.Http.PutUntilDoneAsync("large", null);
+        await node.Http.PutUntilDoneAsync("first", null);
         await WaitForStatusAsync(node.Http, new WriteStatus(null, true, 1), () => node.Tail);
+        await WaitForEventAsync(node.Http, "has room for all writes again");
         Assert.True((await node.Http.PutAsync("more", "1")).Status is 200 or 201 or 204);
     }
 
@@ -88,6 +93,9 @@ public sealed class AvailabilityTests : IDisposable
             await WaitForStatusAsync(http, expected, cluster.Tails);
         }
     }
+
+    private static Task WaitForEventAsync(HttpApi http, string words) => Eventually.TrueAsync(
+        async () => (await http.FetchAsync("/v1/events")).Text.Contains(words, StringComparison.Ordinal), what: words);
 
     private Task WaitForStatusAsync(HttpApi http, WriteStatus expected, Func<string> explain) => Eventually.TrueAsync(
         async () =>

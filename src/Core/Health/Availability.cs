@@ -33,9 +33,11 @@ public sealed record Availability(
     /// answers at once, so a limit is no reason.
     /// </summary>
     internal string NoAnswerReason =>
-        Refusal is WriteRefusal.DiskFailed or WriteRefusal.TooFewInSync or WriteRefusal.QuotaReached or WriteRefusal.IdempotencyFull
-            ? NoAnswer
-            : Reason ?? NoAnswer;
+        IsStoreFull || Refusal is WriteRefusal.DiskFailed or WriteRefusal.TooFewInSync ? NoAnswer : Reason ?? NoAnswer;
+
+    /// <summary>Whether a limit of the store is the reason for refused writes.</summary>
+    internal bool IsStoreFull =>
+        Refusal is WriteRefusal.QuotaReached or WriteRefusal.RedisQuotaReached or WriteRefusal.IdempotencyFull;
 
     /// <summary>Whether writes may need a forced election before they are acknowledged again.</summary>
     internal bool MayNeedForce => Refusal is
@@ -77,6 +79,7 @@ public sealed record Availability(
             : Has(PrimaryProblems.Stalled) ? WriteRefusal.Stalled
             : Has(PrimaryProblems.QuotaReached) ? WriteRefusal.QuotaReached
             : Has(PrimaryProblems.IdempotencyFull) ? WriteRefusal.IdempotencyFull
+            : Has(PrimaryProblems.RedisQuotaReached) ? WriteRefusal.RedisQuotaReached
             : WriteRefusal.None;
 
         bool Has(PrimaryProblems problem) => (problems & problem) != 0;

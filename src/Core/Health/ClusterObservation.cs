@@ -43,6 +43,9 @@ public enum PrimaryProblems
 
     /// <summary>Its store has reached the limit of idempotency records.</summary>
     IdempotencyFull = 128,
+
+    /// <summary>Its store has reached 90 % of <c>Data:MaxBytes</c>, the limit for Redis commands.</summary>
+    RedisQuotaReached = 256,
 }
 
 /// <summary>The latest observation of the registry and the masters by one node.</summary>

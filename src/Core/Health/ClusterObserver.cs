@@ -28,6 +28,7 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
     private long _seenEpoch; // of the newest view at the last update
     private long _checkedEpoch; // a view up to this epoch existed when the registry last replied
     private string? _conflict; // the one that was logged last
+    private WriteRefusal _limit; // the limit of the store that was reached last; None since writes are acknowledged
     private int _outageRounds; // rounds in a row without a possible primary, up to RoundsBeforeOutage
 
     /// <summary>The latest result. Thread-safe.</summary>
@@ -59,6 +60,7 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
             {
                 Update([.. replies.OfType<PingReply>()]);
                 LogOutage();
+                LogLimit();
                 await context.DelayToNextPeriod(Period);
             }
         }
@@ -169,6 +171,31 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
         }
 
         _conflict = conflict;
+    }
+
+    // Logs the begin and the end of a full store. Every node follows the state, so a new primary can log the end.
+    private void LogLimit()
+    {
+        // Another problem says nothing about the limits.
+        if (_now.Refusal == _limit || !(_now.IsStoreFull || _now.IsWritable))
+        {
+            return;
+        }
+
+        _limit = _now.Refusal;
+        if (_primary?.Id != context.Self)
+        {
+            return;
+        }
+
+        if (_now.IsStoreFull)
+        {
+            context.Log.StoreIsFull(_now.Reason!);
+        }
+        else
+        {
+            context.Log.StoreHasRoom();
+        }
     }
 
     // Logs the begin and the end of an outage.

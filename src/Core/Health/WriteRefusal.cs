@@ -53,6 +53,9 @@ public enum WriteRefusal
 
     /// <summary>The only master in sync that is back has lost acknowledged writes. The other one, or an operator, is needed.</summary>
     StoreIsOlder = 16,
+
+    /// <summary>The data has 90 % of <c>Data:MaxBytes</c>. Only Redis commands that store more are refused.</summary>
+    RedisQuotaReached = 17,
 }
 
 /// <summary>The sentences of refused writes and health checks, without a full stop.</summary>
@@ -64,6 +67,9 @@ internal static class RefusalText
     public const string TooFewInSync = "fewer masters are in sync than Masters:MinInSync requires";
     public const string QuotaReached =
         "the masters hold as much as Data:MaxBytes allows: delete keys, or raise that setting on every node";
+    public const string RedisQuotaReached =
+        "the masters hold 90 % of Data:MaxBytes, so Redis commands that store more get OOM, while HTTP writes work: "
+        + "delete keys, or raise that setting on every node";
     public const string IdempotencyFull =
         "the masters hold too many requests with an Idempotency-Key: write without one, or more slowly; if the requests have no "
         + "Idempotency-Lifetime of up to 30 s, add one, or lower Masters:IdempotencyRetention on every node";
@@ -97,6 +103,7 @@ internal static class RefusalText
             WriteRefusal.RegistryNeeded => $"{primary} keeps its data in memory and needs the registry for each write: {OfRegistry(seen)}",
             WriteRefusal.Stalled => $"{primary} has ordered writes, but cannot persist them",
             WriteRefusal.QuotaReached => QuotaReached,
+            WriteRefusal.RedisQuotaReached => RedisQuotaReached,
             WriteRefusal.IdempotencyFull => IdempotencyFull,
             WriteRefusal.PrimaryChanging => $"{primary} is taking over, or handing its role over",
             _ => throw new ArgumentOutOfRangeException(nameof(refusal), refusal, "no reason"),

@@ -112,4 +112,10 @@ internal static partial class NodeLog
 
     [LoggerMessage(44, LogLevel.Information, "The damaged store {Folder} is deleted, because the data of {Master} is whole")]
     public static partial void DeletingKeptStore(this ILogger log, string folder, string master);
+
+    [LoggerMessage(60, LogLevel.Warning, "Writes are refused at a limit of the store: {Reason}")]
+    public static partial void StoreIsFull(this ILogger log, string reason);
+
+    [LoggerMessage(61, LogLevel.Information, "The store has room for all writes again")]
+    public static partial void StoreHasRoom(this ILogger log);
 }

@@ -25,6 +25,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
     /// <summary>Why the loop acknowledges no writes now: a limit of the store, or a batch that takes too long.</summary>
     public PrimaryProblems Problems =>
         (Limits.IsFull ? PrimaryProblems.QuotaReached : PrimaryProblems.None)
+        | (Limits.IsNearlyFull ? PrimaryProblems.RedisQuotaReached : PrimaryProblems.None)
         | (Limits.Idempotency.IsFull || Limits.ShortIdempotency.IsFull ? PrimaryProblems.IdempotencyFull : PrimaryProblems.None)
         | (_current is { } current && context.Time.GetElapsedTime(current.BeganAt) > context.Settings.StallLimit
             ? PrimaryProblems.Stalled : PrimaryProblems.None);

@@ -14,6 +14,7 @@ internal static class EventLines
 
     private const string Disk = "disk";
     private const string OutOfSync = "out-of-sync";
+    private const string Quota = "quota";
     private const string Refused = "refused";
     private const string Registry = "registry";
 
@@ -104,6 +105,8 @@ internal static class EventLines
         41 => new("not-whole", EventLevel.Bad, $"The data of {line.Recorder} is not whole", line["Difference"]),
         42 => new("differs", EventLevel.Bad, $"The data of {line.Recorder} differs from that of {line["Primary"]}", "both check theirs now"),
         43 => new("store-given-up", EventLevel.Warning, $"{line.Recorder} starts again without its data", $"that of {line["Master"]} is whole"),
+        60 => new(Quota, EventLevel.Bad, "Writes are refused at a limit of the store", line["Reason"]),
+        61 => new(Quota, EventLevel.Good, "The store has room for all writes again"),
         _ => null,
     };
 
