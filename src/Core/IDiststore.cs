@@ -236,6 +236,7 @@ public sealed record DeletedKeys([property: Id(0)] string Prefix, [property: Id(
 /// <param name="IsStrong">Whether the listing is linearizable, as in <see cref="ReadOptions"/>.</param>
 /// <param name="Fields">The fields to return.</param>
 /// <param name="Cursor">A <see cref="ListResult.NextCursor"/> instead of <paramref name="After"/>. With 0 or a forgotten one, the listing begins anew.</param>
+/// <param name="Snapshot">See <see cref="HeadScan.Snapshot"/>. Such a listing has expired keys too.</param>
 [GenerateSerializer, Immutable, Alias("diststore.listquery")]
 public sealed record ListQuery(
     [property: Id(0)] string Prefix,
@@ -243,7 +244,8 @@ public sealed record ListQuery(
     [property: Id(2)] int Limit,
     [property: Id(3)] bool IsStrong = false,
     [property: Id(4)] ListFields Fields = ListFields.Keys,
-    [property: Id(5)] long? Cursor = null)
+    [property: Id(5)] long? Cursor = null,
+    [property: Id(6)] Guid? Snapshot = null)
 {
     /// <summary>Keys of one page.</summary>
     public const int MaxLimit = 1000;

@@ -18,6 +18,7 @@ public sealed partial class RocksStore : IStore, IBackupSource, IDiskMonitor, IK
     private readonly Engine _engine;
     private readonly EntryReader _reader;
     private readonly StoreScanner _scanner;
+    private readonly ScanSnapshots<Snapshot> _snapshots;
     private readonly StoreBackup _backup;
     private readonly ReadThreads _replicationScans;
     private readonly ReadThreads _listingScans;
@@ -41,7 +42,8 @@ public sealed partial class RocksStore : IStore, IBackupSource, IDiskMonitor, IK
         var entries = new EntryRows(_engine);
         var expiries = new ExpiryScanWatermark();
         _reader = new EntryReader(_engine, entries, cache, () => State, options.NodeName);
-        _scanner = new StoreScanner(_engine, entries, expiries);
+        _snapshots = new ScanSnapshots<Snapshot>(options.TimeProvider, static snapshot => snapshot.Dispose());
+        _scanner = new StoreScanner(_engine, entries, expiries, _snapshots);
         _replicationScans = new ReadThreads($"store-page {options.NodeName}", ReplicationScanThreads);
         _listingScans = new ReadThreads($"store-walk {options.NodeName}", ListingScanThreads);
         _backup = new StoreBackup(_engine, entries, _listingScans, options.ClusterId);
@@ -450,6 +452,7 @@ public sealed partial class RocksStore : IStore, IBackupSource, IDiskMonitor, IK
         // Joining threads here would block the caller's scheduler.
         await Task.Factory.StartNew(_committer.Dispose, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
         await _engine.CloseAsync();
+        _snapshots.Dispose();
         _scrub?.Dispose();
         await Task.Factory.StartNew(StopReads, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
         await Task.Factory.StartNew(_engine.Dispose, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);

@@ -3,7 +3,8 @@ using System.Collections.Immutable;
 namespace Diststore.Storage;
 
 /// <summary>Reads ranges of rows, one page or step a call. The caller must have entered the engine. Thread-safe.</summary>
-internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ExpiryScanWatermark expiries)
+internal sealed class StoreScanner(
+    Engine engine, EntryRows entryRows, ExpiryScanWatermark expiries, ScanSnapshots<Snapshot> snapshots)
 {
     // Rows read for one page. Rows of local-only entries include long values.
     private const int MaxScanBytes = 4 << 20;
@@ -78,6 +79,17 @@ internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ExpirySca
 
     public HeadPage ScanHeads(HeadScan scan)
     {
+        if (scan.Snapshot is { } id)
+        {
+            return snapshots.Read(id, engine.Snapshot, kept => ScanHeads(scan, kept));
+        }
+
+        using Snapshot snapshot = engine.Snapshot();
+        return ScanHeads(scan, snapshot);
+    }
+
+    private HeadPage ScanHeads(HeadScan scan, Snapshot snapshot)
+    {
         ImmutableArray<EntryHead>.Builder heads = ImmutableArray.CreateBuilder<EntryHead>();
         byte[] prefix = RowFormat.Key(scan.Prefix);
         byte[] begin = RowFormat.Key(scan.First);
@@ -85,7 +97,6 @@ internal sealed class StoreScanner(Engine engine, EntryRows entryRows, ExpirySca
         long shown = 0;
         long read = 0;
         int count = 0;
-        using Snapshot snapshot = engine.Snapshot();
         StoreState state = StateOf(snapshot);
         using RowIterator rows = engine.Scan(ColumnFamily.Entries, snapshot, fillCache: false);
         for (SeekPast(rows, scan.After, begin); rows.IsValid && rows.Key.StartsWith(prefix) && rows.Key[0] != 0; rows.Next())

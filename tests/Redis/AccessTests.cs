@@ -40,6 +40,25 @@ public sealed class AccessTests : IDisposable
     }
 
     [Fact]
+    public async Task A_token_for_the_prefix_of_a_database_owns_all_its_keys()
+    {
+        using var tokens = new TokenFileFolder(TokenFileFolder.Line("cache", "write", "c") + " redis/1/");
+        await using TestServer server = await TestServer.StartAsync(
+            options => options.TokensFile = TokensFile.Open(tokens.File));
+        using Wire client = await server.ConnectAsync();
+
+        Assert.Equal(
+            ["+OK", "-NOPERM", "-NOPERM"], await CodesAsync(client, "AUTH c", "SET redis/1/a 1", "SET \u00ff 1"));
+        Assert.Equal(["+OK", "-NOPERM", "+OK"], await CodesAsync(client, "SELECT 10", "SET \u00ff 1", "SELECT 1"));
+        Assert.Equal(
+            ["+OK", "[1 2 3 4]", ":4", "[ %/%FF \u00ff a]", "[%/%FF]", "[0 [ %/%FF \u00ff a]]", "+OK"],
+            await client.SendAsync(
+                "MSET a 1 \u00ff 2  3 %/%FF 4", "MGET a \u00ff  %/%FF", "DBSIZE",
+                "KEYS *", "KEYS %/*", "SCAN 0", "FLUSHDB"));
+        Assert.Empty(await server.KeysAsync());
+    }
+
+    [Fact]
     public async Task A_script_cannot_have_its_writes_logged_as_refused()
     {
         await using TestServer server = await StartAsync();

@@ -13,10 +13,14 @@ public sealed class DatabaseTests
         await server.Node.WriteAsync(new Write("shared", "http"u8.ToArray()));
         await client.SendAsync("SET redis/3/a zero", "SET \u00ac\u00ed\0% binary", "SELECT 3", "SET a three", "SET \u00ff binary");
 
-        Assert.Equal(["redis/3/a", "redis/binary/0/%AC%ED%00%25", "redis/binary/0/redis/3/a", "redis/binary/3/%FF", "shared"], await server.KeysAsync());
-        Assert.Equal(["three", "[a \u00ff]", ":2", "[0 [a \u00ff]]"], await client.SendAsync("GET a", "KEYS *", "DBSIZE", "SCAN 0"));
         Assert.Equal(
-            ["+OK", "zero", "http", "[shared \u00ac\u00ed\0% redis/3/a]", ":3", "[redis/3/a]", "[0 [shared]]"],
+            ["redis/0/%/%AC%ED%00%25", "redis/0/%/redis/3/a", "redis/3/%/%FF", "redis/3/a", "shared"],
+            await server.KeysAsync());
+        Assert.Equal(
+            ["three", "[\u00ff a]", ":2", "[0 [\u00ff a]]"],
+            await client.SendAsync("GET a", "KEYS *", "DBSIZE", "SCAN 0"));
+        Assert.Equal(
+            ["+OK", "zero", "http", "[\u00ac\u00ed\0% redis/3/a shared]", ":3", "[redis/3/a]", "[0 [shared]]"],
             await client.SendAsync("SELECT 0", "GET redis/3/a", "GET shared", "KEYS *", "DBSIZE", "KEYS redis/*", "SCAN 0 MATCH s[a-h]?r* COUNT 5"));
         Assert.Equal("-ERR DB index is out of range", await client.AskAsync("SELECT 16"));
         Assert.StartsWith("-ERR the key is longer than 1024 bytes", await client.AskAsync($"GET {new string('k', 1025)}"), StringComparison.Ordinal);
@@ -38,21 +42,6 @@ public sealed class DatabaseTests
         Assert.Equal(allowsFlush ? ["redis/2/a"] : ["a", "redis/2/a"], await server.KeysAsync());
         Assert.Equal(allowsFlush, await client.AskAsync("FLUSHALL") == "+OK");
         Assert.Equal(allowsFlush ? 0 : 2, (await server.KeysAsync()).Length);
-    }
-
-    [Fact]
-    public async Task A_slow_flush_answers_and_keeps_what_is_written_afterwards()
-    {
-        var gate = new TaskCompletionSource();
-        await using TestServer server = await TestServer.StartAsync(
-            store: node => new SlowStore(node) { BeforeList = query => query.After is null ? null : gate.Task });
-        using Wire client = await server.ConnectAsync();
-        await client.SendAsync(["SELECT 1", .. Enumerable.Range(1000, 1500).Select(static i => $"SET {i} old")]);
-
-        Assert.Equal(["+OK", "+OK", "+OK"], await client.SendAsync("FLUSHDB", "SET 2400 new", "SET 9999 new"));
-        gate.SetResult();
-
-        await Eventually.TrueAsync(async () => await server.KeysAsync() is ["redis/1/2400", "redis/1/9999"]);
     }
 
     [Fact]

@@ -109,8 +109,13 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
         return Page(page, []) with { Count = count, ValueBytes = bytes };
     }
 
-    private ValueTask<HeadPage> ScanAsync(ListQuery query, string? after, int limit, int maxBytes) =>
-        context.Store.ScanHeadsAsync(new HeadScan(query.Prefix, after, limit, maxBytes, context.Time.GetUtcNow()));
+    private ValueTask<HeadPage> ScanAsync(ListQuery query, string? after, int limit, int maxBytes)
+    {
+        // A key that has expired in a snapshot may have got a later expiry since.
+        DateTimeOffset? now = query.Snapshot is null ? context.Time.GetUtcNow() : null;
+        var scan = new HeadScan(query.Prefix, after, limit, maxBytes, now) { Snapshot = query.Snapshot };
+        return context.Store.ScanHeadsAsync(scan);
+    }
 
     private ValueTask<HeadPage> ScanPageAsync(ListQuery query) =>
         ScanAsync(query, query.After, Math.Clamp(query.Limit, 1, ListQuery.MaxLimit), ListQuery.MaxBytes);

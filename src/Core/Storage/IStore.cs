@@ -227,6 +227,13 @@ public sealed record HeadScan(string Prefix, string? After, int MaxKeys, int Max
     /// <summary>The limit of rows that one scan reads, including tombstones and expired entries.</summary>
     public const int MaxRows = 4096;
 
+    /// <summary>
+    /// A random id for all pages of a scan. They then have only the keys that had rows at the first page, so the scan
+    /// ends however many keys are added. A head may be as old as that page. If the store does not know the id, or no
+    /// longer, this page counts as the first.
+    /// </summary>
+    public Guid? Snapshot { get; init; }
+
     /// <summary>The first key to scan. Internal rows are skipped.</summary>
     public string First => Prefix.Length == 0 ? InternalKeys.FirstUserKey : Prefix;
 }

@@ -19,6 +19,7 @@ public sealed class MemoryStore : IStore
 
     private readonly Lock _gate = new();
     private readonly TimeProvider _time;
+    private readonly ScanSnapshots<string[]> _snapshots; // each has the keys of its scan
 
     // Writes are guarded by `_gate`. Reads are thread-safe.
     private readonly ConcurrentDictionary<string, Entry> _entries = new(StringComparer.Ordinal);
@@ -51,6 +52,7 @@ public sealed class MemoryStore : IStore
         Id = id;
         IsDurable = isDurable;
         _time = time;
+        _snapshots = new ScanSnapshots<string[]>(time, release: static _ => { });
     }
 
     /// <summary>Creates a durable store from a backup.</summary>
@@ -193,7 +195,11 @@ public sealed class MemoryStore : IStore
     }
 
     /// <inheritdoc/>
-    public ValueTask DisposeAsync() => ValueTask.CompletedTask;
+    public ValueTask DisposeAsync()
+    {
+        _snapshots.Dispose();
+        return ValueTask.CompletedTask;
+    }
 
     private StoreState WithCounts(StoreState state) => state with
     {
@@ -545,35 +551,13 @@ public sealed class MemoryStore : IStore
     {
         ArgumentNullException.ThrowIfNull(scan);
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(scan.MaxKeys);
-        ImmutableArray<EntryHead>.Builder heads = ImmutableArray.CreateBuilder<EntryHead>();
-        string? scanned = null;
-        long bytes = 0;
-        int rows = 0;
         lock (_gate)
         {
-            foreach (string key in KeysToScan(scan.First, scan.After))
-            {
-                if (InternalKeys.Is(key) || !key.StartsWith(scan.Prefix, StringComparison.Ordinal))
-                {
-                    break;
-                }
-
-                if (heads.Count >= scan.MaxKeys || rows >= HeadScan.MaxRows || (heads.Count > 0 && bytes >= scan.MaxBytes))
-                {
-                    return new ValueTask<HeadPage>(new HeadPage(heads.DrainToImmutable(), scanned, _state.Applied));
-                }
-
-                rows++;
-                scanned = key;
-                Entry entry = _entries[key];
-                if (!entry.IsTombstone && !(scan.NotExpiredAt is { } now && entry.HasExpired(now)))
-                {
-                    heads.Add(EntryHead.Of(entry));
-                    bytes += heads[^1].SizeBytes;
-                }
-            }
-
-            return new ValueTask<HeadPage>(new HeadPage(heads.DrainToImmutable(), null, _state.Applied));
+            IEnumerable<string> keys = KeysToScan(scan.First, scan.After)
+                .TakeWhile(key => !InternalKeys.Is(key) && key.StartsWith(scan.Prefix, StringComparison.Ordinal));
+            return new ValueTask<HeadPage>(scan.Snapshot is { } id
+                ? _snapshots.Read(id, keys.ToArray, kept => ReadHeads(scan, KeysAfter(kept, scan.After)))
+                : ReadHeads(scan, keys));
         }
     }
 
@@ -646,6 +630,38 @@ public sealed class MemoryStore : IStore
     // empty, so the lower bound excludes `since` and the upper bound includes the applied sequence.
     private SortedSet<Change> ChangesAfter(long since) =>
         since < _state.Applied.Sequence ? _changes.GetViewBetween(new Change(since + 1, ""), new Change(_state.Applied.Sequence + 1, "")) : [];
+
+    private HeadPage ReadHeads(HeadScan scan, IEnumerable<string> keys)
+    {
+        ImmutableArray<EntryHead>.Builder heads = ImmutableArray.CreateBuilder<EntryHead>();
+        string? scanned = null;
+        long bytes = 0;
+        int rows = 0;
+        foreach (string key in keys)
+        {
+            if (heads.Count >= scan.MaxKeys || rows >= HeadScan.MaxRows || (heads.Count > 0 && bytes >= scan.MaxBytes))
+            {
+                return new HeadPage(heads.DrainToImmutable(), scanned, _state.Applied);
+            }
+
+            rows++;
+            scanned = key;
+            if (_entries.GetValueOrDefault(key) is { IsTombstone: false } entry
+                && !(scan.NotExpiredAt is { } now && entry.HasExpired(now)))
+            {
+                heads.Add(EntryHead.Of(entry));
+                bytes += heads[^1].SizeBytes;
+            }
+        }
+
+        return new HeadPage(heads.DrainToImmutable(), null, _state.Applied);
+    }
+
+    private static ArraySegment<string> KeysAfter(string[] sorted, string? after)
+    {
+        int found = after is null ? ~0 : Array.BinarySearch(sorted, after, KeyOrder.Instance);
+        return new ArraySegment<string>(sorted).Slice(found < 0 ? ~found : found + 1);
+    }
 
     private IEnumerable<string> KeysToScan(string prefix, string? after)
     {

@@ -6,8 +6,9 @@ namespace Diststore.Redis;
 
 /// <summary>
 /// Maps the keys of the databases 0 to 15 to stored keys, and back. A key of database 0 is stored as it is, so that HTTP clients share
-/// it; one of database N as <c>redis/N/KEY</c>. Other keys are percent-encoded below <c>redis/binary/N/</c>: those that are no valid
-/// keys of the store, and those of database 0 that begin with <c>redis/</c>. So no database can name a key of another one.
+/// it; one of database N as <c>redis/N/KEY</c>. Other keys are percent-encoded below <c>redis/N/%/</c>: those that are
+/// no valid keys of the store, and those with a reserved beginning. So no database can name a key of another one, and
+/// a token for <c>redis/N/</c> owns all of database N.
 /// </summary>
 internal static class Databases
 {
@@ -17,13 +18,19 @@ internal static class Databases
     /// <summary>The prefix of all stored keys that differ from the client's.</summary>
     public const string Reserved = "redis/";
 
+    private const string Encoded = "%/";
+
     private static readonly string[] Prefixes = ["", .. Enumerable.Range(1, Count - 1).Select(static number => $"{Reserved}{number}/")];
 
     /// <summary>Returns the prefix of the keys that are not encoded.</summary>
     public static string PrefixOf(int database) => Prefixes[database];
 
     /// <summary>Returns the prefix of the encoded keys.</summary>
-    public static string BinaryPrefixOf(int database) => $"{Reserved}binary/{database}/";
+    public static string BinaryPrefixOf(int database) => $"{Reserved}{database}/{Encoded}";
+
+    /// <summary>Returns whether keys that begin with this text are encoded, although they may be valid.</summary>
+    public static bool IsReserved(int database, string start) =>
+        start.StartsWith(database == 0 ? Reserved : Encoded, StringComparison.Ordinal);
 
     /// <summary>Reads the number of a database. Returns the error, or null.</summary>
     public static string? Parse(byte[] argument, out int database)
@@ -41,9 +48,13 @@ internal static class Databases
             return null;
         }
 
-        if (!key.IsEmpty && !key.Contains((byte)0) && Utf8.IsValid(key) && (database != 0 || !key.StartsWith("redis/"u8)))
+        if (!key.IsEmpty && !key.Contains((byte)0) && Utf8.IsValid(key))
         {
-            return PrefixOf(database) + Encoding.UTF8.GetString(key);
+            string text = Encoding.UTF8.GetString(key);
+            if (!IsReserved(database, text))
+            {
+                return PrefixOf(database) + text;
+            }
         }
 
         var stored = new StringBuilder(BinaryPrefixOf(database));

@@ -11,8 +11,8 @@ internal static class InternalCommands
     /// <summary>Returns a part of a transaction whose reply is known already, such as that of PING.</summary>
     public static Command Literal(byte[] reply) => new([[LiteralName], reply], []);
 
-    /// <summary>Returns a command that deletes those keys that still have these versions.</summary>
-    public static Command DeleteUnchanged(string[] keys, LogPosition[] versions) => new([[DeleteName]], keys, Versions: versions);
+    /// <summary>Returns a command that deletes stored keys.</summary>
+    public static Command Delete(string[] keys) => new([[DeleteName]], keys);
 
     /// <summary>Returns a command whose reply has all that is needed to evaluate commands with these keys in another process.</summary>
     public static Command Load(string[] keys) => new([[LoadName]], keys, ReadsValues: true);
@@ -60,7 +60,7 @@ internal static class InternalCommands
                 reply.Raw(literal);
                 return true;
             case [[DeleteName]]:
-                reply.Integer(command.Keys.Where((key, i) => keys.VersionOf(key) == command.Versions![i]).Count(keys.Delete));
+                reply.Integer(command.Keys.Count(keys.Delete));
                 return true;
             case [[LoadName]]:
                 reply.Raw(WriteLoaded(command.Keys, keys));

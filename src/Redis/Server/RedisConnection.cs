@@ -27,6 +27,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     private Task _sending = Task.CompletedTask;
     private TokenPrincipal? _principal;
     private CancellationTokenRegistration _revoked;
+    private bool _isExecuting;
     private bool _hasInputEnded;
     private bool _isBusy; // between commands too, so that a subscriber does not give way to a new connection
     private long _receivedAt; // timestamp
@@ -220,12 +221,9 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             {
                 _principal?.Revoked.ThrowIfCancellationRequested();
 
-                // The wait for the cluster is not the client's delay. Otherwise a long pipeline would be disconnected as too slow.
-                ValueTask executing = _session.ExecuteAsync();
-                MemoryLease? waiting = executing.IsCompleted ? null : _commandMemory;
-                waiting?.StopEnforcingRate();
-                await executing;
-                waiting?.ResumeEnforcingRate();
+                SetExecuting(true);
+                await _session.ExecuteAsync();
+                SetExecuting(false);
                 await SendAsync();
                 if (!_session.HasCommands)
                 {
@@ -305,6 +303,22 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         return await read;
     }
 
+    // The wait for the cluster is not the client's delay. Otherwise a long pipeline or flush would count as too slow.
+    private void SetExecuting(bool isExecuting)
+    {
+        _isExecuting = isExecuting;
+        if (isExecuting)
+        {
+            _commandMemory?.StopEnforcingRate();
+            _replyMemory?.StopEnforcingRate();
+        }
+        else
+        {
+            _commandMemory?.ResumeEnforcingRate();
+            _replyMemory?.ResumeEnforcingRate();
+        }
+    }
+
     // If memory is scarce, a client that holds some and transfers too little is disconnected.
     private bool TryHold(ref MemoryLease? lease, long bytes, MemoryUse use)
     {
@@ -317,6 +331,10 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         {
             lease = _services.Memory.Open(use);
             lease.EnforceMinimumRate().UnsafeRegister(static connection => ((ConnectionContext)connection!).Abort(), _connection);
+            if (_isExecuting)
+            {
+                lease.StopEnforcingRate();
+            }
         }
 
         return lease.TryHold(bytes); // more than is needed, so that the next commands take no lock

@@ -66,6 +66,9 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     /// <summary>Returns the id of a new session.</summary>
     public int NextId() => Interlocked.Increment(ref _sessions);
 
+    /// <summary>Returns an id for <see cref="ListQuery.Snapshot"/>.</summary>
+    public Guid NewSnapshotId() => RandomIds.Create(random);
+
     /// <summary>Sends a run to the primary. Repeats it under its token after a failover.</summary>
     /// <param name="commands">At least one command.</param>
     /// <param name="mayWrite">Whether one of them may write.</param>

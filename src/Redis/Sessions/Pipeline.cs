@@ -59,6 +59,15 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         SizeBytes += step.SizeBytes;
     }
 
+    /// <summary>Executes a flush, as the work of a step. Like each write, it settles the run before it.</summary>
+    public async Task<string?> FlushAsync(int database, string name, byte[][] arguments)
+    {
+        var flush = new Flush(backend, client, database, _unsettled);
+        string? error = await flush.ExecuteAsync(name, arguments, replies);
+        _unsettled = flush.Unsettled;
+        return error;
+    }
+
     /// <summary>Prepares for the next commands, after all waiting ones have their replies.</summary>
     public void Rest()
     {

@@ -268,9 +268,12 @@ internal sealed class Session
         _pipeline.Add(new Step(info, null, null, request.SizeBytes, info.Kind)
         {
             Keys = info.Name == "flushdb" && database > 0 ? [Databases.PrefixOf(database)] : [],
-            Work = () => info.Name == "script" && Call.Option(arguments[1]) != "FLUSH"
-                ? _backend.Scripts.ExecuteAsync(arguments, Replies)
-                : new KeyScans(_backend, _client, database, Replies).ExecuteAsync(info.Name, arguments),
+            Work = () => info.Name switch
+            {
+                _ when Flush.Is(info.Name, arguments) => _pipeline.FlushAsync(database, info.Name, arguments),
+                "script" => _backend.Scripts.ExecuteAsync(arguments, Replies),
+                _ => new KeyScans(_backend, _client, database, Replies).ExecuteAsync(info.Name, arguments),
+            },
         });
     }
 

@@ -1,0 +1,95 @@
+namespace Diststore.Core.Storage;
+
+/// <summary>Keeps snapshots between the pages of scans (<see cref="HeadScan.Snapshot"/>). Thread-safe.</summary>
+/// <typeparam name="T">The store's kind of snapshot.</typeparam>
+/// <param name="time">The clock.</param>
+/// <param name="release">Frees a snapshot.</param>
+internal sealed class ScanSnapshots<T>(TimeProvider time, Action<T> release) : IDisposable
+    where T : class
+{
+    /// <summary>The number of kept snapshots. A further one replaces the one that was idle longest.</summary>
+    public const int MaxCount = 32;
+
+    /// <summary>The time for which a snapshot waits for the next page.</summary>
+    public static readonly TimeSpan MaxIdle = TimeSpan.FromMinutes(1);
+
+    private readonly Lock _lock = new();
+    private readonly List<Idle> _idle = []; // the oldest first; guarded by `_lock`
+
+    /// <summary>Reads a page from the snapshot with this id, or a new one. Keeps it if more pages follow.</summary>
+    public HeadPage Read(Guid id, Func<T> create, Func<T, HeadPage> read)
+    {
+        T snapshot = Take(id) ?? create();
+        HeadPage? page = null;
+        try
+        {
+            page = read(snapshot);
+            return page;
+        }
+        finally
+        {
+            if (page?.Next is null)
+            {
+                release(snapshot);
+            }
+            else
+            {
+                Keep(id, snapshot);
+            }
+        }
+    }
+
+    /// <summary>Frees all snapshots. No read may be in progress.</summary>
+    public void Dispose()
+    {
+        lock (_lock)
+        {
+            while (_idle.Count > 0)
+            {
+                Drop(_idle[0].Id);
+            }
+        }
+    }
+
+    private T? Take(Guid id)
+    {
+        lock (_lock)
+        {
+            if (_idle.Find(one => one.Id == id) is not { } idle)
+            {
+                return null;
+            }
+
+            _idle.Remove(idle);
+            idle.Timer.Dispose();
+            return idle.Snapshot;
+        }
+    }
+
+    private void Keep(Guid id, T snapshot)
+    {
+        lock (_lock)
+        {
+            if (_idle.Count == MaxCount)
+            {
+                Drop(_idle[0].Id);
+            }
+
+            _idle.Add(new Idle(id, snapshot, time.CreateTimer(_ => Drop(id), null, MaxIdle, Timeout.InfiniteTimeSpan)));
+        }
+    }
+
+    // Under the lock, because a timer could otherwise free a snapshot after the store has closed.
+    private void Drop(Guid id)
+    {
+        lock (_lock)
+        {
+            if (Take(id) is { } snapshot)
+            {
+                release(snapshot);
+            }
+        }
+    }
+
+    private sealed record Idle(Guid Id, T Snapshot, ITimer Timer);
+}
