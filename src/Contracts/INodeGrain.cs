@@ -119,3 +119,7 @@ public interface IPeerGrain : IGrainWithStringKey, IPeer
     [Alias("ReadEvents"), ResponseTimeout(CallTimeouts.Limit)]
     Task<EventPage> ReadEventsAsync(Guid log, long after);
 }
+
+/// <summary>A node as its relay reaches it. The key has the names of both.</summary>
+[Alias("diststore.IRelayGrain")]
+public interface IRelayGrain : IGrainWithStringKey, IPeer;

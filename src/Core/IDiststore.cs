@@ -4,6 +4,9 @@ namespace Diststore.Core;
 /// <remarks>Keys and values have been validated. Expected failures are results, never exceptions.</remarks>
 public interface IDiststore
 {
+    /// <summary>Whether this process reaches no primary, see <see cref="Availability.HasLostPrimary"/>.</summary>
+    bool HasLostPrimary { get; }
+
     /// <summary>Reads a key from this node if its entry is fresh enough, otherwise from another node.</summary>
     ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellation = default);
 

@@ -62,6 +62,9 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     public Availability Availability => _nodes.Availability;
 
     /// <inheritdoc/>
+    public bool HasLostPrimary => Availability.HasLostPrimary;
+
+    /// <inheritdoc/>
     public ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellation = default) =>
         _reads.GetAsync(key, options);
 

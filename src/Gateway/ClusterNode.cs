@@ -19,6 +19,7 @@ internal sealed class ClusterNode(string name, string incarnation, INodeGrain gr
 
     private long _ejectedUntil; // a timestamp of NodePool's TimeProvider
     private volatile bool _isLeaving;
+    private volatile bool _awaitsProbe;
     private volatile object? _invalidationSource; // a Guid is too large to be read at once
 
     public string Name { get; } = name;
@@ -33,6 +34,13 @@ internal sealed class ClusterNode(string name, string incarnation, INodeGrain gr
     {
         get => _isLeaving;
         set => _isLeaving = value;
+    }
+
+    /// <summary>Whether the node stays ejected until it replies to a probe.</summary>
+    public bool AwaitsProbe
+    {
+        get => _awaitsProbe;
+        set => _awaitsProbe = value;
     }
 
     /// <summary>The node's id in <see cref="InvalidationNumber"/>, once it has answered a poll of a client.</summary>
@@ -60,7 +68,7 @@ internal sealed class ClusterNode(string name, string incarnation, INodeGrain gr
     }
 
     /// <summary>Returns whether the node is ejected at the timestamp.</summary>
-    public bool IsEjected(long timestamp) => timestamp < EjectedUntil;
+    public bool IsEjected(long timestamp) => AwaitsProbe || timestamp < EjectedUntil;
 
     /// <summary>Handles the loss of a connection. Earlier calls may have been routed through that silo.</summary>
     public void OnConnectionLost()

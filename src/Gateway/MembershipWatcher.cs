@@ -21,6 +21,9 @@ internal sealed partial class MembershipWatcher(NodePool nodes, Func<string> end
     /// <summary>The timeout of a poll, including that wait.</summary>
     public static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(1);
 
+    /// <summary>The pause between two probes of the ejected nodes.</summary>
+    public static readonly TimeSpan ProbePause = TimeSpan.FromMilliseconds(250);
+
     private static readonly TimeSpan PauseAfterFailure = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan SilenceBeforeRegistry = TimeSpan.FromSeconds(1);
 
@@ -28,7 +31,32 @@ internal sealed partial class MembershipWatcher(NodePool nodes, Func<string> end
 
     /// <summary>Polls until <paramref name="stopping"/>, then throws that it was cancelled.</summary>
     public Task RunAsync(IMembersGrain registry, CancellationToken stopping) =>
-        Task.WhenAll([PollRegistryAsync(registry, stopping), .. Enumerable.Range(0, MaxPolls).Select(_ => PollNodesAsync(stopping))]);
+        Task.WhenAll(
+        [
+            PollRegistryAsync(registry, stopping),
+            ProbeEjectedAsync(stopping),
+            .. Enumerable.Range(0, MaxPolls).Select(_ => PollNodesAsync(stopping)),
+        ]);
+
+    // Orleans routes all calls for a node through one silo. If the link between them is cut, the node stays a member
+    // and never replies. Without probes, requests of clients would try it after each ejection, and time out.
+    private async Task ProbeEjectedAsync(CancellationToken stopping)
+    {
+        while (true)
+        {
+            long now = time.GetTimestamp();
+            await Task.WhenAll(nodes.All.Where(node => node.IsEjected(now)).Select(node => ProbeAsync(node, stopping)));
+            await Task.Delay(ProbePause, time, stopping);
+        }
+    }
+
+    private async Task ProbeAsync(ClusterNode node, CancellationToken stopping)
+    {
+        node.AwaitsProbe = true;
+        bool hasReplied = await TryUpdateAsync(
+            node.Name, () => node.Grain.WaitForMembersAsync(nodes.Version, TimeSpan.Zero), stopping);
+        node.AwaitsProbe = !hasReplied;
+    }
 
     // The registry provides the first nodes, and new ones if no known node replies.
     private async Task PollRegistryAsync(IMembersGrain registry, CancellationToken stopping)

@@ -44,7 +44,7 @@ internal sealed partial class CallerFilter(LocalNode node, ILogger<CallerFilter>
         string? authorization = OperatorToken.Take();
         Type type = context.InterfaceMethod.DeclaringType!;
         bool isGateway = IsGateway(context.SourceId);
-        bool isRefused = isGateway ? !IsForGateways(type)
+        bool isRefused = isGateway ? !IsForGateways(type) || context.Grain is RelayGrain
             : type == typeof(IPeer) && context.MethodName == nameof(IPeer.AnnounceAsync) && context.SourceId != GrainViewStorage.RegistryGrainId;
         return isRefused ? Refuse(context)
             : isGateway && OperatorCalls.Contains(context.InterfaceMethod) && operators?.Invoke(authorization) != true
@@ -66,7 +66,8 @@ internal sealed partial class CallerFilter(LocalNode node, ILogger<CallerFilter>
     {
         /// <inheritdoc/>
         public Task Invoke(IIncomingGrainCallContext context) =>
-            context.Grain is NodeGrain or MasterRegistryGrain || !IsGateway(context.SourceId) || IsForGateways(context.InterfaceMethod.DeclaringType!)
+            context.Grain is NodeGrain or RelayGrain or MasterRegistryGrain
+            || !IsGateway(context.SourceId) || IsForGateways(context.InterfaceMethod.DeclaringType!)
                 ? context.Invoke()
                 : callers.Refuse(context);
     }

@@ -46,6 +46,11 @@ public sealed class GrainTransport : ITransport
             : _peers.GetOrAdd(node, static (name, grains) => grains.GetGrain<IPeerGrain>(name), _grains);
 
     /// <inheritdoc/>
+    public IPeer PeerThrough(string relay, string node) => _members.Current.FindSilo(relay) is null
+        ? throw new NodeNotFoundException($"There is no live node '{relay}'.")
+        : _grains.GetGrain<IRelayGrain>(RelayGrain.KeyOf(relay, node));
+
+    /// <inheritdoc/>
     public void Multicast(ReadOnlySpan<byte> datagram) => _datagrams?.Multicast(datagram);
 
     /// <inheritdoc/>

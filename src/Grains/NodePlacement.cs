@@ -26,7 +26,8 @@ internal sealed class NodePlacementDirector(ClusterMembers members) : IPlacement
 {
     public Task<SiloAddress> OnAddActivation(PlacementStrategy strategy, PlacementTarget target, IPlacementContext context)
     {
-        string name = target.GrainIdentity.Key.ToString()!;
+        string key = target.GrainIdentity.Key.ToString()!;
+        string name = target.GrainIdentity.Type == RelayGrain.Type ? RelayGrain.RelayOf(key) : key;
         return members.Current.FindSilo(name) is { } silo
             ? Task.FromResult(silo)
             : Task.FromException<SiloAddress>(new NodeNotFoundException($"There is no live node '{name}'."));

@@ -24,6 +24,8 @@ internal class SingleNodeTransport : ITransport, IViewStorage
 
     public IPeer Peer(string node) => Node!;
 
+    public IPeer PeerThrough(string relay, string node) => throw new NodeNotFoundException("There is only one node.");
+
     public void Multicast(ReadOnlySpan<byte> datagram)
     {
     }

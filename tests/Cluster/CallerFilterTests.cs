@@ -24,6 +24,7 @@ public sealed class CallerFilterTests
             () => registry.ForceElectionAsync(name, acceptsDataLoss: true),
             () => peer.AnnounceAsync(view with { Epoch = long.MaxValue }),
             () => peer.PingAsync(write: true),
+            () => nodes.Client.GetGrain<IRelayGrain>($"{name}>{name}").GetKeysAsync(null),
             () => peer.WriteOnPrimaryAsync(new WriteRequest(view.Epoch, new Transaction([new Write("key", [2])], []))),
             () => nodes.Client.GetGrain<IManagementGrain>(0).GetHosts(),
             () => nodes.Client.GetGrain<IManagementGrain>(0).ForceActivationCollection(TimeSpan.Zero),
@@ -71,6 +72,11 @@ public sealed class CallerFilterTests
         Assert.Equal(name, (await silo.GetGrain<IPeerGrain>(name).PingAsync(write: false)).Id.Name);
         await Assert.ThrowsAsync<UnauthorizedAccessException>(() => silo.GetGrain<IPeerGrain>(name).AnnounceAsync(view));
         Assert.Equal(view.History, (await silo.GetGrain<IMasterRegistryGrain>(0).ReadAsync())!.History);
+
+        // A relay passes calls on, and says if it has sent nothing.
+        var transport = nodes.Silos[0].SiloHost.Services.GetRequiredService<ITransport>();
+        Assert.Equal(view.Primary, (await transport.PeerThrough(name, view.Primary.Name).PingAsync(write: false)).Id);
+        await Assert.ThrowsAsync<NodeNotFoundException>(() => transport.PeerThrough(name, "none").PingAsync(false));
 
         // And a gateway can do its work.
         Assert.Equal([1], (await node.GetAsync("key", default)).Entry!.Value);

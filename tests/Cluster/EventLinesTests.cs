@@ -40,6 +40,8 @@ public sealed class EventLinesTests : IDisposable
         AssertLast("differs", "The data of a differs from that of b", "both check theirs now");
         node.GivingUpStore("b", "entries are missing");
         AssertLast("store-given-up", "a starts again without its data", "that of b is whole");
+        node.Relaying("b", "c");
+        AssertLast("relay", "a does not reach the primary b", "it calls the primary through c");
         node.DroppingWrites(new LogPosition(4, 2), new LogPosition(4, 3), "b");
         AssertLast(
             "lost-writes", "a drops writes from 4-2 to 4-3, which may have been acknowledged",

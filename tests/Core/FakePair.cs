@@ -47,6 +47,8 @@ internal sealed class FakePair : ITransport
 
     public IRegistry Registry { get; }
 
+    public IPeer PeerThrough(string relay, string node) => throw new NotSupportedException();
+
     public IPeer Peer(string node)
     {
         IPeer peer = DispatchProxy.Create<IPeer, PrimaryProxy>();

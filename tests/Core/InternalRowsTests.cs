@@ -119,6 +119,8 @@ public sealed class InternalRowsTests : IAsyncLifetime
 
         public IRegistry Registry => throw new NotSupportedException();
 
+        public IPeer PeerThrough(string relay, string node) => throw new NotSupportedException();
+
         public IPeer Peer(string node) => throw new NotSupportedException();
 
         public void Multicast(ReadOnlySpan<byte> datagram) => Datagrams.Add(datagram.ToArray());

@@ -111,6 +111,8 @@ public sealed partial class RegistryTests
             return View;
         }
 
+        public IPeer PeerThrough(string relay, string node) => throw new NotSupportedException();
+
         public IPeer Peer(string node)
         {
             IPeer peer = DispatchProxy.Create<IPeer, PeerProxy>();

@@ -35,6 +35,31 @@ public sealed class MembershipWatcherTests
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => watching.WaitAsync(Deadline));
     }
 
+    // Orleans routes the calls to a node through one silo, which may be cut off from that node.
+    [Theory]
+    [InlineData("a")]
+    [InlineData("e")]
+    public async Task A_node_that_did_not_reply_gets_no_requests_until_it_replies_to_a_poll(string name)
+    {
+        string[] names = ["a", "b", "c", "d", "e"];
+        var nodes = new FakeNodes(names);
+        ClusterNode silent = nodes.Pool.Named(name)!;
+        nodes[name].Answer = static (_, _) => new TimeoutException();
+        nodes.Pool.Eject(silent);
+        using var stop = new CancellationTokenSource();
+        Task watching = new MembershipWatcher(nodes.Pool, () => "", nodes.Time, NullLogger<MembershipWatcher>.Instance)
+            .RunAsync(Silent(), stop.Token);
+
+        Assert.True(silent.IsEjected(long.MaxValue), "the ejection ends without a reply");
+
+        var members = new MemberList(1, []);
+        nodes[name].Answer = (_, arguments) => (TimeSpan)arguments[1]! == TimeSpan.Zero ? members : null;
+        await nodes.Time.FireAsync(MembershipWatcher.ProbePause);
+        await Eventually.TrueAsync(() => !silent.IsEjected(long.MaxValue));
+        await stop.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => watching.WaitAsync(Deadline));
+    }
+
     private static IMembersGrain Silent() => DispatchProxy.Create<IMembersGrain, Silence>();
 
     [SuppressMessage("Performance", "CA1852", Justification = "The generated proxy derives from it.")]

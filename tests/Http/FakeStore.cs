@@ -362,6 +362,8 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
     /// <summary>Whether writes are possible.</summary>
     public Availability Availability { get; set; } = Availability.Joined;
 
+    public bool HasLostPrimary => Availability.HasLostPrimary;
+
     public ValueTask<RoleResult> StartMaintenanceAsync(string node, TimeSpan time, CancellationToken cancellation = default)
     {
         RoleWishes.Add($"maintain {node} {time.TotalSeconds}");

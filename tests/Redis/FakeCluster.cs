@@ -11,6 +11,8 @@ internal sealed class FakeCluster : IDiststore, IMessageBus
 
     public Backend Backend { get; }
 
+    public bool HasLostPrimary { get; set; }
+
     public Dictionary<string, Entry> Entries { get; } = [];
 
     /// <summary>The number of reads of single keys.</summary>

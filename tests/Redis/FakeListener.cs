@@ -49,7 +49,9 @@ internal sealed class FakeListener : IClient
 
     public void LogOut() => throw new NotSupportedException();
 
-    public void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded = false) => throw new NotSupportedException();
+    public void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded = false)
+    {
+    }
 
     public void TakeArrivedCommands() => throw new NotSupportedException();
 }

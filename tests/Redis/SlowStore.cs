@@ -3,6 +3,8 @@ namespace Diststore.Redis.Tests;
 /// <summary>A node whose listings can be held back, and whose answers to writes, messages and polls can be replaced.</summary>
 internal sealed class SlowStore(Node node) : IDiststore, IMessageBus
 {
+    public bool HasLostPrimary => node.HasLostPrimary;
+
     public Func<ListQuery, Task?>? BeforeList { get; init; }
 
     /// <summary>Gets all runs but those that only fetch a position.</summary>

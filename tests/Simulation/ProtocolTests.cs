@@ -245,6 +245,7 @@ public sealed class ProtocolTests
         if (to - from >= SeedsForMeans)
         {
             AssertMean(0.25, "replayed transfers", static run => run.ReplayedTransfers);
+            AssertMean(2, "relayed writes", static run => run.RelayedWrites);
         }
 
         void AssertMean(double minimum, string activity, Func<Activity, int> count)
@@ -275,6 +276,8 @@ public sealed class ProtocolTests
 
         public required int ReplayedTransfers { get; init; }
 
+        public required int RelayedWrites { get; init; }
+
         public required int ExpiryChecks { get; init; }
 
         public required int Histories { get; init; }
@@ -292,6 +295,7 @@ public sealed class ProtocolTests
             Transfers = cluster.Bank.Transfers,
             BalanceReads = cluster.Bank.BalanceReads,
             ReplayedTransfers = cluster.Bank.ReplayedTransfers,
+            RelayedWrites = cluster.Network.RelayedWrites,
             ExpiryChecks = cluster.ExpiryChecks,
             Histories = cluster.Histories,
             Views = cluster.Views,

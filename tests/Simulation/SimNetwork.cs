@@ -33,6 +33,9 @@ internal sealed class SimNetwork(Pump pump)
     /// <summary>The names of all nodes in the membership.</summary>
     public IReadOnlyList<string> Members { get; set; } = [];
 
+    /// <summary>The writes whose reply has reached a relay.</summary>
+    public int RelayedWrites { get; set; }
+
     public void Add(SimHost host) => _hosts[host.Name] = host;
 
     public SimHost HostAt(string name) => _hosts[name];

@@ -56,6 +56,14 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
         });
     }
 
+    /// <summary>Sends commands on a new connection. Call it on the scheduler of a client.</summary>
+    public Task<string[]> SendOnceAsync(Node node, string[] commands)
+    {
+        var clock = new SimClock(pump, (SimScheduler)TaskScheduler.Current, 1, TimeSpan.Zero);
+        var backend = new Backend(node, clock, pump.Random, NullLogger.Instance) { MaxValueBytes = 1 << 20 };
+        return SendAsync(new Session(backend, new Client(), readsCopies: false), commands);
+    }
+
     private static long NumberOf(string reply) => reply.Length == 0 ? 0 : long.Parse(reply.TrimStart(':'), CultureInfo.InvariantCulture);
 
     // Returns the lines of the replies without the lengths of values; an empty one for a missing value.

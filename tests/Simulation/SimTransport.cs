@@ -11,6 +11,10 @@ internal sealed class SimTransport(SimNetwork network, SimHost self, IReadOnlyLi
         ? new SimPeer(network, self, node)
         : throw new NodeNotFoundException($"no live node is named {node}");
 
+    public IPeer PeerThrough(string relay, string node) => network.Members.Contains(relay)
+        ? new SimPeer(network, self, node, relay)
+        : throw new NodeNotFoundException($"no live node is named {relay}");
+
     public void Multicast(ReadOnlySpan<byte> datagram)
     {
         byte[] bytes = datagram.ToArray();
@@ -51,7 +55,7 @@ internal sealed class SimRegistryProxy(SimNetwork network, SimHost self, string 
     private Task<T> CallAsync<T>(Func<IRegistry, Task<T>> call) => network.CallAsync(self, registry, call);
 }
 
-internal sealed class SimPeer(SimNetwork network, SimHost self, string node) : IPeer
+internal sealed class SimPeer(SimNetwork network, SimHost self, string node, string? relay = null) : IPeer
 {
     public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellation) =>
         CallAsync(p => p.WriteOnPrimaryAsync(request, cancellation));
@@ -122,5 +126,20 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node) : I
 
     public Task<KeysResult> GetKeysAsync(string? after) => CallAsync(p => p.GetKeysAsync(after));
 
-    private Task<T> CallAsync<T>(Func<IPeer, Task<T>> call) => network.CallAsync(self, node, call);
+    private Task<T> CallAsync<T>(Func<IPeer, Task<T>> call) => relay is null
+        ? network.CallAsync(self, node, call)
+        : network.CallAsync(self, relay, (IPeer _) => PassOnAsync(network.HostAt(relay), call));
+
+    // Runs in the process of the relay.
+    private async Task<T> PassOnAsync<T>(SimHost host, Func<IPeer, Task<T>> call)
+    {
+        if (!network.Members.Contains(node))
+        {
+            throw new NodeNotFoundException($"no live node is named {node}");
+        }
+
+        T reply = await network.CallAsync(host, node, call);
+        network.RelayedWrites += reply is WriteReply ? 1 : 0;
+        return reply;
+    }
 }

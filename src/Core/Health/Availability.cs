@@ -9,13 +9,15 @@ namespace Diststore.Core.Health;
 /// <param name="Registry">The state of the registry.</param>
 /// <param name="InSync">The names of the masters in sync that reply, the primary first.</param>
 /// <param name="NoFailoverReason">The reason why no master could replace the primary now, if any.</param>
+/// <param name="HasLostPrimary">Whether the process reaches no primary. False before the first election.</param>
 [GenerateSerializer, Immutable, Alias("diststore.availability")]
 public sealed record Availability(
     [property: Id(0)] WriteRefusal Refusal,
     [property: Id(1)] string? Reason,
     [property: Id(2)] RegistryState Registry,
     [property: Id(3)] string[] InSync,
-    [property: Id(4)] string? NoFailoverReason)
+    [property: Id(4)] string? NoFailoverReason,
+    [property: Id(5)] bool HasLostPrimary = false)
 {
     private const string NoAnswer = "no master answered in time";
 
@@ -44,7 +46,8 @@ public sealed record Availability(
         WriteRefusal.HistoryContested or WriteRefusal.MastersMissing or WriteRefusal.ViewLost or WriteRefusal.StoreIsOlder;
 
     /// <summary>Returns the availability that a gateway reports while it reaches no node.</summary>
-    public static Availability Unreachable(string because) => new(WriteRefusal.NoNode, because, RegistryState.Silent, [], because);
+    public static Availability Unreachable(string because) =>
+        new(WriteRefusal.NoNode, because, RegistryState.Silent, [], because, HasLostPrimary: true);
 
     /// <summary>Decides from the latest observation.</summary>
     public static Availability Of(ClusterObservation seen)
@@ -53,7 +56,8 @@ public sealed record Availability(
         WriteRefusal refusal = FindRefusal(seen);
         string[] inSync = FindInSync(seen);
         string? because = refusal == WriteRefusal.None ? null : RefusalText.Of(refusal, seen);
-        return new Availability(refusal, because, seen.Registry, inSync, WhyNoFailover(seen, refusal, inSync));
+        string? noFailover = WhyNoFailover(seen, refusal, inSync);
+        return new Availability(refusal, because, seen.Registry, inSync, noFailover, seen.HasLostPrimary);
     }
 
     // In the order in which an operator has to solve the problems.

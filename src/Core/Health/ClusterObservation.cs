@@ -87,6 +87,9 @@ public sealed record ClusterObservation
     /// <summary>The problems that the primary reports; <see langword="null"/> if it did not reply.</summary>
     public PrimaryProblems? Primary { get; init; }
 
+    /// <summary>Whether the node knows a view, and has not reached its primary for some time.</summary>
+    public bool HasLostPrimary { get; init; }
+
     /// <summary>The voters that keep the registry's view; none if it is kept elsewhere, or if no voter replied.</summary>
     public IReadOnlyCollection<VoterStatus> Voters { get; init; } = [];
 

@@ -18,6 +18,7 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
 
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
 
+    private readonly IsolationCheck _isolation = new(context);
     private volatile Availability _now = Availability.Joined;
     private volatile PingReply? _primary;
     private FrozenDictionary<Guid, MissingMaster> _missing = FrozenDictionary<Guid, MissingMaster>.Empty; // by store id
@@ -28,6 +29,7 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
     private long _seenEpoch; // of the newest view at the last update
     private long _checkedEpoch; // a view up to this epoch existed when the registry last replied
     private string? _conflict; // the one that was logged last
+    private bool _wasPrimarySilent; // at the last update
     private WriteRefusal _limit; // the limit of the store that was reached last; None since writes are acknowledged
     private int _outageRounds; // rounds in a row without a possible primary, up to RoundsBeforeOutage
 
@@ -36,6 +38,9 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
 
     /// <summary>The latest reply of the primary; <see langword="null"/> if it did not reply. Thread-safe.</summary>
     public PingReply? Primary => _primary;
+
+    /// <summary>Whether this node reaches no other node, although it needs one. Thread-safe.</summary>
+    public bool IsIsolated => _isolation.IsIsolated;
 
     /// <summary>Returns whether no master in sync of this view has answered for some rounds.</summary>
     public bool HasLost(MasterView view) =>
@@ -58,6 +63,7 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
             // If a new view has arrived, its masters were not all pinged. Start again without a pause.
             if (views.Newest == view)
             {
+                _isolation.OnRound(view, replies.OfType<PingReply>());
                 Update([.. replies.OfType<PingReply>()]);
                 LogOutage();
                 LogLimit();
@@ -88,6 +94,11 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
         _primary = replies.FirstOrDefault(reply => reply.Id == view?.Primary);
         VoterReport[] voters = [.. replies.Select(static reply => reply.Voters).Append(context.Settings.Voters()).OfType<VoterReport>()];
         PingReply? damaged = replies.Where(static reply => reply.DamagedStores.Any()).MaxBy(static reply => reply.LostByDamage is not null);
+
+        // A busy primary may miss one ping. An isolated primary answers itself, but the others replace it.
+        bool isPrimarySilent = view is not null && _primary is null;
+        bool hasLostPrimary = (isPrimarySilent && _wasPrimarySilent) || (view is not null && IsIsolated);
+        _wasPrimarySilent = isPrimarySilent;
         _now = Availability.Of(new ClusterObservation
         {
             View = view,
@@ -103,6 +114,7 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
             OlderStore = _older,
             Primary = _primary is { } primary ? primary.Problems ?? PrimaryProblems.Changing : null,
             Voters = VoterReport.Merge(voters).Voters,
+            HasLostPrimary = hasLostPrimary,
             PrimaryVoter = _primary?.Voters?.Own,
         });
         _missing = FindMissing(view, stores);

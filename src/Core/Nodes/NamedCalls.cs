@@ -16,7 +16,7 @@ internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answe
             return (CallOutcome.Answered, await request(self).WaitAsync(cancellation));
         }
 
-        Task<T> answer = CallLimitedAsync(() => request(context.Transport.Peer(node)));
+        Task<T> answer = CallLimitedAsync(() => request(context.Peer(node)));
 
         // The caller may have cancelled before the call ends. Observe its exception anyway.
         _ = answer.ContinueWith(

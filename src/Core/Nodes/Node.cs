@@ -134,11 +134,15 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     /// <inheritdoc/>
     public string? NotReadyBecause => _notReadyReason
+        ?? (_observer.IsIsolated ? "the node reaches no other node" : null)
         ?? (_partition.Views.ConflictingView is null ? null
             : "its data has another history than the masters' view; an operator must force an election");
 
     /// <inheritdoc/>
     public Availability Availability => _observer.Now;
+
+    /// <inheritdoc/>
+    public bool HasLostPrimary => Availability.HasLostPrimary;
 
     /// <summary>The newest view that this node knows. Any thread.</summary>
     public MasterView? KnownView => _partition.Views.Newest;

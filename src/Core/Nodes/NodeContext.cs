@@ -16,6 +16,7 @@ internal sealed class NodeContext
     private readonly HashSet<string> _seen = new(StringComparer.Ordinal);
     private readonly Dictionary<string, (MasterId Id, CancellationTokenSource Calls)> _primaries = []; // in sync; now or before
     private IReadOnlyList<string>? _lastMembers;
+    private volatile Relay? _relay;
 
     /// <summary>The pause between two attempts to reach another node or the registry.</summary>
     public static TimeSpan RetryPause { get; } = TimeSpan.FromMilliseconds(50);
@@ -51,6 +52,16 @@ internal sealed class NodeContext
 
     public CancellationToken Stopping => _stopping.Token;
 
+    /// <summary>The relay; <see langword="null"/> while the node calls the primary directly. Thread-safe.</summary>
+    public Relay? Relay { get => _relay; set => _relay = value; }
+
+    /// <summary>
+    /// Returns the node of that name, see <see cref="ITransport.Peer"/>. Calls to the primary pass the
+    /// <see cref="Relay"/>, if there is one. Calls between the masters use <see cref="Transport"/> instead. Any thread.
+    /// </summary>
+    public IPeer Peer(string node) =>
+        Relay is { } relay && relay.Primary == node ? Transport.PeerThrough(relay.Name, node) : Transport.Peer(node);
+
     /// <summary>Runs work on the node's scheduler. Any thread.</summary>
     public Task<T> OnSchedulerAsync<T>(Func<Task<T>> work) => NodeScheduler.RunAsync(Scheduler, work);
 
@@ -67,6 +78,16 @@ internal sealed class NodeContext
         }
 
         _primaries.TryAdd(view.Primary.Name, (view.Primary, new CancellationTokenSource()));
+    }
+
+    /// <summary>Ends the calls to the primary that are in progress soon, because they took a way that is cut.</summary>
+    public void EndEarlierCallsTo(string primary)
+    {
+        if (_primaries.TryGetValue(primary, out (MasterId Id, CancellationTokenSource Calls) earlier))
+        {
+            _primaries[primary] = (earlier.Id, new CancellationTokenSource());
+            RunInBackground(EndCallsAsync(earlier.Calls));
+        }
     }
 
     /// <summary>Returns the token that ends a call to a node: if this node stops, or if that one was the primary and is lost.</summary>
@@ -137,7 +158,7 @@ internal sealed class NodeContext
     /// </summary>
     public Task<T?> CallAsync<T>(string node, Func<IPeer, Task<T>> call, TimeSpan timeout)
         where T : class? =>
-        CallAsync(node, transport => call(transport.Peer(node)), timeout);
+        CallAsync(node, (ITransport _) => call(Peer(node)), timeout);
 
     /// <inheritdoc cref="CallAsync{T}(string, Func{IPeer, Task{T}}, TimeSpan)"/>
     public async Task<T?> CallAsync<T>(string node, Func<ITransport, Task<T>> call, TimeSpan timeout)

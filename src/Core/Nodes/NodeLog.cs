@@ -113,6 +113,20 @@ internal static partial class NodeLog
     [LoggerMessage(44, LogLevel.Information, "The damaged store {Folder} is deleted, because the data of {Master} is whole")]
     public static partial void DeletingKeptStore(this ILogger log, string folder, string master);
 
+    [LoggerMessage(50, LogLevel.Warning,
+        "This node does not reach the primary {Primary}, and calls it through {Relay}. Check the network")]
+    public static partial void Relaying(this ILogger log, string primary, string relay);
+
+    [LoggerMessage(51, LogLevel.Information, "This node calls the primary directly again: {Primary}")]
+    public static partial void RelayEnded(this ILogger log, string primary);
+
+    [LoggerMessage(52, LogLevel.Warning,
+        "This node reaches no other node, so it is not ready. Check the network and the other nodes")]
+    public static partial void Isolated(this ILogger log);
+
+    [LoggerMessage(53, LogLevel.Information, "This node is ready again")]
+    public static partial void IsolationEnded(this ILogger log);
+
     [LoggerMessage(60, LogLevel.Warning, "Writes are refused at a limit of the store: {Reason}")]
     public static partial void StoreIsFull(this ILogger log, string reason);
 

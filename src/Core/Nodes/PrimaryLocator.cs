@@ -6,6 +6,7 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
     // One report makes the registry check the primary at once. Further ones within this time are not sent, unless it fails.
     private static readonly TimeSpan ReportPeriod = TimeSpan.FromMilliseconds(250);
 
+    private readonly RelaySelector _relays = new(context, views);
     private (long Epoch, long At, TimeSpan Pause)? _reported;
 
     /// <summary>Whether the registry's last attempt to elect the first masters failed.</summary>
@@ -70,7 +71,10 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
         return null;
     }
 
-    /// <summary>Reports a failed primary to the registry. <paramref name="theirs"/> is the view that it sent.</summary>
+    /// <summary>
+    /// Reports a failed primary to the registry, and looks for a relay. <paramref name="theirs"/> is the view that the
+    /// primary sent.
+    /// </summary>
     public void OnPrimaryFailed(MasterView view, MasterView? theirs)
     {
         if (theirs is not null)
@@ -83,6 +87,7 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
         {
             _reported = (view.Epoch, context.Time.GetTimestamp(), ReportPeriod);
             context.RunInBackground(ReportAsync(view));
+            _relays.OnPrimaryFailed();
         }
     }
 

@@ -64,6 +64,12 @@ internal sealed class StatusReporter(
                 + $"run 'diststore step-down {Name}' until it has no role"];
         }
 
+        if (context.Relay is { } relay)
+        {
+            warnings = [.. warnings, $"this node does not reach the primary {relay.Primary}, "
+                + $"and calls it through {relay.Name}; check the network"];
+        }
+
         return new PingReply(
             context.Self,
             state.View,

@@ -100,7 +100,8 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
             // The primary may have been replaced during the wait. If it hangs, nothing would end this call early.
             return partition.Views.Newest?.Primary != view.Primary
                 ? new WriteReply(WriteOutcome.NotPrimary, default, partition.Views.Newest)
-                : await CallAsync(view, () => context.Transport.Peer(view.Primary.Name).WriteOnPrimaryAsync(request, clientGone), clientGone);
+                : await CallAsync(
+                    view, () => context.Peer(view.Primary.Name).WriteOnPrimaryAsync(request, clientGone), clientGone);
         }
         finally
         {

@@ -263,7 +263,10 @@ internal sealed class ReplicaProgress(NodeContext context, Partition partition, 
     private async Task AlignAsync(PeerLink link, MasterView view)
     {
         var request = new AlignRequest(view, link.Peer, primary.Log.Epochs, primary.Log.Last);
-        ReplicateReply? reply = await context.CallAsync(link.Peer.Name, p => p.AlignAsync(request), context.Settings.ReplyTimeout);
+        ReplicateReply? reply = await context.CallAsync(
+            link.Peer.Name,
+            transport => transport.Peer(link.Peer.Name).AlignAsync(request),
+            context.Settings.ReplyTimeout);
         if (!IsCurrent(link))
         {
             return;

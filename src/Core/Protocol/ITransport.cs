@@ -16,6 +16,12 @@ public interface ITransport
     IPeer Peer(string node);
 
     /// <summary>
+    /// Returns <paramref name="node"/> as <paramref name="relay"/> reaches it. The relay passes each call on unchanged,
+    /// once and directly. Exceptions mean the same as with <see cref="Peer"/>.
+    /// </summary>
+    IPeer PeerThrough(string relay, string node);
+
+    /// <summary>
     /// Calls <see cref="IPeer.ReplicateAsync"/> of the other master. Each write waits for this, so a transport can have a faster way for it.
     /// </summary>
     Task<ReplicateReply> ReplicateAsync(string master, ReplicateRequest request) => Peer(master).ReplicateAsync(request);

@@ -225,9 +225,11 @@ internal sealed class Learner(NodeContext context, Partition partition, MasterVi
     private Task<SyncChangesReply?> RequestChangesAsync(long since) =>
         AskAsync(p => p.ReadSyncChangesAsync(new SyncChangesRequest(view, context.Self, since)));
 
+    // Never through a relay: a learner that the primary cannot reach must not join the in-sync set.
     private Task<T?> AskAsync<T>(Func<IPeer, Task<T>> call)
         where T : class =>
-        context.CallAsync(view.Primary.Name, call, context.Settings.ReplyTimeout);
+        context.CallAsync(
+            view.Primary.Name, transport => call(transport.Peer(view.Primary.Name)), context.Settings.ReplyTimeout);
 
     private void Observe(MasterView? newer)
     {

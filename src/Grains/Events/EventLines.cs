@@ -17,6 +17,7 @@ internal static class EventLines
     private const string Quota = "quota";
     private const string Refused = "refused";
     private const string Registry = "registry";
+    private const string Relay = "relay";
 
     /// <summary>The categories of these lines.</summary>
     public static readonly FrozenSet<string> Categories = new[]
@@ -105,6 +106,10 @@ internal static class EventLines
         41 => new("not-whole", EventLevel.Bad, $"The data of {line.Recorder} is not whole", line["Difference"]),
         42 => new("differs", EventLevel.Bad, $"The data of {line.Recorder} differs from that of {line["Primary"]}", "both check theirs now"),
         43 => new("store-given-up", EventLevel.Warning, $"{line.Recorder} starts again without its data", $"that of {line["Master"]} is whole"),
+        50 => new(
+            Relay, EventLevel.Warning, $"{line.Recorder} does not reach the primary {line["Primary"]}",
+            $"it calls the primary through {line["Relay"]}"),
+        51 => new(Relay, EventLevel.Good, $"{line.Recorder} calls the primary directly again"),
         60 => new(Quota, EventLevel.Bad, "Writes are refused at a limit of the store", line["Reason"]),
         61 => new(Quota, EventLevel.Good, "The store has room for all writes again"),
         _ => null,

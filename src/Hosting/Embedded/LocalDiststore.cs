@@ -11,6 +11,8 @@ internal sealed class LocalDiststore(EmbeddedNode host, GatewayRequests requests
 
     public string? NotReadyBecause => host.NotReadyBecause;
 
+    public bool HasLostPrimary => host.Ready?.HasLostPrimary ?? true;
+
     public bool TryGet(string key, out ReadOnlyMemory<byte> value, out TimeSpan age)
     {
         // Internal rows have keys with NUL.

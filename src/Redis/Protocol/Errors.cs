@@ -13,6 +13,7 @@ internal static class Errors
     public const string Malformed = "ERR the value does not have the format of its media type; an HTTP client has stored it, and DEL removes it";
     public const string NoScript = "NOSCRIPT No matching script. Please use EVAL.";
     public const string OutOfMemory = "OOM command not allowed when used memory > 'maxmemory': the data has reached 90 % of Data:MaxBytes";
+    public const string LostPrimary = "LOADING this process reaches no primary; try again, or try another one";
     public const string NoMemory = "LOADING nothing was done: Limits:MaxBytesInFlight is reached; try again";
     public const string EarlierFailed = "LOADING nothing was done: the cluster has failed an earlier command of this connection; try again";
     public const string ReplyLost = "ERR done, but the reply was lost";

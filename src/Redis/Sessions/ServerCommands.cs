@@ -15,16 +15,6 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     private const string WrongToken = "WRONGPASS invalid username-password pair or user is disabled.";
     private const int MaxNameBytes = 256;
 
-    // Every process says that it is a master: clients refuse to write to a replica.
-    private static readonly (string Name, string Text)[] Sections =
-    [
-        ("Server", $"redis_version:{RedisVersion}\r\nredis_mode:standalone\r\nserver_name:diststore\r\narch_bits:64"),
-        ("Memory", "maxmemory_policy:noeviction"),
-        ("Persistence", "loading:0"),
-        ("Replication", "role:master\r\nconnected_slaves:0"),
-        ("Cluster", "cluster_enabled:0"),
-    ];
-
     private static readonly (string Name, string Value)[] Settings =
         [("databases", $"{Databases.Count}"), ("maxmemory-policy", "noeviction"), ("timeout", "0"), ("save", ""), ("appendonly", "yes")];
 
@@ -37,6 +27,16 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
 
     /// <summary>The selected database.</summary>
     public int Database { get; private set; }
+
+    // Every process says that it is a master: clients refuse to write to a replica.
+    private (string Name, string Text)[] Sections =>
+    [
+        ("Server", $"redis_version:{RedisVersion}\r\nredis_mode:standalone\r\nserver_name:diststore\r\narch_bits:64"),
+        ("Memory", "maxmemory_policy:noeviction"),
+        ("Persistence", backend.Store.HasLostPrimary ? "loading:1" : "loading:0"),
+        ("Replication", "role:master\r\nconnected_slaves:0"),
+        ("Cluster", "cluster_enabled:0"),
+    ];
 
     /// <summary>Executes a command whose number of arguments was checked.</summary>
     public void Execute(string name, byte[][] arguments)

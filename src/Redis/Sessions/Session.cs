@@ -345,6 +345,9 @@ internal sealed class Session
                 _known.Bulk("pong");
                 _known.Bulk(arguments.Length == 2 ? arguments[1] : []);
                 break;
+            case ("ping", null) when _backend.Store.HasLostPrimary && _pushes is not { IsSubscribed: true }:
+                _known.Error(Errors.LostPrimary);
+                break;
             case ("hello", null) when _pushes?.Tracking is { Redirect: 0 } && arguments is [_, [(byte)'2'], ..]:
                 _known.Error("ERR RESP2 has no invalidations; send CLIENT TRACKING OFF first");
                 break;

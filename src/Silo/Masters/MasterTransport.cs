@@ -87,6 +87,9 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     public IPeer Peer(string node) => _grains.Peer(node);
 
     /// <inheritdoc/>
+    public IPeer PeerThrough(string relay, string node) => _grains.PeerThrough(relay, node);
+
+    /// <inheritdoc/>
     public Task<ReplicateReply> ReplicateAsync(string master, ReplicateRequest request) =>
         (request.Batch?.Entries.Sum(static entry => (long)entry.SizeBytes) ?? 0) <= MaxBatchBytes && FindConnection(master) is { } connection
             ? CallAsync(

@@ -1,0 +1,101 @@
+using Diststore.Contracts;
+using Orleans.Concurrency;
+using Orleans.GrainDirectory;
+using Orleans.Placement;
+
+namespace Diststore.Grains;
+
+/// <summary>
+/// Passes the calls of nodes that are cut off from the primary on to it. It runs in the silo of the relay. It calls the
+/// transport and not its own node, so no call passes two relays. The callers limit their calls. Has no state.
+/// </summary>
+[GrainType(TypeName), Reentrant, Immovable, NodePlacement, GrainDirectory(NoDirectory.Name)]
+internal sealed class RelayGrain(ITransport transport, CallerFilter callers)
+    : Grain, IRelayGrain, IIncomingGrainCallFilter
+{
+    private const string TypeName = "diststore-relay";
+
+    // No name of a node has it.
+    private const char Separator = '>';
+
+    public static GrainType Type { get; } = GrainType.Create(TypeName);
+
+    private IPeer Target => transport.Peer(this.GetPrimaryKeyString().Split(Separator)[^1]);
+
+    /// <summary>Returns the key of the grain that calls <paramref name="node"/> from the relay's silo.</summary>
+    public static string KeyOf(string relay, string node) => $"{relay}{Separator}{node}";
+
+    /// <summary>Returns the name of the relay in a key.</summary>
+    public static string RelayOf(string key) => key.Split(Separator)[0];
+
+    public Task Invoke(IIncomingGrainCallContext context) => callers.Invoke(context);
+
+    public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellation) =>
+        Target.WriteOnPrimaryAsync(request, cancellation);
+
+    public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) =>
+        Target.DeletePrefixPageAsync(request);
+
+    public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) => Target.ReplicateAsync(request);
+
+    public Task<ReplicateReply> AlignAsync(AlignRequest request) => Target.AlignAsync(request);
+
+    public Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request) => Target.ConfirmEpochAsync(request);
+
+    public Task<PingReply> PingAsync(bool write) => Target.PingAsync(write);
+
+    public Task<MasterReply> ScrubAsync() => Target.ScrubAsync();
+
+    public Task AnnounceAsync(MasterView view) => Target.AnnounceAsync(view);
+
+    public Task<LogReply> FindInLogAsync(LogRequest request) => Target.FindInLogAsync(request);
+
+    public Task<Entry?[]> ReadVersionsAsync(KeyVersion[] wanted) => Target.ReadVersionsAsync(wanted);
+
+    public Task<KeyVersion[]> ReadKeptIndexAsync(long after) => Target.ReadKeptIndexAsync(after);
+
+    public Task<SyncStartReply> StartSyncAsync(SyncStartRequest request) => Target.StartSyncAsync(request);
+
+    public Task<SyncPageReply> ReadPageAsync(SyncPageRequest request) => Target.ReadPageAsync(request);
+
+    public Task<SyncChangesReply> ReadSyncChangesAsync(SyncChangesRequest request) =>
+        Target.ReadSyncChangesAsync(request);
+
+    public Task<MasterReply> StartStreamAsync(StreamRequest request) => Target.StartStreamAsync(request);
+
+    public Task<MasterReply> CheckStreamAsync(StreamRequest request) => Target.CheckStreamAsync(request);
+
+    public Task<InvalidationReply> GetInvalidationsAsync(InvalidationRequest request) =>
+        Target.GetInvalidationsAsync(request);
+
+    public Task<FetchReply?[]> FetchAsync(FetchRequest[] requests) => Target.FetchAsync(requests);
+
+    public Task<SnapshotReply> ReadSnapshotAsync(MultiGetRequest query) => Target.ReadSnapshotAsync(query);
+
+    public Task<LocalReply> FetchLocalAsync(string key) => Target.FetchLocalAsync(key);
+
+    public Task<ListResult?> ListFromPrimaryAsync(ListQuery query) => Target.ListFromPrimaryAsync(query);
+
+    public Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request) => Target.ExchangeOnPrimaryAsync(request);
+
+    public Task<WatchReply> WatchAsync(ChangesQuery query) => Target.WatchAsync(query);
+
+    public Task<SnapshotPart> ReadSnapshotRestAsync(Guid id, int from) => Target.ReadSnapshotRestAsync(id, from);
+
+    public Task<BackupStart> StartBackupAsync() => Target.StartBackupAsync();
+
+    public Task<BackupPart> ReadBackupAsync(Guid id) => Target.ReadBackupAsync(id);
+
+    public Task<bool> EndBackupAsync(Guid id) => Target.EndBackupAsync(id);
+
+    public Task<RoleResult> StepDownAsync() => Target.StepDownAsync();
+
+    public Task<WriteResult> PutLocalAsync(string key, byte[] value, string? contentType) =>
+        Target.PutLocalAsync(key, value, contentType);
+
+    public Task<WriteResult> DeleteLocalAsync(string key) => Target.DeleteLocalAsync(key);
+
+    public Task<ReadResult> GetLocalAsync(string key) => Target.GetLocalAsync(key);
+
+    public Task<KeysResult> GetKeysAsync(string? after) => Target.GetKeysAsync(after);
+}
