@@ -25,7 +25,9 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus
     public async ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellation = default)
     {
         await (BeforeWrite?.Invoke(cancellation) ?? Task.CompletedTask);
-        return OnWrite is null || transaction.IdempotencyToken is { Position: null } ? await node.WriteAsync(transaction, cancellation) : await OnWrite(transaction);
+        return OnWrite is null || transaction.IdempotencyToken is { Position: null }
+            ? await node.WriteAsync(transaction, cancellation)
+            : await OnWrite(transaction);
     }
 
     public ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellation = default) =>

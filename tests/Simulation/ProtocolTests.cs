@@ -244,7 +244,7 @@ public sealed class ProtocolTests
         AssertMean(3, "views", static run => run.Views);
         if (to - from >= SeedsForMeans)
         {
-            AssertMean(0.25, "replayed transfers", static run => run.ReplayedTransfers);
+            AssertMean(options.Durable ? 0.25 : 0, "replayed transfers", static run => run.ReplayedTransfers);
             AssertMean(2, "relayed writes", static run => run.RelayedWrites);
         }
 
