@@ -154,8 +154,16 @@ public sealed class MessageTests
         await using TestServer server = await TestServer.StartAsync();
         using Wire greedy = await server.ConnectAsync(), other = await server.ConnectAsync();
 
-        Assert.StartsWith("-OOM", (await greedy.SendAsync(Enumerable.Range(0, 5000).Select(static i => $"PSUBSCRIBE {i}*")))[^1], StringComparison.Ordinal);
-        greedy.Dispose();
+        int patterns = 0;
+        string? reply;
+        do
+        {
+            await greedy.WriteAsync(Wire.Encode($"PSUBSCRIBE {patterns++}*"));
+            reply = await greedy.ReadAsync();
+        }
+        while (reply == $"[psubscribe {patterns - 1}* :{patterns}]" && patterns < 5000);
+
+        Assert.Null(reply);
 
         await Eventually.TrueAsync(async () => await other.AskAsync("PUBSUB NUMPAT") == ":0");
     }

@@ -16,6 +16,8 @@ internal static class Errors
     public const string LostPrimary = "LOADING this process reaches no primary; try again, or try another one";
     public const string NoMemory = "LOADING nothing was done: Limits:MaxBytesInFlight is reached; try again";
     public const string EarlierFailed = "LOADING nothing was done: the cluster has failed an earlier command of this connection; try again";
+    public const string TooManySubscriptions = "OOM this process has too many subscriptions";
+    public const string TooManyPrefixes = "OOM this process tracks too many prefixes";
     public const string ReplyLost = "ERR done, but the reply was lost";
     public const string TooLarge = "ERR the values and replies of this command come to more than 4 MiB; use several commands";
 
@@ -33,6 +35,10 @@ internal static class Errors
 
     /// <summary>Returns whether an error says that the cluster has failed, and not the command.</summary>
     public static bool IsFailure(string? error) => error?.Split(' ', 2)[0] is "LOADING" or "UNKNOWN";
+
+    /// <summary>Returns whether a later attempt can succeed without an operator.</summary>
+    public static bool IsTemporary(string? error) =>
+        IsFailure(error) || error is TooManySubscriptions or TooManyPrefixes;
 
     public static string Arity(string command) => $"ERR wrong number of arguments for '{command}' command";
 

@@ -8,7 +8,9 @@ namespace Diststore.Redis;
 /// <param name="SizeBytes">The approximate memory of the arguments.</param>
 /// <param name="Error">Why it was not read, as the text of the reply.</param>
 /// <param name="ErrorCloses">Whether an error ends the connection: the command is inline, or the rest cannot be read.</param>
-internal readonly record struct Request(byte[][] Arguments, int SizeBytes, string? Error = null, bool ErrorCloses = false);
+/// <param name="SkippedName">The name of a command that was skipped, in upper case, if it was read.</param>
+internal readonly record struct Request(
+    byte[][] Arguments, int SizeBytes, string? Error = null, bool ErrorCloses = false, string? SkippedName = null);
 
 /// <summary>
 /// Reads commands from pieces of any size: arrays of bulk strings, and inline commands. It reads each byte once, and its memory
@@ -34,6 +36,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
     private int _length; // of the current argument
     private long _left; // bytes of the current argument and its line end; 0 before its header
     private string? _error; // set while the command is skipped
+    private string? _skippedName;
 
     /// <summary>Whether the client has authenticated, or need not.</summary>
     public bool IsTrusted { get; set; }
@@ -49,6 +52,7 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
             if ((_left > 0 ? ReadArgument(ref input) : ReadLine(ref input)) is { } request)
             {
                 (_arguments, _announced, _count, _error, HeldBytes) = ([], 0, 0, null, 0);
+                _skippedName = null;
                 return request;
             }
         }
@@ -144,7 +148,9 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
         _left -= taken;
 
         // A command that was skipped for lack of memory may be WATCH or MULTI, without which the next ones must not run.
-        return _left == 0 && ++_count == _announced ? new Request(_arguments, HeldBytes, _error, ErrorCloses: _error == Errors.NoMemory) : null;
+        return _left == 0 && ++_count == _announced
+            ? new Request(_arguments, HeldBytes, _error, ErrorCloses: _error == Errors.NoMemory, _skippedName)
+            : null;
     }
 
     private bool TryGrow(int bytes)
@@ -158,7 +164,16 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
         return _error is null;
     }
 
-    private void Skip(string error) => (_error, _arguments, HeldBytes) = (_error ?? error, [], 0);
+    private void Skip(string error)
+    {
+        if (_error is null)
+        {
+            _error = error;
+            _skippedName = _count > 0 ? Call.Option(_arguments[0]) : null;
+            _arguments = [];
+            HeldBytes = 0;
+        }
+    }
 
     // Words with spaces between them. In double quotes, a backslash escapes as in C; in single quotes, it escapes only the quote.
     private static Request? ReadInline(ReadOnlySpan<byte> line)

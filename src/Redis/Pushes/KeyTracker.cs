@@ -46,7 +46,7 @@ internal sealed partial class KeyTracker(Backend backend)
             if (!added.All(prefix => _prefixes.TryAdd(tracking, prefix)))
             {
                 Array.ForEach(added, prefix => _prefixes.Remove(tracking, prefix));
-                return "OOM this process tracks too many prefixes";
+                return Errors.TooManyPrefixes;
             }
 
             tracking.Redirect = redirect;

@@ -83,36 +83,35 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
         return (null, Errors.NothingDone($"{NoPrimary}, or too many messages wait there"));
     }
 
-    /// <summary>Adds channels or patterns, and reports each with the new number of subscriptions. Returns the error, or null.</summary>
+    /// <summary>
+    /// Adds channels or patterns, and reports each with the new number of subscriptions. Waits up to
+    /// <see cref="Backend.MaxWait"/> for a primary. Returns the error, or null.
+    /// </summary>
     public async Task<string?> SubscribeAsync(Mailbox mailbox, string[] names, bool arePatterns, Action<string, int> confirm)
     {
-        Task<bool> link;
-        lock (_lock)
+        long began = backend.Time.GetTimestamp();
+        while (backend.Time.GetElapsedTime(began) < Backend.MaxWait)
         {
-            _wantedAt = backend.Time.GetTimestamp();
-            link = _link ??= Open();
-        }
-
-        bool isOpen = await link;
-        lock (_lock)
-        {
-            if (!isOpen || link != _link)
+            Task<bool> link;
+            lock (_lock)
             {
-                return Errors.NothingDone(NoPrimary);
+                _wantedAt = backend.Time.GetTimestamp();
+                link = _link ??= Open();
             }
 
-            foreach (string name in names)
+            bool isOpen = await backend.WithinAsync(new ValueTask<bool>(link), began, late: false);
+            lock (_lock)
             {
-                if (!(arePatterns ? _patterns : _channels).TryAdd(mailbox, name))
+                if (isOpen && link == _link)
                 {
-                    return "OOM this process has too many subscriptions";
+                    return Subscribe(mailbox, names, arePatterns, confirm);
                 }
-
-                confirm(name, CountOf(mailbox));
             }
 
-            return null;
+            await Task.Delay(Backend.RetryPause, backend.Time);
         }
+
+        return Errors.NothingDone(NoPrimary);
     }
 
     /// <summary>Removes channels or patterns, without names all of that kind. Returns each with the remaining number of subscriptions.</summary>
@@ -149,6 +148,22 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
             Mailbox? mailbox = _channels.Of(channel).FirstOrDefault(one => one.Id == subscriber);
             return push is null || mailbox?.TryAdd(push) == true ? mailbox : null;
         }
+    }
+
+    // Called under the lock.
+    private string? Subscribe(Mailbox mailbox, string[] names, bool arePatterns, Action<string, int> confirm)
+    {
+        foreach (string name in names)
+        {
+            if (!(arePatterns ? _patterns : _channels).TryAdd(mailbox, name))
+            {
+                return Errors.TooManySubscriptions;
+            }
+
+            confirm(name, CountOf(mailbox));
+        }
+
+        return null;
     }
 
     private int CountOf(Mailbox mailbox) => _channels.NamesOf(mailbox).Count + _patterns.NamesOf(mailbox).Count;

@@ -15,6 +15,12 @@ internal readonly record struct Step(
 
     /// <summary>The stored keys or prefixes that such a command changes, for the audit log.</summary>
     public string[] Keys { get; init; } = [];
+
+    /// <summary>
+    /// Whether clients send such a command by themselves when they connect, and do not repeat it after an error.
+    /// It runs even behind a failed command, and a temporary error closes the connection instead of being sent.
+    /// </summary>
+    public bool IsSetup { get; init; }
 }
 
 /// <summary>
@@ -52,6 +58,9 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
 
     /// <summary>Called for each command of a run, before its reply is written.</summary>
     public required Action<Step> OnRun { get; init; }
+
+    /// <summary>Called with the error of a command that is <see cref="Step.IsSetup"/>.</summary>
+    public required Action<string> OnSetupFailed { get; init; }
 
     public void Add(in Step step)
     {
@@ -100,10 +109,15 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
 
     private async Task RunAloneAsync(Step step)
     {
-        string? error = HasFailed ? Errors.EarlierFailed : await step.Work!();
+        string? error = HasFailed && !step.IsSetup ? Errors.EarlierFailed : await step.Work!();
         byte[] reply = error is null ? [] : RespWriter.ErrorOf(error);
-        HasFailed = Errors.IsFailure(error);
-        Finish(reply);
+        HasFailed |= Errors.IsFailure(error);
+        Finish(step.IsSetup && Errors.IsTemporary(error) ? [] : reply);
+        if (step.IsSetup && error is not null)
+        {
+            OnSetupFailed(error);
+        }
+
         client.OnCommand(step.Info!, step.Keys, reply, isForwarded: true);
         await client.YieldAsync();
     }
@@ -242,7 +256,12 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     {
         Step step = _steps.Dequeue();
         SizeBytes -= step.SizeBytes;
-        reply = CanHold(reply.Length) ? reply : RespWriter.ErrorOf(step.Kind is CommandKind.Write or CommandKind.Script ? Errors.ReplyLost : Errors.NoMemory);
+        if (step.Command is not null && !CanHold(reply.Length))
+        {
+            bool mayHaveWritten = step.Kind is CommandKind.Write or CommandKind.Script;
+            reply = RespWriter.ErrorOf(mayHaveWritten ? Errors.ReplyLost : Errors.NoMemory);
+        }
+
         replies.Raw(reply);
         if (step.Command is { } command)
         {

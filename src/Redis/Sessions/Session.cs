@@ -31,7 +31,12 @@ internal sealed class Session
     public Session(Backend backend, IClient client, bool readsCopies)
     {
         (_backend, _client, _readsCopies) = (backend, client, readsCopies);
-        _pipeline = new Pipeline(backend, client, Replies) { OnWatched = OnWatched, OnRun = OnRun };
+        _pipeline = new Pipeline(backend, client, Replies)
+        {
+            OnWatched = OnWatched,
+            OnRun = OnRun,
+            OnSetupFailed = OnSetupFailed,
+        };
         _server = new ServerCommands(backend, client, _known);
     }
 
@@ -146,7 +151,11 @@ internal sealed class Session
             {
                 AddListening(info!, request);
             }
-            else if (info!.Kind == CommandKind.Alone)
+            else if (info!.Name == "script" && Call.Option(request.Arguments[1]) == "LOAD")
+            {
+                AddScriptLoad(info, request);
+            }
+            else if (info.Kind == CommandKind.Alone)
             {
                 AddAlone(info, request);
             }
@@ -207,6 +216,13 @@ internal sealed class Session
 
     private void Refuse(in Request request, CommandInfo? info, string[] keys, string error)
     {
+        // Only these setup commands can be so long that they need memory.
+        if (request.SkippedName is "SUBSCRIBE" or "PSUBSCRIBE" or "CLIENT" or "SCRIPT" && Errors.IsTemporary(error))
+        {
+            OnSetupFailed(error);
+            return;
+        }
+
         if (_multi is not null && info?.Name == "exec")
         {
             error = $"EXECABORT Transaction discarded because of: {error}";
@@ -237,8 +253,33 @@ internal sealed class Session
         }
 
         PushCommands pushes = _pushes;
-        _pipeline.Add(new Step(info, null, null, request.SizeBytes, info.Kind) { Work = () => pushes.ExecuteAsync(info.Name, request.Arguments) });
+        _pipeline.Add(new Step(info, null, null, request.SizeBytes, info.Kind)
+        {
+            Work = () => pushes.ExecuteAsync(info.Name, request.Arguments),
+            IsSetup = info.Name != "pubsub",
+        });
         _waitsForPipeline = true;
+    }
+
+    private void AddScriptLoad(CommandInfo info, Request request)
+    {
+        _pipeline.Add(new Step(info, null, null, request.SizeBytes, info.Kind)
+        {
+            Work = () => _backend.Scripts.ExecuteAsync(request.Arguments, Replies),
+            IsSetup = true,
+        });
+        _waitsForPipeline = true;
+    }
+
+    // After an error, the client would stay without its subscriptions. After a new connection, it sends them again.
+    // The pipeline has no later command, because the session has waited for this one.
+    private void OnSetupFailed(string error)
+    {
+        if (Errors.IsTemporary(error))
+        {
+            _backend.Disconnects.OnSetupFailed(_client.Address, error);
+            Close();
+        }
     }
 
     private void Track(Command command)

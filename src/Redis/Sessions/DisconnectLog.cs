@@ -1,0 +1,30 @@
+using System.Net;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Redis;
+
+/// <summary>
+/// Logs why clients are disconnected, each reason at most once a minute. Otherwise they could fill the log.
+/// Thread-safe.
+/// </summary>
+internal sealed partial class DisconnectLog(TimeProvider time, ILogger logger)
+{
+    private static readonly TimeSpan Period = TimeSpan.FromMinutes(1);
+
+    private readonly RefusalLimit _setups = new(time, Period);
+
+    public void OnSetupFailed(string client, string error)
+    {
+        if (_setups.TryAdmit(IPAddress.None, out _))
+        {
+            LogSetupFailed(client, error);
+        }
+    }
+
+    [LoggerMessage(
+        1210,
+        LogLevel.Warning,
+        "Disconnected the Redis client {Client}, so that it subscribes, tracks or loads its script again: {Error}. "
+        + "Others are not logged for a minute.")]
+    private partial void LogSetupFailed(string client, string error);
+}
