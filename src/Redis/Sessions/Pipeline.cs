@@ -56,8 +56,8 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     /// <summary>Called with the versions of the keys of WATCH; with null if they are unknown.</summary>
     public required Action<IEnumerable<KeyVersion>?> OnWatched { get; init; }
 
-    /// <summary>Called for each command of a run, before its reply is written.</summary>
-    public required Action<Step> OnRun { get; init; }
+    /// <summary>Called with each command of a run and its reply, before that is written.</summary>
+    public required Action<Step, byte[]> OnRun { get; init; }
 
     /// <summary>Called with the error of a command that is <see cref="Step.IsSetup"/>.</summary>
     public required Action<string> OnSetupFailed { get; init; }
@@ -241,7 +241,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
 
             if (step.Command is not null)
             {
-                OnRun(step);
+                OnRun(step, reply);
             }
 
             Finish(reply, isForwarded: true);

@@ -26,7 +26,7 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     public int Id { get; } = backend.NextId();
 
     /// <summary>The selected database.</summary>
-    public int Database { get; private set; }
+    public int Database { get; set; }
 
     // Every process says that it is a master: clients refuse to write to a replica.
     private (string Name, string Text)[] Sections =>

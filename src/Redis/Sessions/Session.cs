@@ -23,6 +23,7 @@ internal sealed class Session
     private bool _waitsForPipeline; // its last command, such as WATCH or SUBSCRIBE, changes the meaning of the next ones
     private PushCommands? _pushes;
     private bool _hasWatchFailed;
+    private int? _selectedByExec; // the database after the pipeline's last command, if that transaction runs
     private Multi? _multi;
 
     /// <param name="backend">The cluster.</param>
@@ -180,7 +181,7 @@ internal sealed class Session
         : info.Kind == CommandKind.Publish && (PushCommands.Check(_client, request.Arguments[1], isPattern: false)
             ?? (request.Arguments[2].Length > Command.MaxBytes ? "ERR a message may have at most 4 MiB" : null)) is { } error ? error
         : _multi is not null && info is ({ Kind: CommandKind.Alone or CommandKind.Publish or CommandKind.Listen }
-            or { Name: "auth" or "hello" or "select" or "save" or "shutdown" })
+            or { Name: "auth" or "hello" or "save" or "shutdown" })
             ? "ERR Command not allowed inside a transaction"
         : info.CountKeys(request.Arguments) + (info.Name == "watch" || _multi is not null ? _watched.Count + (_multi?.KeyCount ?? 0) : 0)
             > Command.MaxKeys ? $"ERR a command or a transaction may have at most {Command.MaxKeys} keys"
@@ -191,6 +192,7 @@ internal sealed class Session
     private string? ReadKeys(CommandInfo info, byte[][] arguments, out string[] keys)
     {
         keys = info.CountKeys(arguments) is > 0 and int count ? new string[count] : [];
+        int database = _multi?.Database ?? _server.Database;
         int? other = null;
         if (info.Name == "copy")
         {
@@ -199,7 +201,7 @@ internal sealed class Session
 
         for (int i = 0; i < keys.Length; i++)
         {
-            string? key = Databases.ToStored(i == 1 ? other ?? _server.Database : _server.Database, arguments[info.PositionOfKey(i)]);
+            string? key = Databases.ToStored(i == 1 ? other ?? database : database, arguments[info.PositionOfKey(i)]);
             if (key is null || !key.StartsWith(_client.Prefix, StringComparison.Ordinal))
             {
                 keys = key is null ? [] : [key];
@@ -293,8 +295,15 @@ internal sealed class Session
     }
 
     // A read behind a write of its key must stay tracked.
-    private void OnRun(Step step)
+    private void OnRun(Step step, byte[] reply)
     {
+        if (_selectedByExec is { } database && _pipeline.Count == 1)
+        {
+            bool hasRun = reply is [(byte)'*', not (byte)'-', ..] || Errors.In(reply) == Errors.ReplyLost;
+            _server.Database = hasRun ? database : _server.Database;
+            _selectedByExec = null;
+        }
+
         if (step.Kind is CommandKind.Write or CommandKind.Script)
         {
             _backend.Tracker.OnWritten(step.Command!);
@@ -365,7 +374,7 @@ internal sealed class Session
                 _known.Error($"ERR {info.Name.ToUpperInvariant()} without MULTI");
                 break;
             case ("multi", null):
-                _multi = new Multi();
+                _multi = new Multi { Database = _server.Database };
                 _known.Ok();
                 break;
             case ("discard", not null) or ("unwatch", null):
@@ -393,10 +402,7 @@ internal sealed class Session
                 _known.Error("ERR RESP2 has no invalidations; send CLIENT TRACKING OFF first");
                 break;
             case (_, { } multi):
-                _server.Execute(info.Name, arguments);
-                int bytes = _known.Length + Entry.OverheadBytes;
-                multi.Add(InternalCommands.Literal(_known.Take()), bytes, CommandKind.Session);
-                _known.Raw(Queued);
+                Queue(info, arguments, multi);
                 break;
             default:
                 _server.Execute(info.Name, arguments);
@@ -406,6 +412,21 @@ internal sealed class Session
         Replies.Protocol = _known.Protocol;
         _client.OnCommand(info, [], _known.Written.Span);
         AddReply(info, _known.Take());
+    }
+
+    // The reply is known now, and becomes a part of the transaction. SELECT applies only to the transaction until that
+    // has run.
+    private void Queue(CommandInfo info, byte[][] arguments, Multi multi)
+    {
+        int selected = _server.Database;
+        _server.Database = multi.Database;
+        _server.Execute(info.Name, arguments);
+        multi.Database = _server.Database;
+        _server.Database = selected;
+
+        int bytes = _known.Length + Entry.OverheadBytes;
+        multi.Add(InternalCommands.Literal(_known.Take()), bytes, CommandKind.Session);
+        _known.Raw(Queued);
     }
 
     private void AddTransaction(CommandInfo exec, Multi multi)
@@ -420,7 +441,13 @@ internal sealed class Session
         {
             var command = new Command(["EXEC"u8.ToArray()], [.. _watched.Keys], false, _known.Protocol, [.. multi.Parts], [.. _watched.Values]);
             Track(command);
-            _pipeline.Add(new Step(exec, command, null, multi.SizeBytes + _watchedBytes + Entry.OverheadBytes, multi.Kind));
+            int bytes = multi.SizeBytes + _watchedBytes + Entry.OverheadBytes;
+            _pipeline.Add(new Step(exec, command, null, bytes, multi.Kind));
+            if (multi.Database != _server.Database)
+            {
+                _selectedByExec = multi.Database;
+                _waitsForPipeline = true;
+            }
         }
 
         EndTransaction();
@@ -458,6 +485,8 @@ internal sealed class Session
         public int SizeBytes { get; private set; }
 
         public int KeyCount { get; private set; }
+
+        public required int Database { get; set; }
 
         public CommandKind Kind { get; private set; } = CommandKind.ReadAtPrimary;
 
