@@ -41,6 +41,8 @@ internal sealed class FakeListener : IClient
 
     public bool TryHoldReplies(int bytes) => bytes <= MaxReplyBytes;
 
+    public bool TryHoldCommands(int bytes) => true;
+
     public void Disconnect() => IsDisconnected = true;
 
     public ValueTask YieldAsync() => default;

@@ -181,6 +181,8 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
 
         public bool TryHoldReplies(int bytes) => true;
 
+        public bool TryHoldCommands(int bytes) => true;
+
         public void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded)
         {
         }

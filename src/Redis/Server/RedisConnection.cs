@@ -109,6 +109,9 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     public bool TryHoldReplies(int bytes) => TryHold(ref _replyMemory, bytes, MemoryUse.Response);
 
+    public bool TryHoldCommands(int bytes) =>
+        TryHold(ref _commandMemory, (long)bytes + _reader.HeldBytes, MemoryUse.SmallBody);
+
     public void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded)
     {
         string? code = Errors.In(reply)?.Split(' ', 2)[0];
@@ -267,9 +270,14 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
 
         await _sending;
+        bool isReserved = TryHoldReplies(replies.Length);
         _sending = WriteAsync(replies.Written, _replyMemory);
         _replyMemory = null;
         replies.Clear();
+        if (!isReserved)
+        {
+            await _sending; // meanwhile the memory of their commands stays reserved
+        }
     }
 
     // The first piece is copied before this returns, and longer replies leave their buffer to this method.

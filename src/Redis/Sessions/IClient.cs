@@ -34,6 +34,9 @@ internal interface IClient
     /// <summary>Returns whether the replies that are not sent yet may have so many bytes.</summary>
     bool TryHoldReplies(int bytes);
 
+    /// <summary>Returns whether the waiting commands, with their known replies, may have so many bytes.</summary>
+    bool TryHoldCommands(int bytes);
+
     /// <summary>Counts a command, and writes it to the audit log if that is due.</summary>
     /// <param name="info">The command.</param>
     /// <param name="keys">The stored keys that it names.</param>

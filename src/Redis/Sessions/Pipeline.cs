@@ -35,8 +35,11 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     /// <summary>The number of commands after which a connection gives way to others.</summary>
     public const int MaxCommandsAtOnce = 100;
 
-    // Shorter replies need no reserved memory.
-    private const int FreeReplyBytes = 1024;
+    // A shorter reply is never replaced by an error, which would be as long. The memory of its command covers it.
+    private const int ShortReplyBytes = 128;
+
+    // The memory that is reserved for the next reply before a further command begins.
+    private const int NextReplyBytes = 1024;
 
     private readonly Queue<Step> _steps = new();
     private IdempotencyToken? _unsettled;
@@ -52,6 +55,10 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
 
     /// <summary>Their approximate memory, in bytes.</summary>
     public int SizeBytes { get; private set; }
+
+    /// <summary>Whether a further command may run before the replies are sent.</summary>
+    public bool HasRoomForReplies =>
+        replies.Length < MaxBytes && client.TryHoldReplies(replies.Length + NextReplyBytes);
 
     /// <summary>Called with the versions of the keys of WATCH; with null if they are unknown.</summary>
     public required Action<IEnumerable<KeyVersion>?> OnWatched { get; init; }
@@ -171,7 +178,7 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     {
         (int next, long work) = (0, 0);
         while (next < entries.Count && _steps.Peek() is { Command: { } command } step && next + command.Keys.Length <= entries.Count
-            && (next == 0 || replies.Length + work < MaxBytes))
+            && (next == 0 || (replies.Length + work < MaxBytes && HasRoomForReplies)))
         {
             if (step.Info!.Name == "get")
             {
@@ -256,6 +263,8 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     {
         Step step = _steps.Dequeue();
         SizeBytes -= step.SizeBytes;
+
+        // A known reply has counted as a command. The connection keeps that memory until the reply has other memory.
         if (step.Command is not null && !CanHold(reply.Length))
         {
             bool mayHaveWritten = step.Kind is CommandKind.Write or CommandKind.Script;
@@ -271,5 +280,5 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         }
     }
 
-    private bool CanHold(int replyBytes) => replyBytes <= FreeReplyBytes || client.TryHoldReplies(replies.Length + replyBytes);
+    private bool CanHold(int replyBytes) => replyBytes <= ShortReplyBytes || client.TryHoldReplies(replies.Length + replyBytes);
 }

@@ -97,7 +97,7 @@ internal sealed class Session
     /// <summary>Executes at least one waiting command. Returns after a hundred, or when there are many replies.</summary>
     public async ValueTask ExecuteAsync()
     {
-        for (int i = 0; i < Pipeline.MaxCommandsAtOnce && HasCommands && (i == 0 || Replies.Length < Pipeline.MaxBytes); i++)
+        for (int i = 0; i < Pipeline.MaxCommandsAtOnce && HasCommands && (i == 0 || _pipeline.HasRoomForReplies); i++)
         {
             bool hadFailed = _pipeline.HasFailed;
 
@@ -141,10 +141,19 @@ internal sealed class Session
                 break;
             }
 
+            // A reply can be hundreds of times as long as its command, as that of COMMAND is.
+            if (_pipeline.Count > 0 && !_client.TryHoldCommands(HeldBytes))
+            {
+                break;
+            }
+
             _requests.Dequeue();
             _requestBytes -= request.SizeBytes + Command.ArgumentOverheadBytes;
             string[] keys = [];
-            if ((FindError(request, info) ?? ReadKeys(info!, request.Arguments, out keys)) is { } error)
+            string? error = FindError(request, info)
+                ?? HoldTransaction(info!, request)
+                ?? ReadKeys(info!, request.Arguments, out keys);
+            if (error is not null)
             {
                 Refuse(request, info, keys, error);
             }
@@ -188,6 +197,13 @@ internal sealed class Session
         : _multi?.SizeBytes + request.SizeBytes > Command.MaxBytes && info.Name is not ("exec" or "discard" or "reset" or "quit")
             ? "ERR a transaction may have at most 4 MiB"
         : null;
+
+    // Returns the error if there is no memory for a further part of the open transaction.
+    private string? HoldTransaction(CommandInfo info, in Request request)
+    {
+        bool isPart = _multi is { IsAborted: false } && info.Name is not ("exec" or "discard" or "reset" or "quit");
+        return isPart && !_client.TryHoldCommands(HeldBytes + request.SizeBytes) ? Errors.NoMemory : null;
+    }
 
     private string? ReadKeys(CommandInfo info, byte[][] arguments, out string[] keys)
     {

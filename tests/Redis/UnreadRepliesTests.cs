@@ -1,0 +1,91 @@
+using System.Diagnostics.Metrics;
+using System.Net.Sockets;
+using Microsoft.AspNetCore.Connections.Features;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace Diststore.Redis.Tests;
+
+/// <summary>Clients that send many commands before they read a reply.</summary>
+public sealed class UnreadRepliesTests
+{
+    private const int MiB = 1 << 20;
+
+    private readonly TestTime _time = new();
+
+    [Theory]
+    [InlineData("PING")]
+    [InlineData("SET a 1")]
+    [InlineData("MULTI")]
+    public async Task Replies_that_are_known_at_once_count_against_the_memory_limit(string first)
+    {
+        const int Clients = 20;
+        const int BufferBytes = 400 * 1024; // of one connection, in the node and in the system
+        await using TestServer server = await TestServer.StartAsync(
+            static options => options.MaxBytesInFlight = MiB, portTime: _time);
+        using Wire good = await server.ConnectAsync();
+        int replyBytes = (await good.AskAsync("COMMAND")).Length;
+        var hostile = new List<Wire>();
+        while (hostile.Count < Clients)
+        {
+            hostile.Add(await ConnectWithSmallBuffersAsync(server));
+            await hostile[^1].WriteAsync(Wire.Encode(first) + string.Concat(Enumerable.Repeat("COMMAND\r\n", 400)));
+        }
+
+        // Waits until the node builds no more replies. It drops those of a transaction that it has refused.
+        long built = 0;
+        long before;
+        do
+        {
+            before = built;
+            await good.SendAsync("SET b 1", "PING");
+            built = CountCommands(server, "command");
+        }
+        while (built != before);
+
+        Assert.InRange(built * replyBytes, 0, MiB + (Clients * BufferBytes));
+        hostile.ForEach(static client => client.Dispose());
+        MemoryLimiter memory = server.Services.GetRequiredService<MemoryLimiter>();
+        await Eventually.TrueAsync(() => memory.ReservedBytes == 0, () => $"{memory.ReservedBytes} bytes");
+    }
+
+    // The system would otherwise take megabytes for each connection.
+    private static async Task<Wire> ConnectWithSmallBuffersAsync(TestServer server)
+    {
+        Wire client = await server.ConnectAsync();
+        await client.AskAsync("PING");
+        foreach (TrackedConnection open in server.Services.GetRequiredService<ConnectionLimit>().Open)
+        {
+            Socket socket = open.Connection.Features.Get<IConnectionSocketFeature>()!.Socket;
+            socket.SendBufferSize = 64 * 1024;
+            socket.ReceiveBufferSize = 256 * 1024;
+        }
+
+        return client;
+    }
+
+    // Returns how often a command has succeeded.
+    private static long CountCommands(TestServer server, string name)
+    {
+        IMeterFactory meters = server.Services.GetRequiredService<IMeterFactory>();
+        long count = 0;
+        using var listener = new MeterListener();
+        listener.InstrumentPublished = (instrument, _) =>
+        {
+            if (instrument.Meter.Scope == meters && instrument.Name == "diststore.redis.commands")
+            {
+                listener.EnableMeasurementEvents(instrument);
+            }
+        };
+        listener.SetMeasurementEventCallback<long>((_, value, tags, _) =>
+        {
+            if (tags is [_, { Value: string command }, { Value: "ok" }] && command == name)
+            {
+                count = value;
+            }
+        });
+        listener.Start();
+        listener.RecordObservableInstruments();
+        Assert.NotEqual(0, count);
+        return count;
+    }
+}
