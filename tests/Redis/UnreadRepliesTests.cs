@@ -10,7 +10,55 @@ public sealed class UnreadRepliesTests
 {
     private const int MiB = 1 << 20;
 
+    private static readonly string Padding = new('x', 10_000);
+
     private readonly TestTime _time = new();
+
+    [Fact]
+    public async Task A_pipeline_that_is_sent_before_any_reply_is_read_gets_all_replies()
+    {
+        const int Commands = 2000;
+        await using TestServer server = await TestServer.StartAsync(portTime: _time);
+        using Wire client = await ConnectWithSmallBuffersAsync(server);
+
+        await client.WriteAsync(Echoes(Commands)).WaitAsync(Eventually.Timeout);
+
+        for (int i = 0; i < Commands; i++)
+        {
+            Assert.Equal($"{i}{Padding}", await client.ReadAsync());
+        }
+
+        MemoryLimiter memory = server.Services.GetRequiredService<MemoryLimiter>();
+        await Eventually.TrueAsync(() => memory.ReservedBytes == 0, () => $"{memory.ReservedBytes} bytes");
+    }
+
+    [Fact]
+    public async Task Beyond_the_memory_limit_such_a_pipeline_ends_with_an_error()
+    {
+        const int PipelineTooLong = 1211; // event id of the log
+        await using TestServer server = await TestServer.StartAsync(
+            static options => options.MaxBytesInFlight = 4 * MiB, portTime: _time);
+        using Wire client = await ConnectWithSmallBuffersAsync(server);
+
+        Task writing = client.WriteAsync(Echoes(2000));
+        await Eventually.TrueAsync(() =>
+        {
+            _time.Advance(TimeSpan.FromMilliseconds(10));
+            return server.Log.AllOf(PipelineTooLong).Length > 0;
+        });
+        await writing.WaitAsync(Eventually.Timeout);
+
+        int answered = 0;
+        string? reply = await client.ReadAsync();
+        while (reply == $"{answered}{Padding}")
+        {
+            answered++;
+            reply = await client.ReadAsync();
+        }
+
+        Assert.StartsWith("-LOADING this command and all later ones", reply, StringComparison.Ordinal);
+        Assert.Null(await client.ReadAsync());
+    }
 
     [Theory]
     [InlineData("PING")]
@@ -47,6 +95,9 @@ public sealed class UnreadRepliesTests
         MemoryLimiter memory = server.Services.GetRequiredService<MemoryLimiter>();
         await Eventually.TrueAsync(() => memory.ReservedBytes == 0, () => $"{memory.ReservedBytes} bytes");
     }
+
+    private static string Echoes(int count) =>
+        string.Concat(Enumerable.Range(0, count).Select(static i => Wire.Encode($"ECHO {i}{Padding}")));
 
     // The system would otherwise take megabytes for each connection.
     private static async Task<Wire> ConnectWithSmallBuffersAsync(TestServer server)

@@ -16,6 +16,9 @@ internal static class Errors
     public const string LostPrimary = "LOADING this process reaches no primary; try again, or try another one";
     public const string NoMemory = "LOADING nothing was done: Limits:MaxBytesInFlight is reached; try again";
     public const string EarlierFailed = "LOADING nothing was done: the cluster has failed an earlier command of this connection; try again";
+    public const string PipelineTooLong =
+        "LOADING this command and all later ones were not executed: they exceed Limits:MaxBytesInFlight, "
+        + "and the client reads no replies; send shorter pipelines";
     public const string TooManySubscriptions = "OOM this process has too many subscriptions";
     public const string TooManyPrefixes = "OOM this process tracks too many prefixes";
     public const string ReplyLost = "ERR done, but the reply was lost";

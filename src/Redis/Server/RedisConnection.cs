@@ -10,21 +10,34 @@ namespace Diststore.Redis;
 
 /// <summary>
 /// Serves one connection: reads commands, lets its <see cref="Session"/> execute them, and sends the replies. While the client does not read,
-/// replies gather up to 1 MiB, because some clients send a whole pipeline first. Then the connection waits for it. Not thread-safe.
+/// replies gather up to 1 MiB. Then its commands gather within the memory limit, because some clients send a whole
+/// pipeline before they read. Not thread-safe.
 /// </summary>
 internal sealed class RedisConnection : IClient, IAsyncDisposable
 {
     // The bytes of commands, and of replies, for which no memory is reserved. They are about those of the transport's buffers.
     private const int FreeBytes = 32 * 1024;
 
+    // The commands of one client, whatever the memory limit allows. Their size must fit into an int.
+    private const int MaxCommandBytes = 1 << 30;
+
+    // How long a client without room for its commands has to read the replies. Otherwise the memory of others could
+    // end a client that reads while it sends.
+    private static readonly TimeSpan ReadGrace = TimeSpan.FromSeconds(1);
+
+    // How long it then has to end its pipeline, and to read up to the error.
+    private static readonly TimeSpan CloseTimeout = TimeSpan.FromSeconds(2);
+
     private readonly ConnectionContext _connection;
     private readonly RedisServices _services;
     private readonly TrackedConnection _tracked;
+    private readonly CancellationToken _stopping;
     private readonly RespReader _reader;
     private readonly Session _session;
     private MemoryLease? _commandMemory;
     private MemoryLease? _replyMemory;
     private Task _sending = Task.CompletedTask;
+    private ITimer? _closeTimer;
     private TokenPrincipal? _principal;
     private CancellationTokenRegistration _revoked;
     private bool _isExecuting;
@@ -35,6 +48,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     public RedisConnection(ConnectionContext connection, RedisServices services, bool readsCopies)
     {
         (_connection, _services, _tracked) = (connection, services, connection.Features.GetRequiredFeature<TrackedConnection>());
+        _stopping = connection.Features.GetRequiredFeature<IConnectionLifetimeNotificationFeature>()
+            .ConnectionClosedRequested;
         _session = new Session(services.Backend, this, readsCopies);
         _reader = new RespReader(services.Backend.MaxValueBytes, bytes => TryHold(ref _commandMemory, _session.HeldBytes + bytes, MemoryUse.SmallBody));
         Use(null);
@@ -53,8 +68,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     /// <summary>Serves the client until it has gone, or the host stops. Commands that have arrived are executed even then.</summary>
     public async Task RunAsync()
     {
-        CancellationToken stopping = _connection.Features.GetRequiredFeature<IConnectionLifetimeNotificationFeature>().ConnectionClosedRequested;
-        await using CancellationTokenRegistration stops = stopping.UnsafeRegister(static input => ((PipeReader)input!).CancelPendingRead(), Input);
+        await using CancellationTokenRegistration stops = _stopping.UnsafeRegister(static input => ((PipeReader)input!).CancelPendingRead(), Input);
         try
         {
             while (!_hasInputEnded && !_session.IsClosing)
@@ -69,9 +83,9 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
                 }
             }
 
-            await _sending;
-            await SendAsync();
-            await _sending;
+            await ReadWhileSendingAsync();
+            await BeginSendingAsync();
+            await ReadWhileSendingAsync();
         }
         catch (Exception exception) when (exception is IOException or OperationCanceledException)
         {
@@ -89,6 +103,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
         await _sending.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await _revoked.DisposeAsync();
+        await (_closeTimer?.DisposeAsync() ?? default);
         _commandMemory?.Dispose();
         _replyMemory?.Dispose();
     }
@@ -163,32 +178,32 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         _revoked = principal?.Revoked.UnsafeRegister(static connection => ((ConnectionContext)connection!).Abort(), _connection) ?? default;
     }
 
-    // Takes all commands that have arrived, up to the size of a run.
-    private void Receive(ReadResult read)
+    // Takes the commands that have arrived, until so many bytes wait. Returns whether it has taken all.
+    private bool Receive(ReadResult read, int maxWaitingBytes = Pipeline.MaxBytes)
     {
         _receivedAt = _services.Backend.Time.GetTimestamp();
         while (true)
         {
-            long taken = Take(read.Buffer);
+            long taken = _session.IsClosing ? read.Buffer.Length : Take(read.Buffer, maxWaitingBytes);
             bool isAllTaken = taken == read.Buffer.Length;
             Input.AdvanceTo(read.Buffer.GetPosition(taken));
             _commandMemory?.Progress(taken);
             _tracked.Activity.AddBytes(taken);
-            _hasInputEnded = read.IsCanceled || (read.IsCompleted && isAllTaken);
-            if (_hasInputEnded || !isAllTaken || !_session.HasCommands || !Input.TryRead(out read))
+            _hasInputEnded = (read.IsCanceled && _stopping.IsCancellationRequested) || (read.IsCompleted && isAllTaken);
+            if (_hasInputEnded || !isAllTaken || !_session.HasCommands || _session.IsClosing || !Input.TryRead(out read))
             {
-                return;
+                return isAllTaken;
             }
         }
     }
 
-    private long Take(in ReadOnlySequence<byte> buffer)
+    private long Take(in ReadOnlySequence<byte> buffer, int maxWaitingBytes)
     {
         long taken = 0;
         foreach (ReadOnlyMemory<byte> segment in buffer)
         {
             ReadOnlySpan<byte> rest = segment.Span;
-            while (!rest.IsEmpty && HasRoom())
+            while (!rest.IsEmpty && HasRoom(maxWaitingBytes))
             {
                 if (_reader.Read(ref rest) is { } request)
                 {
@@ -207,9 +222,9 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     }
 
     // Before the client has authenticated, each command runs before the next one is read: it may be AUTH.
-    private bool HasRoom() => !_session.HasCommands
-        || (_reader.IsTrusted && _session.WaitingBytes < Pipeline.MaxBytes
-            && TryHold(ref _commandMemory, _session.HeldBytes + _reader.HeldBytes + RespReader.MaxLineBytes, MemoryUse.SmallBody));
+    private bool HasRoom(int maxWaitingBytes) => !_session.HasCommands
+        || (_reader.IsTrusted && _session.WaitingBytes < maxWaitingBytes
+            && TryHoldCommands(_session.HeldBytes + RespReader.MaxLineBytes));
 
     private async ValueTask ExecuteAsync()
     {
@@ -228,6 +243,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
                 await _session.ExecuteAsync();
                 SetExecuting(false);
                 await SendAsync();
+                ReleaseCommandMemory();
                 if (!_session.HasCommands)
                 {
                     break;
@@ -246,7 +262,11 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
 
         _services.Activity.OnEnded(_tracked);
-        long needed = _session.HeldBytes + _reader.HeldBytes - FreeBytes;
+    }
+
+    private void ReleaseCommandMemory()
+    {
+        long needed = (long)_session.HeldBytes + _reader.HeldBytes - FreeBytes;
         if (needed <= 0)
         {
             _commandMemory?.Dispose();
@@ -269,15 +289,64 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             return;
         }
 
-        await _sending;
+        await ReadWhileSendingAsync();
         bool isReserved = TryHoldReplies(replies.Length);
+        await BeginSendingAsync();
+        if (!isReserved)
+        {
+            await ReadWhileSendingAsync(); // meanwhile the memory of their commands stays reserved
+        }
+    }
+
+    // Waits for the earlier replies, but not for these.
+    private async ValueTask BeginSendingAsync()
+    {
+        await _sending;
+        RespWriter replies = _session.Replies;
+        _commandMemory?.Progress(replies.Length); // a client that has sent all its commands only reads
         _sending = WriteAsync(replies.Written, _replyMemory);
         _replyMemory = null;
         replies.Clear();
-        if (!isReserved)
+    }
+
+    // Waits until the earlier replies are sent. Meanwhile it takes commands, or drops them if the session has ended.
+    // Otherwise a client that sends all before it reads would wait for this process, and this process for it.
+    private async ValueTask ReadWhileSendingAsync()
+    {
+        while (!_sending.IsCompleted && _reader.IsTrusted && !_hasInputEnded)
         {
-            await _sending; // meanwhile the memory of their commands stays reserved
+            Task<ReadResult> read = Input.ReadAsync().AsTask();
+            if (await Task.WhenAny(read, _sending) != read)
+            {
+                Input.CancelPendingRead();
+            }
+
+            int maxWaitingBytes = Math.Min(_session.WaitingBytes + Pipeline.MaxBytes, MaxCommandBytes);
+            bool isAllTaken = Receive(await read, maxWaitingBytes);
+            if (!isAllTaken && !HasRoom(MaxCommandBytes))
+            {
+                await CloseUnlessClientReadsAsync();
+            }
+
+            await YieldAsync();
         }
+
+        await _sending;
+    }
+
+    private async Task CloseUnlessClientReadsAsync()
+    {
+        TimeProvider time = _services.Backend.Time;
+        await _sending.WaitAsync(ReadGrace, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (_sending.IsCompleted)
+        {
+            return;
+        }
+
+        _session.CloseWith(Errors.PipelineTooLong);
+        ReleaseCommandMemory();
+        _closeTimer = time.CreateTimer(_ => _connection.Abort(), null, CloseTimeout, Timeout.InfiniteTimeSpan);
+        _services.Backend.Disconnects.OnPipelineTooLong(Address);
     }
 
     // The first piece is copied before this returns, and longer replies leave their buffer to this method.
@@ -305,7 +374,10 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         {
             await (next.IsCompleted ? YieldAsync() : new ValueTask(Task.WhenAny(read, next)));
             _session.TakePushes(RespWriter.MaxKeptBytes / 2);
-            await SendAsync();
+            if (_sending.IsCompleted)
+            {
+                await BeginSendingAsync();
+            }
         }
 
         return await read;

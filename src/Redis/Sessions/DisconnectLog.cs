@@ -12,6 +12,7 @@ internal sealed partial class DisconnectLog(TimeProvider time, ILogger logger)
     private static readonly TimeSpan Period = TimeSpan.FromMinutes(1);
 
     private readonly RefusalLimit _setups = new(time, Period);
+    private readonly RefusalLimit _pipelines = new(time, Period);
 
     public void OnSetupFailed(string client, string error)
     {
@@ -21,10 +22,25 @@ internal sealed partial class DisconnectLog(TimeProvider time, ILogger logger)
         }
     }
 
+    public void OnPipelineTooLong(string client)
+    {
+        if (_pipelines.TryAdmit(IPAddress.None, out _))
+        {
+            LogPipelineTooLong(client);
+        }
+    }
+
     [LoggerMessage(
         1210,
         LogLevel.Warning,
         "Disconnected the Redis client {Client}, so that it subscribes, tracks or loads its script again: {Error}. "
         + "Others are not logged for a minute.")]
     private partial void LogSetupFailed(string client, string error);
+
+    [LoggerMessage(
+        1211,
+        LogLevel.Warning,
+        "Disconnected the Redis client {Client}: it reads no replies, and its commands exceed Limits:MaxBytesInFlight. "
+        + "Others are not logged for a minute.")]
+    private partial void LogPipelineTooLong(string client);
 }

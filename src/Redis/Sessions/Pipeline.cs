@@ -84,6 +84,13 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         return error;
     }
 
+    /// <summary>Drops the waiting commands. None may be under way.</summary>
+    public void Clear()
+    {
+        _steps.Clear();
+        SizeBytes = 0;
+    }
+
     /// <summary>Prepares for the next commands, after all waiting ones have their replies.</summary>
     public void Rest()
     {

@@ -94,6 +94,15 @@ internal sealed class Session
         _requestBytes += request.SizeBytes + Command.ArgumentOverheadBytes;
     }
 
+    /// <summary>Drops the waiting commands, replies to the first one with an error, and ends the session.</summary>
+    public void CloseWith(string error)
+    {
+        Close();
+        _pipeline.Clear();
+        EndTransaction();
+        Replies.Error(error);
+    }
+
     /// <summary>Executes at least one waiting command. Returns after a hundred, or when there are many replies.</summary>
     public async ValueTask ExecuteAsync()
     {
@@ -490,6 +499,7 @@ internal sealed class Session
     private void Close()
     {
         _requests.Clear();
+        _requests.TrimExcess();
         (_requestBytes, IsClosing) = (0, true);
     }
 
