@@ -48,12 +48,14 @@ public static class DiststoreHttp
         {
             (sockets.MaxReadBufferSize, sockets.MaxWriteBufferSize) = (RequestBufferBytes, ResponseBufferBytes);
             sockets.Backlog = AcceptQueue;
+            sockets.CreateBoundListenSocket = TcpKeepAlive.CreateListenSocket;
 
             // Saves a switch of threads for each request and response. It is unsafe only for code that blocks.
             sockets.UnsafePreferInlineScheduling = true;
         });
         services.AddSingleton(static provider => new MemoryLimiter(Options(provider).MaxBytesInFlight, Time(provider)));
-        services.AddSingleton(static provider => new ConnectionLimit(Options(provider).MaxConnections, Time(provider)));
+        services.AddSingleton(static provider => new ConnectionLimit(
+            Options(provider).MaxConnections, Time(provider), provider.GetRequiredService<ILogger<ConnectionLimit>>()));
         services.AddSingleton(static _ => new HttpScheduler());
         services.AddSingleton(static provider =>
             new RequestActivity(
@@ -101,13 +103,15 @@ public static class DiststoreHttp
     }
 
     /// <summary>Counts the connections of a port against <c>Limits:MaxConnections</c> and in the activity, and runs them on the scheduler.</summary>
-    internal static void UseLimits(this ListenOptions listen)
+    /// <param name="listen">The port.</param>
+    /// <param name="refusal">The bytes that a client gets at the limit.</param>
+    internal static void UseLimits(this ListenOptions listen, byte[]? refusal = null)
     {
         IServiceProvider services = listen.ApplicationServices;
         ConnectionLimit limit = services.GetRequiredService<ConnectionLimit>();
         HttpScheduler scheduler = services.GetRequiredService<HttpScheduler>();
         RequestActivity activity = services.GetRequiredService<RequestActivity>();
-        listen.Use(next => connection => limit.ServeAsync(connection, next));
+        listen.Use(next => connection => limit.ServeAsync(connection, next, refusal));
         listen.Use(next => connection => activity.ServeAsync(connection, next));
         listen.Use(next => connection => scheduler.ServeAsync(connection, next));
     }
@@ -143,6 +147,7 @@ public static class DiststoreHttp
             services.GetRequiredService<IClusterEvents>(),
             Options(services),
             services.GetRequiredService<MemoryLimiter>(),
+            services.GetRequiredService<ConnectionLimit>(),
             services.GetRequiredService<TokenAuthenticator>(),
             services.GetRequiredService<AuditLog>(),
             Metrics(app),

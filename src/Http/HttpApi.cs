@@ -15,6 +15,7 @@ internal sealed partial class HttpApi(
     IClusterEvents events,
     DiststoreHttpOptions options,
     MemoryLimiter memory,
+    ConnectionLimit connections,
     TokenAuthenticator authenticator,
     AuditLog audit,
     RequestDelegate metrics,
@@ -22,7 +23,8 @@ internal sealed partial class HttpApi(
     ILogger<HttpApi> logger,
     CancellationToken stopping)
 {
-    private readonly RouteTable _routes = new(diststore, nodes, cluster, activity, events, options, memory, metrics, time, logger, stopping);
+    private readonly RouteTable _routes =
+        new(diststore, nodes, cluster, activity, events, options, memory, connections, metrics, time, logger, stopping);
     private readonly HostCheck _hosts = new(options.AllowedHosts);
     private readonly HostCheck _portHosts = new(options.AllowedHosts.Count > 0 ? options.AllowedHosts : options.PortHosts);
 

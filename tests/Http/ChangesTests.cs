@@ -57,6 +57,26 @@ public sealed class ChangesTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Watchers_get_half_of_the_connections()
+    {
+        await using TestServer server = await TestServer.StartAsync(static options => options.MaxConnections = 3);
+        using var client = new HttpClient(new SocketsHttpHandler { UseProxy = false, MaxResponseDrainSize = 0 });
+        client.BaseAddress = new Uri($"http://127.0.0.1:{server.Port}");
+        using HttpResponseMessage first = await WatchAsync(), second = await WatchAsync();
+        Assert.Equal((HttpStatusCode.OK, HttpStatusCode.ServiceUnavailable), (first.StatusCode, second.StatusCode));
+
+        first.Dispose();
+        await Eventually.TrueAsync(async () =>
+        {
+            using HttpResponseMessage next = await WatchAsync();
+            return next.IsSuccessStatusCode;
+        });
+
+        Task<HttpResponseMessage> WatchAsync() =>
+            client.GetAsync("/v1/changes", HttpCompletionOption.ResponseHeadersRead);
+    }
+
+    [Fact]
     public async Task An_empty_Last_Event_ID_is_ignored()
     {
         Put("a", [1], new LogPosition(1, 1));

@@ -1,6 +1,7 @@
 using System.IO.Pipelines;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Logging.Abstractions;
 using ReadResult = System.IO.Pipelines.ReadResult;
 
 namespace Diststore.Http.Tests;
@@ -15,7 +16,7 @@ public sealed class ConnectionLimitTests
     [Fact]
     public async Task A_connection_counts_until_the_last_response_is_read_or_times_out()
     {
-        using var limit = new ConnectionLimit(10, _time);
+        using var limit = new ConnectionLimit(10, _time, NullLogger.Instance);
         await using var connection = new Connection();
         Task served = limit.ServeAsync(connection, static _ => Task.CompletedTask);
         Assert.True(connection.HasCompletedOutput);
@@ -29,7 +30,7 @@ public sealed class ConnectionLimitTests
     [Fact]
     public async Task A_connection_whose_client_reads_nothing_can_be_replaced()
     {
-        using var limit = new ConnectionLimit(1, _time);
+        using var limit = new ConnectionLimit(1, _time, NullLogger.Instance);
         await using var unread = new Connection();
         Task served = limit.ServeAsync(unread, connection =>
         {
@@ -50,7 +51,7 @@ public sealed class ConnectionLimitTests
     [Fact]
     public async Task A_connection_whose_body_is_late_can_be_replaced()
     {
-        using var limit = new ConnectionLimit(1, _time);
+        using var limit = new ConnectionLimit(1, _time, NullLogger.Instance);
         await using var slow = new Connection();
         TrackedConnection tracked = null!;
         Task served = limit.ServeAsync(slow, connection =>
@@ -91,7 +92,7 @@ public sealed class ConnectionLimitTests
     [Fact]
     public async Task An_HTTP_2_connection_can_be_replaced_when_all_its_requests_stall()
     {
-        using var limit = new ConnectionLimit(1, _time);
+        using var limit = new ConnectionLimit(1, _time, NullLogger.Instance);
         await using var connection = new Connection();
         Task served = limit.ServeAsync(connection, _ => connection.Flush.Task);
         TrackedConnection tracked = connection.Features.Get<TrackedConnection>()!;
@@ -124,7 +125,7 @@ public sealed class ConnectionLimitTests
     [Fact]
     public async Task A_connection_is_idle_when_its_last_request_has_ended()
     {
-        using var limit = new ConnectionLimit(1, _time);
+        using var limit = new ConnectionLimit(1, _time, NullLogger.Instance);
         await using var connection = new Connection();
         Task served = limit.ServeAsync(connection, _ => connection.Flush.Task);
         TrackedConnection tracked = connection.Features.Get<TrackedConnection>()!;
@@ -142,7 +143,7 @@ public sealed class ConnectionLimitTests
     [Fact]
     public async Task Connections_without_a_valid_token_are_replaced_first()
     {
-        using var limit = new ConnectionLimit(3, _time);
+        using var limit = new ConnectionLimit(3, _time, NullLogger.Instance);
         await using Connection idle = new(), busy = new(), unknown = new();
         Task[] served =
         [
@@ -173,7 +174,7 @@ public sealed class ConnectionLimitTests
     [Fact]
     public async Task Clients_can_read_their_last_responses_when_the_host_stops()
     {
-        using var limit = new ConnectionLimit(3, _time);
+        using var limit = new ConnectionLimit(3, _time, NullLogger.Instance);
         await using var connection = new Connection();
         Task served = limit.ServeAsync(connection, _ => connection.Flush.Task);
         limit.OnStopping();
@@ -189,7 +190,7 @@ public sealed class ConnectionLimitTests
     public async Task The_memory_of_thousands_of_closed_connections_is_collected()
     {
         int collections = 0;
-        using var limit = new ConnectionLimit(HeapTrimmer.MinClosed, _time, () => collections++);
+        using var limit = new ConnectionLimit(HeapTrimmer.MinClosed, _time, NullLogger.Instance, () => collections++);
         Connection[] crowd = [.. Enumerable.Range(0, HeapTrimmer.MinClosed).Select(static _ => new Connection())];
         Task[] served = [.. crowd.Select(one => limit.ServeAsync(one, _ => one.Flush.Task))];
         await CloseAsync(1..);

@@ -39,6 +39,7 @@ public sealed class TokenRoleTests : IAsyncLifetime
         var store = new FakeStore();
         var table = new RouteTable(
             store, store, new FakeActivity(), _server.Services.GetRequiredService<RequestActivity>(), store, new DiststoreHttpOptions(), memory,
+            _server.Services.GetRequiredService<ConnectionLimit>(),
             static _ => Task.CompletedTask, TimeProvider.System, NullLogger.Instance, CancellationToken.None);
         IEnumerable<string> routes = table.Routes.SelectMany(static route => route.Methods.Split(", ")
             .Where(static method => method != "HEAD")

@@ -43,6 +43,8 @@ internal sealed class FakeListener : IClient
 
     public bool TryHoldCommands(int bytes) => true;
 
+    public bool TryBecomeSubscriber() => true;
+
     public void Disconnect() => IsDisconnected = true;
 
     public ValueTask YieldAsync() => default;

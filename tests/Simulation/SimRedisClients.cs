@@ -183,6 +183,8 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
 
         public bool TryHoldCommands(int bytes) => true;
 
+        public bool TryBecomeSubscriber() => false;
+
         public void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded)
         {
         }

@@ -149,9 +149,7 @@ public abstract record CommonSettings
         ArgumentNullException.ThrowIfNull(http);
         (http.MaxValueBytes, http.Tokens, http.TokensFile, http.AuditsWrites) = (MaxValueBytes, Tokens, TokensFile, AuditWrites);
         (http.Name, http.MaxConnections, http.MaxBytesInFlight) = (NodeName, MaxConnections, MaxBytesInFlight);
-
-        // A watcher occupies its connection permanently. Half of the connections stay available for other requests.
-        http.MaxChangeStreams = Math.Min(MaxStreams, Math.Max(1, MaxConnections / 2));
+        http.MaxChangeStreams = MaxStreams;
         http.AllowedHosts = DiststoreHttpOptions.HostsOf(Address, NodeName, AllowedHosts);
     }
 

@@ -10,7 +10,12 @@ namespace Diststore.Http.Endpoints;
 /// committed.
 /// </summary>
 internal sealed partial class ChangeRoutes(
-    IDiststore diststore, DiststoreHttpOptions options, TimeProvider time, ILogger logger, CancellationToken stopping)
+    IDiststore diststore,
+    DiststoreHttpOptions options,
+    ConnectionLimit connections,
+    TimeProvider time,
+    ILogger logger,
+    CancellationToken stopping)
 {
     private const string LastEventId = "Last-Event-ID";
 
@@ -76,6 +81,14 @@ internal sealed partial class ChangeRoutes(
             return;
         }
 
+        if (!connections.TryAddSubscriber())
+        {
+            Interlocked.Decrement(ref _open);
+            string why = $"this process already serves {connections.MaxSubscribers} watchers and subscribers";
+            await ResponseWriter.WriteUnavailable(context, ProblemType.Busy, why);
+            return;
+        }
+
         try
         {
             await ServeAsync(context, since, filter, isLive);
@@ -87,6 +100,7 @@ internal sealed partial class ChangeRoutes(
         }
         finally
         {
+            connections.RemoveSubscriber();
             Interlocked.Decrement(ref _open);
         }
     }

@@ -51,6 +51,7 @@ internal sealed class RouteTable
         IClusterEvents events,
         DiststoreHttpOptions options,
         MemoryLimiter memory,
+        ConnectionLimit connections,
         RequestDelegate metrics,
         TimeProvider time,
         ILogger logger,
@@ -67,6 +68,7 @@ internal sealed class RouteTable
         var service = new ServiceRoutes(nodes, metrics, time);
         var roles = new RoleRoutes(nodes, events);
         var activity = new ActivityRoutes(cluster);
+        var changes = new ChangeRoutes(diststore, options, connections, time, logger, stopping);
         Origins = new NodeOrigins(nodes, time);
         Routes =
         [
@@ -84,7 +86,7 @@ internal sealed class RouteTable
             new("DELETE", "/v1/kv", new PrefixDeleteRoutes(diststore).InvokeAsync, Write) { Keys = KeySource.Route },
             new("POST", "/v1/read", multiGets.InvokeAsync, Read) { Keys = KeySource.Route, Kind = RequestKind.Read },
             new("POST", "/v1/transaction", transactions.InvokeAsync, Write) { TakesIdempotencyKey = true, Keys = KeySource.Route },
-            new(Get, "/v1/changes", new ChangeRoutes(diststore, options, time, logger, stopping).InvokeAsync, Read) { Keys = KeySource.Route },
+            new(Get, "/v1/changes", changes.InvokeAsync, Read) { Keys = KeySource.Route },
             new(Get, "/v1/invalidations", new InvalidationRoutes(diststore, options).InvokeAsync, Read) { Keys = KeySource.Route },
             new(Get, "/v1/cluster", service.ClusterAsync, Read) { Keys = KeySource.None },
             new(Get, "/v1/activity", activity.ShowProcessesAsync, Read),

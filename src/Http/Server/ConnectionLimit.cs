@@ -1,4 +1,6 @@
+using System.Net;
 using Microsoft.AspNetCore.Connections;
+using Microsoft.Extensions.Logging;
 
 namespace Diststore.Http.Server;
 
@@ -6,9 +8,11 @@ namespace Diststore.Http.Server;
 /// Limits the number of open connections (<c>Limits:MaxConnections</c>). At the limit a new connection replaces the one
 /// that has been idle longest. If none is idle, the new connection is closed. A connection is idle if it has no running
 /// request, or if its client stalls: it does not read the response or does not send the body of any request. If tokens
-/// are required, connections without a valid one are replaced first, even busy ones. Thread-safe.
+/// are required, connections without a valid one are replaced first, even busy ones. Subscribers are never idle,
+/// so they get only half of the connections. Thread-safe.
 /// </summary>
-internal sealed class ConnectionLimit(int max, TimeProvider time, Action? collectGarbage = null) : IDisposable
+internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogger logger, Action? collectGarbage = null)
+    : IDisposable
 {
     /// <summary>
     /// How long clients can read their last responses when the host stops. The node needs the remaining time to hand
@@ -16,10 +20,18 @@ internal sealed class ConnectionLimit(int max, TimeProvider time, Action? collec
     /// </summary>
     public static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(10);
 
+    private static readonly TimeSpan LogPeriod = TimeSpan.FromMinutes(1);
+
     private readonly Lock _lock = new();
     private readonly List<TrackedConnection> _open = []; // guarded by _lock
     private readonly HeapTrimmer _trimmer = new(time, collectGarbage);
+    private readonly RefusalLimit _refusedConnections = new(time, LogPeriod);
+    private readonly RefusalLimit _refusedSubscribers = new(time, LogPeriod);
+    private int _subscribers; // guarded by _lock
     private ITimer? _stop;
+
+    /// <summary>The limit for Redis clients that subscribe or track keys, together with watchers of changes.</summary>
+    public int MaxSubscribers { get; } = Math.Max(1, max / 2);
 
     /// <summary>The number of open connections.</summary>
     public int Count
@@ -68,13 +80,42 @@ internal sealed class ConnectionLimit(int max, TimeProvider time, Action? collec
         _trimmer.Dispose();
     }
 
-    /// <summary>Serves a new connection, or closes it at the limit.</summary>
-    public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve)
+    /// <summary>Counts a subscriber until <see cref="RemoveSubscriber"/>. Returns false at the limit.</summary>
+    public bool TryAddSubscriber()
+    {
+        lock (_lock)
+        {
+            if (_subscribers < MaxSubscribers)
+            {
+                _subscribers++;
+                return true;
+            }
+        }
+
+        if (_refusedSubscribers.TryAdmit(IPAddress.None, out _))
+        {
+            LogSubscriberRefused(MaxSubscribers);
+        }
+
+        return false;
+    }
+
+    /// <summary>Ends <see cref="TryAddSubscriber"/>.</summary>
+    public void RemoveSubscriber()
+    {
+        lock (_lock)
+        {
+            _subscribers--;
+        }
+    }
+
+    /// <summary>Serves a new connection. At the limit, sends <paramref name="refusal"/> and closes it.</summary>
+    public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve, byte[]? refusal = null)
     {
         var tracked = new TrackedConnection(connection, time);
         if (!TryEnter(tracked, out TrackedConnection? closed))
         {
-            connection.Abort(new ConnectionAbortedException("Limits:MaxConnections is reached, and no connection is idle"));
+            await RefuseAsync(connection, refusal);
             return;
         }
 
@@ -92,6 +133,23 @@ internal sealed class ConnectionLimit(int max, TimeProvider time, Action? collec
             {
                 Remove(tracked);
             }
+        }
+    }
+
+    private async Task RefuseAsync(ConnectionContext connection, byte[]? refusal)
+    {
+        if (_refusedConnections.TryAdmit(IPAddress.None, out _))
+        {
+            LogConnectionRefused(connection.RemoteEndPoint, max);
+        }
+
+        if (refusal is null)
+        {
+            connection.Abort(new ConnectionAbortedException("Limits:MaxConnections is reached, and none is idle"));
+        }
+        else
+        {
+            await connection.Transport.Output.WriteAsync(refusal); // it fits into the empty buffer, so it never waits
         }
     }
 
@@ -144,4 +202,18 @@ internal sealed class ConnectionLimit(int max, TimeProvider time, Action? collec
             _trimmer.Report(_open.Count);
         }
     }
+
+    [LoggerMessage(
+        1040,
+        LogLevel.Warning,
+        "Refused the client {Client}: all {Max} connections are busy. Raise Limits:MaxConnections, or add a gateway. "
+        + "Other refusals are not logged for a minute.")]
+    private partial void LogConnectionRefused(EndPoint? client, int max);
+
+    [LoggerMessage(
+        1041,
+        LogLevel.Warning,
+        "Refused a subscriber: {Max} clients already subscribe, track keys or watch, half of Limits:MaxConnections. "
+        + "Raise that, or add a gateway. Other refusals are not logged for a minute.")]
+    private partial void LogSubscriberRefused(int max);
 }

@@ -19,6 +19,7 @@ internal static class Errors
     public const string PipelineTooLong =
         "LOADING this command and all later ones were not executed: they exceed Limits:MaxBytesInFlight, "
         + "and the client reads no replies; send shorter pipelines";
+    public const string MaxClients = "ERR max number of clients reached";
     public const string TooManySubscriptions = "OOM this process has too many subscriptions";
     public const string TooManyPrefixes = "OOM this process tracks too many prefixes";
     public const string ReplyLost = "ERR done, but the reply was lost";

@@ -41,6 +41,7 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         {
             case ("subscribe" or "psubscribe", _, _):
                 string? error = FindError(arguments[1..], arePatterns)
+                    ?? BecomeSubscriber()
                     ?? await backend.Messages.SubscribeAsync(mailbox, names, arePatterns, (one, count) => Confirm(name, one, count));
                 HoldConfirmations();
                 return error;
@@ -81,6 +82,8 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
     private string? FindError(byte[][] names, bool arePatterns) =>
         names.Length > Command.MaxKeys ? $"ERR a command may have at most {Command.MaxKeys} channels"
         : names.Select(name => Check(mailbox.Client, name, arePatterns)).FirstOrDefault(static error => error is not null);
+
+    private string? BecomeSubscriber() => mailbox.Client.TryBecomeSubscriber() ? null : Errors.MaxClients;
 
     private void Confirm(string command, string? name, int count)
     {
@@ -186,7 +189,8 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         if (error is null && Call.Option(arguments[2]) == "ON")
         {
             Tracking tracking = Tracking ?? new Tracking(mailbox, isBroadcast);
-            error = await backend.Tracker.AddAsync(tracking, isBroadcast && prefixes.Count == 0 ? [""] : [.. prefixes], (int)redirect);
+            string[] names = isBroadcast && prefixes.Count == 0 ? [""] : [.. prefixes];
+            error = BecomeSubscriber() ?? await backend.Tracker.AddAsync(tracking, names, (int)redirect);
             Tracking = error is null ? tracking : Tracking;
         }
         else if (error is null)

@@ -43,6 +43,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     private bool _isExecuting;
     private bool _hasInputEnded;
     private bool _isBusy; // between commands too, so that a subscriber does not give way to a new connection
+    private bool _isSubscriber; // counted by the limit of connections
     private long _receivedAt; // timestamp
 
     public RedisConnection(ConnectionContext connection, RedisServices services, bool readsCopies)
@@ -96,6 +97,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         _session.StopListening();
+        EndSubscriber();
         if (!_sending.IsCompleted)
         {
             _connection.Abort();
@@ -126,6 +128,12 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     public bool TryHoldCommands(int bytes) =>
         TryHold(ref _commandMemory, (long)bytes + _reader.HeldBytes, MemoryUse.SmallBody);
+
+    public bool TryBecomeSubscriber()
+    {
+        _isSubscriber = _isSubscriber || _services.Connections.TryAddSubscriber();
+        return _isSubscriber;
+    }
 
     public void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded)
     {
@@ -257,11 +265,21 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             _isBusy = _session.IsListening;
             if (!_isBusy)
             {
+                EndSubscriber();
                 _tracked.End();
             }
         }
 
         _services.Activity.OnEnded(_tracked);
+    }
+
+    private void EndSubscriber()
+    {
+        if (_isSubscriber)
+        {
+            _isSubscriber = false;
+            _services.Connections.RemoveSubscriber();
+        }
     }
 
     private void ReleaseCommandMemory()

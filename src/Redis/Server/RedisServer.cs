@@ -51,7 +51,7 @@ public static class RedisServer
     {
         IServiceProvider services = listen.ApplicationServices;
         listen.Protocols = HttpProtocols.Http1; // otherwise Kestrel warns that HTTP/2 needs TLS
-        listen.UseLimits();
+        listen.UseLimits(refusal: RespWriter.ErrorOf(Errors.MaxClients));
         if (port.Certificates is { } certificates)
         {
             listen.Use(withTls => async connection =>
@@ -109,6 +109,7 @@ internal sealed record RedisServices(
     TokenAuthenticator Tokens,
     AuditLog Audit,
     MemoryLimiter Memory,
+    ConnectionLimit Connections,
     HttpScheduler Scheduler,
     RequestActivity Activity);
 

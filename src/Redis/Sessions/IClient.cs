@@ -37,6 +37,9 @@ internal interface IClient
     /// <summary>Returns whether the waiting commands, with their known replies, may have so many bytes.</summary>
     bool TryHoldCommands(int bytes);
 
+    /// <summary>Returns whether the client may subscribe or track keys. Only a part of the connections may.</summary>
+    bool TryBecomeSubscriber();
+
     /// <summary>Counts a command, and writes it to the audit log if that is due.</summary>
     /// <param name="info">The command.</param>
     /// <param name="keys">The stored keys that it names.</param>

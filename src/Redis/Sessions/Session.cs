@@ -307,6 +307,10 @@ internal sealed class Session
             _backend.Disconnects.OnSetupFailed(_client.Address, error);
             Close();
         }
+        else if (error == Errors.MaxClients)
+        {
+            Close();
+        }
     }
 
     private void Track(Command command)
