@@ -59,6 +59,19 @@ public sealed class AccessTests : IDisposable
     }
 
     [Fact]
+    public async Task Without_tokens_AUTH_gets_the_replies_of_a_Redis_without_a_password()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+
+        Assert.StartsWith("-ERR AUTH <password> called", await client.AskAsync("AUTH x"), StringComparison.Ordinal);
+        Assert.Equal(
+            ["-WRONGPASS", "-WRONGPASS", "+OK", "%[server", "+PONG"],
+            await CodesAsync(
+                client, "AUTH app x", "HELLO 3 AUTH app x", "AUTH default x", "HELLO 3 AUTH default x", "PING"));
+    }
+
+    [Fact]
     public async Task A_script_cannot_have_its_writes_logged_as_refused()
     {
         await using TestServer server = await StartAsync();

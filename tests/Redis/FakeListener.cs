@@ -21,6 +21,8 @@ internal sealed class FakeListener : IClient
 
     public string Prefix => "";
 
+    public bool RequiresToken => false;
+
     public CancellationToken Gone => CancellationToken.None;
 
     /// <summary>Executes a command, and drops its replies. Returns the error, or null.</summary>

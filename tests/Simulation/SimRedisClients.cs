@@ -171,6 +171,8 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
 
         public string Prefix => "";
 
+        public bool RequiresToken => false;
+
         public CancellationToken Gone => CancellationToken.None;
 
         public bool TryAuthenticate(string name, string token) => true;

@@ -62,6 +62,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     public string Prefix => _principal?.Prefix ?? "";
 
+    public bool RequiresToken => !_services.Tokens.IsOpen;
+
     public CancellationToken Gone => _connection.ConnectionClosed;
 
     private PipeReader Input => _connection.Transport.Input;
@@ -113,7 +115,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     public bool TryAuthenticate(string name, string token)
     {
         TokenPrincipal? principal = _services.Tokens.Find($"Bearer {token}");
-        bool isValid = _services.Tokens.IsOpen || (principal is not null && (name == "default" || name == principal.Name));
+        bool isValid = (principal is not null || !RequiresToken) && (name == "default" || name == principal?.Name);
         if (isValid)
         {
             Use(principal);

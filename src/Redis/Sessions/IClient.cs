@@ -22,6 +22,9 @@ internal interface IClient
     /// <summary>The prefix of the stored keys that it may use; empty for all.</summary>
     string Prefix { get; }
 
+    /// <summary>Whether the process has tokens.</summary>
+    bool RequiresToken { get; }
+
     /// <summary>Cancelled when the client has closed the connection.</summary>
     CancellationToken Gone { get; }
 

@@ -13,6 +13,8 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     private const string RedisVersion = "7.4.0";
     private const string DefaultUser = "default";
     private const string WrongToken = "WRONGPASS invalid username-password pair or user is disabled.";
+    private const string NoTokens = "ERR AUTH <password> called without any password configured for the default user. "
+        + "Are you sure your configuration is correct?";
     private const int MaxNameBytes = 256;
 
     private static readonly (string Name, string Value)[] Settings =
@@ -55,6 +57,9 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
                 break;
             case ("hello", _, _):
                 error = Hello(arguments);
+                break;
+            case ("auth", _, 2) when !client.RequiresToken:
+                error = NoTokens;
                 break;
             case ("auth", _, _):
                 error = arguments.Length > 3 ? Errors.Syntax : Authenticate(arguments.Length == 3 ? arguments[1] : null, arguments[^1]) ?? Ok();
