@@ -48,8 +48,13 @@ internal readonly record struct Call(CommandInfo Info, Command Command, KeySpace
         Int128 milliseconds = (Int128)number * (unit is TimeUnit.Seconds or TimeUnit.UnixSeconds ? 1000 : 1);
         Int128 sum = milliseconds + (unit is TimeUnit.Seconds or TimeUnit.Milliseconds ? Now : 0);
         at = (long)sum;
-        return milliseconds < long.MinValue || sum > long.MaxValue || (mustBePositive && number <= 0)
-            ? $"ERR invalid expire time in '{Info.Name}' command"
+        if (milliseconds < long.MinValue || sum > long.MaxValue || (mustBePositive && number <= 0))
+        {
+            return $"ERR invalid expire time in '{Info.Name}' command";
+        }
+
+        return sum - Now > (long)Write.MaxTimeToLive.TotalMilliseconds
+            ? $"ERR invalid expire time in '{Info.Name}' command: the limit is {Write.MaxTimeToLive.Days} days from now"
             : null;
     }
 
@@ -71,8 +76,7 @@ internal readonly record struct Call(CommandInfo Info, Command Command, KeySpace
             return;
         }
 
-        long latest = Now + (long)Write.MaxTimeToLive.TotalMilliseconds;
-        Keys.Put(key, value, contentType, expiresAt is { } at ? DateTimeOffset.FromUnixTimeMilliseconds(Math.Min(at, latest)) : null);
+        Keys.Put(key, value, contentType, expiresAt is { } at ? DateTimeOffset.FromUnixTimeMilliseconds(at) : null);
     }
 
     /// <summary>Replaces the value of the first key, and keeps its expiry and its media type.</summary>
