@@ -150,6 +150,15 @@ public sealed class HttpsTests : IDisposable
         await Eventually.TrueAsync(() => Task.FromResult(limit.Count == 0));
     }
 
+    [Fact]
+    public async Task TLS_ends_with_close_notify()
+    {
+        await using TestServer server = await TestServer.StartAsync(certificates: _folder.Open());
+        const string Request = "GET /health/live HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+
+        Assert.Equal(TlsRecords.Alert, await TlsRecords.LastTypeAsync(server.Port, _folder, Request));
+    }
+
     private static async Task<int> GetAsync(SslStream stream)
     {
         await stream.WriteAsync(Encoding.ASCII.GetBytes("GET /v1/kv/none HTTP/1.1\r\nHost: localhost\r\n\r\n"));

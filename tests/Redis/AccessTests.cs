@@ -188,6 +188,16 @@ public sealed class AccessTests : IDisposable
         }
     }
 
+    [Fact]
+    public async Task TLS_ends_with_close_notify()
+    {
+        using TrialAuthority authority = CertificateFolder.NewAuthority();
+        using var folder = new CertificateFolder(authority);
+        await using TestServer server = await TestServer.StartAsync(certificates: folder.Open());
+
+        Assert.Equal(TlsRecords.Alert, await TlsRecords.LastTypeAsync(server.Port, folder, Wire.Encode("QUIT")));
+    }
+
     private static async Task<IEnumerable<string>> CodesAsync(Wire client, params string[] commands) =>
         (await client.SendAsync(commands)).Select(static reply => reply.Split(' ')[0]);
 

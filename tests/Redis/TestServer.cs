@@ -19,6 +19,9 @@ internal sealed class TestServer(WebApplication app, Node node, TestLog log) : I
 
     public IServiceProvider Services => app.Services;
 
+    /// <summary>The port for the newest values.</summary>
+    public int Port => new Uri(app.Urls.First()).Port;
+
     public static async Task<TestServer> StartAsync(
         Action<DiststoreHttpOptions>? configure = null,
         Func<NodeSettings, NodeSettings>? settings = null,

@@ -35,6 +35,7 @@ internal sealed class HttpsConnections(CertificateFiles certificates, int maxHtt
             HandshakeTimeout = handshakeTimeout,
             OnConnection = context => new(OptionsFor(context.Connection)),
         });
+        listen.UseCloseNotify();
         listen.Use(next => connection =>
         {
             if (connection.Features.Get<ITlsApplicationProtocolFeature>()!.ApplicationProtocol.Span.SequenceEqual("h2"u8))

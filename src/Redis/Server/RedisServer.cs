@@ -71,6 +71,7 @@ public static class RedisServer
                 HandshakeTimeout = services.GetRequiredService<IOptions<DiststoreHttpOptions>>().Value.TlsHandshakeTimeout,
                 OnConnection = context => new(certificates.ForServer(problem => refusals.Log(context.Connection.RemoteEndPoint, problem))),
             });
+            listen.UseCloseNotify();
         }
 
         listen.Run(ServeAsync);
