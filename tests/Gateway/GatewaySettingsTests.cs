@@ -27,6 +27,19 @@ public sealed class GatewaySettingsTests
         Assert.Equal(["127.0.0.1:30000"], defaults.Gateways.Select(endpoint => endpoint.ToString()));
     }
 
+    [Fact]
+    public void A_Redis_port_that_stays_on_loopback_causes_a_warning_with_the_remedy()
+    {
+        string[] exposed = ["Node:Address=10.0.0.1", "Security:AllowInsecure=true"];
+
+        string warning = Assert.Single(Good([.. exposed, "Redis:CopiesPort=6380"]).Warnings);
+
+        Assert.Contains("Diststore:Security:TokensFile", warning, StringComparison.Ordinal);
+        Assert.Empty(Good([.. exposed, "Redis:Port=6379", "Security:Tokens=a"]).Warnings);
+        Assert.Empty(Good(exposed).Warnings);
+        Assert.Empty(Good("Redis:Port=6379").Warnings);
+    }
+
     [Theory]
     [InlineData("Cluster:Join", "a b")]
     [InlineData("Cluster:Join", ",")]

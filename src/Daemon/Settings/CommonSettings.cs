@@ -117,7 +117,7 @@ public abstract record CommonSettings
     /// <summary>Whether the HTTP API requires a token.</summary>
     public bool HasTokens => Tokens.Count > 0 || TokensFile is not null;
 
-    /// <summary>Warnings about secret files with loose permissions, except the file of tokens.</summary>
+    /// <summary>Warnings for the start, such as about secret files with loose permissions.</summary>
     public IReadOnlyList<string> Warnings { get; set; } = [];
 
     /// <summary>Adds a warning that the program prints when it starts.</summary>
@@ -235,6 +235,13 @@ public abstract record CommonSettings
                 $"{Section}:Security:ClusterKey is missing. It is required because {Section}:Node:Address={Address} is no loopback address. "
                 + $"Set the same secret on every node, and what 'diststored --gateway-key NAME' prints on each gateway, "
                 + $"or {Section}:Security:AllowInsecure=true.");
+        }
+
+        if (RedisPorts.Any() && !RedisAddress.Equals(Address))
+        {
+            AddWarning(
+                $"the Redis protocol listens on {RedisAddress} only, and not on {Address}, because it needs no token. "
+                + $"For clients on other machines, set {Section}:Security:TokensFile.");
         }
     }
 
