@@ -82,7 +82,7 @@ public sealed class SetupCommandTests
         Task<string?> reply = client.ReadAsync();
         await Eventually.TrueAsync(() =>
         {
-            _time.Advance(Backend.RetryPause);
+            _time.AdvanceSeconds(1);
             return reply.IsCompleted;
         });
         return await reply;

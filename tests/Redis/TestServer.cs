@@ -67,6 +67,7 @@ internal sealed class TestServer(WebApplication app, Node node, TestLog log) : I
         await app.StopAsync();
         await app.DisposeAsync();
         await node.StopAsync();
-        Assert.Equal("", log.TakeErrors());
+        string errors = log.TakeErrors();
+        Assert.True(errors == "", errors);
     }
 }

@@ -41,11 +41,7 @@ public sealed class UnreadRepliesTests
         using Wire client = await ConnectWithSmallBuffersAsync(server);
 
         Task writing = client.WriteAsync(Echoes(2000));
-        await Eventually.TrueAsync(() =>
-        {
-            _time.Advance(TimeSpan.FromMilliseconds(10));
-            return server.Log.AllOf(PipelineTooLong).Length > 0;
-        });
+        await _time.FireAsync(RedisConnection.ReadGrace);
         await writing.WaitAsync(Eventually.Timeout);
 
         int answered = 0;
@@ -58,12 +54,12 @@ public sealed class UnreadRepliesTests
 
         Assert.StartsWith("-LOADING this command and all later ones", reply, StringComparison.Ordinal);
         Assert.Null(await client.ReadAsync());
+        Assert.Single(server.Log.AllOf(PipelineTooLong));
     }
 
     [Theory]
     [InlineData("PING")]
     [InlineData("SET a 1")]
-    [InlineData("MULTI")]
     public async Task Replies_that_are_known_at_once_count_against_the_memory_limit(string first)
     {
         const int Clients = 20;
@@ -76,10 +72,12 @@ public sealed class UnreadRepliesTests
         while (hostile.Count < Clients)
         {
             hostile.Add(await ConnectWithSmallBuffersAsync(server));
-            await hostile[^1].WriteAsync(Wire.Encode(first) + string.Concat(Enumerable.Repeat("COMMAND\r\n", 400)));
         }
 
-        // Waits until the node builds no more replies. It drops those of a transaction that it has refused.
+        string commands = Wire.Encode(first) + string.Concat(Enumerable.Repeat(Wire.Encode("COMMAND"), 400));
+        await Task.WhenAll(hostile.Select(client => client.WriteAsync(commands)));
+
+        // Waits until the node builds no more replies.
         long built = 0;
         long before;
         do
@@ -90,10 +88,22 @@ public sealed class UnreadRepliesTests
         }
         while (built != before);
 
-        Assert.InRange(built * replyBytes, 0, MiB + (Clients * BufferBytes));
         hostile.ForEach(static client => client.Dispose());
+        Assert.InRange(built * replyBytes, 0, MiB + (Clients * BufferBytes));
         MemoryLimiter memory = server.Services.GetRequiredService<MemoryLimiter>();
         await Eventually.TrueAsync(() => memory.ReservedBytes == 0, () => $"{memory.ReservedBytes} bytes");
+    }
+
+    [Fact]
+    public async Task Replies_inside_a_transaction_count_against_the_memory_limit()
+    {
+        await using TestServer server = await TestServer.StartAsync(static options => options.MaxBytesInFlight = MiB);
+        using Wire client = await server.ConnectAsync();
+
+        string[] replies = await client.SendAsync(["MULTI", .. Enumerable.Repeat("COMMAND", 200), "DISCARD"]);
+
+        Assert.Contains($"-{Errors.NoMemory}", replies);
+        Assert.Equal("+OK", replies[^1]);
     }
 
     private static string Echoes(int count) =>

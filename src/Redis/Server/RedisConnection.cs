@@ -21,11 +21,13 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     // The commands of one client, whatever the memory limit allows. Their size must fit into an int.
     private const int MaxCommandBytes = 1 << 30;
 
-    // How long a client without room for its commands has to read the replies. Otherwise the memory of others could
-    // end a client that reads while it sends.
-    private static readonly TimeSpan ReadGrace = TimeSpan.FromSeconds(1);
+    /// <summary>
+    /// The time in which a client without room for its commands must read the replies. Otherwise a shortage of memory
+    /// would also disconnect clients that read while they send.
+    /// </summary>
+    public static readonly TimeSpan ReadGrace = TimeSpan.FromSeconds(1.5);
 
-    // How long it then has to end its pipeline, and to read up to the error.
+    // The time in which such a client can still end its pipeline, and read up to the error.
     private static readonly TimeSpan CloseTimeout = TimeSpan.FromSeconds(2);
 
     private readonly ConnectionContext _connection;
