@@ -56,6 +56,9 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     /// <summary>Their approximate memory, in bytes.</summary>
     public int SizeBytes { get; private set; }
 
+    /// <summary>Whether the reply of the first command is known.</summary>
+    public bool IsFirstReplyKnown => _steps.TryPeek(out Step first) && first.Reply is not null;
+
     /// <summary>Whether a further command may run before the replies are sent.</summary>
     public bool HasRoomForReplies =>
         replies.Length < MaxBytes && client.TryHoldReplies(replies.Length + NextReplyBytes);

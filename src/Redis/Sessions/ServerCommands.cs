@@ -20,6 +20,10 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     private static readonly (string Name, string Value)[] Settings =
         [("databases", $"{Databases.Count}"), ("maxmemory-policy", "noeviction"), ("timeout", "0"), ("save", ""), ("appendonly", "yes")];
 
+    // The reply to COMMAND, which is the same in RESP2 and RESP3.
+    private static readonly byte[] AllDescribed =
+        RespWriter.Encode(static reply => Describe(reply, [.. CommandTable.All]));
+
     private byte[] _name = [];
     private byte[] _library = [];
     private byte[] _libraryVersion = [];
@@ -220,17 +224,24 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
                 reply.Array(CommandTable.All.Count);
                 Array.ForEach([.. CommandTable.All.Select(static command => command.Name)], reply.Bulk);
                 return null;
+            case "INFO" when arguments.Length <= 2:
+                reply.Raw(AllDescribed);
+                return null;
             case "INFO" when arguments.Length <= 2 + CommandTable.All.Count:
-                CommandInfo?[] commands = arguments.Length > 2 ? [.. arguments.Skip(2).Select(static name => CommandTable.Find(name))] : [.. CommandTable.All];
-                reply.Array(commands.Length);
-                Array.ForEach(commands, Describe);
+                Describe(reply, [.. arguments.Skip(2).Select(static name => CommandTable.Find(name))]);
                 return null;
             default:
                 return Errors.UnknownSubcommand(arguments);
         }
     }
 
-    private void Describe(CommandInfo? command)
+    private static void Describe(RespWriter reply, CommandInfo?[] commands)
+    {
+        reply.Array(commands.Length);
+        Array.ForEach(commands, command => Describe(reply, command));
+    }
+
+    private static void Describe(RespWriter reply, CommandInfo? command)
     {
         if (command is null)
         {

@@ -150,8 +150,9 @@ internal sealed class Session
                 break;
             }
 
-            // A reply can be hundreds of times as long as its command, as that of COMMAND is.
-            if (_pipeline.Count > 0 && !_client.TryHoldCommands(HeldBytes))
+            // A reply can be hundreds of times as long as its command, as that of COMMAND is. So replies are built
+            // ahead only behind a command for the cluster, whose run they must not end, and only within the limit.
+            if (_pipeline.IsFirstReplyKnown || (_pipeline.Count > 0 && !_client.TryHoldCommands(HeldBytes)))
             {
                 break;
             }
