@@ -59,9 +59,9 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     /// <summary>Whether the reply of the first command is known.</summary>
     public bool IsFirstReplyKnown => _steps.TryPeek(out Step first) && first.Reply is not null;
 
-    /// <summary>Whether a further command may run before the replies are sent.</summary>
+    /// <summary>Whether a further command may run before the replies are sent. Their buffer can double.</summary>
     public bool HasRoomForReplies =>
-        replies.Length < MaxBytes && client.TryHoldReplies(replies.Length + NextReplyBytes);
+        replies.Length < MaxBytes && client.TryHoldReplies(2 * (replies.Length + NextReplyBytes));
 
     /// <summary>Called with the versions of the keys of WATCH; with null if they are unknown.</summary>
     public required Action<IEnumerable<KeyVersion>?> OnWatched { get; init; }

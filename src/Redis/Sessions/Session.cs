@@ -8,6 +8,9 @@ namespace Diststore.Redis;
 /// </summary>
 internal sealed class Session
 {
+    // The array of a request's arguments, and its place in a queue that grows by doubling.
+    private const int RequestOverheadBytes = 96;
+
     private static readonly byte[] Queued = "+QUEUED\r\n"u8.ToArray();
 
     private readonly Backend _backend;
@@ -91,7 +94,7 @@ internal sealed class Session
     public void Add(in Request request)
     {
         _requests.Enqueue(request);
-        _requestBytes += request.SizeBytes + Command.ArgumentOverheadBytes;
+        _requestBytes += request.SizeBytes + RequestOverheadBytes;
     }
 
     /// <summary>Drops the waiting commands, replies to the first one with an error, and ends the session.</summary>
@@ -158,7 +161,7 @@ internal sealed class Session
             }
 
             _requests.Dequeue();
-            _requestBytes -= request.SizeBytes + Command.ArgumentOverheadBytes;
+            _requestBytes -= request.SizeBytes + RequestOverheadBytes;
             string[] keys = [];
             string? error = FindError(request, info)
                 ?? HoldTransaction(info!, request)
