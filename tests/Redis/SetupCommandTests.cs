@@ -13,7 +13,7 @@ public sealed class SetupCommandTests
     [InlineData("SCRIPT LOAD return(1)")]
     public async Task Without_a_primary_the_connection_is_closed_after_the_earlier_replies(string command)
     {
-        await using TestServer server = await TestServer.StartAsync(portTime: _time, store: static node => new SlowStore(node)
+        await using TestServer server = await TestServer.StartAsync(portTime: _time, store: node => new SlowStore(node)
         {
             OnExchange = static _ => Task.FromResult(new MessageReply(MessageOutcome.Unknown)),
             OnWrite = static _ => Task.FromResult(new WriteResult(WriteOutcome.Unavailable, default, "", "no master")),

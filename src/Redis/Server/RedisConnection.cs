@@ -73,7 +73,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     /// <summary>Serves the client until it has gone, or the host stops. Commands that have arrived are executed even then.</summary>
     public async Task RunAsync()
     {
-        await using CancellationTokenRegistration stops = _stopping.UnsafeRegister(static input => ((PipeReader)input!).CancelPendingRead(), Input);
+        await using CancellationTokenRegistration stops =
+            _stopping.UnsafeRegister(static input => ((PipeReader)input!).CancelPendingRead(), Input);
         try
         {
             while (!_hasInputEnded && !_session.IsClosing)
@@ -202,7 +203,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
             _commandMemory?.Progress(taken);
             _tracked.Activity.AddBytes(taken);
             _hasInputEnded = (read.IsCanceled && _stopping.IsCancellationRequested) || (read.IsCompleted && isAllTaken);
-            if (_hasInputEnded || !isAllTaken || !_session.HasCommands || _session.IsClosing || !Input.TryRead(out read))
+            bool wantsMore = isAllTaken && _session.HasCommands && !_session.IsClosing;
+            if (_hasInputEnded || !wantsMore || !Input.TryRead(out read))
             {
                 return isAllTaken;
             }

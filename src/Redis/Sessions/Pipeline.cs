@@ -290,5 +290,6 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         }
     }
 
-    private bool CanHold(int replyBytes) => replyBytes <= ShortReplyBytes || client.TryHoldReplies(replies.Length + replyBytes);
+    private bool CanHold(int replyBytes) =>
+        replyBytes <= ShortReplyBytes || client.TryHoldReplies(replies.Length + replyBytes);
 }
