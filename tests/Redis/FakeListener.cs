@@ -59,5 +59,7 @@ internal sealed class FakeListener : IClient
     {
     }
 
+    public void OnSetupFailed(string error) => throw new NotSupportedException();
+
     public void TakeArrivedCommands() => throw new NotSupportedException();
 }

@@ -191,6 +191,8 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
         {
         }
 
+        public void OnSetupFailed(string error) => throw new InvalidOperationException(error);
+
         public void TakeArrivedCommands()
         {
         }

@@ -157,6 +157,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
     }
 
+    public void OnSetupFailed(string error) => _services.Disconnects.OnSetupFailed(Address, error);
+
     public void TakeArrivedCommands()
     {
         if (!_hasInputEnded && !_session.IsClosing && Input.TryRead(out ReadResult read))
@@ -370,7 +372,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         _session.CloseWith(Errors.PipelineTooLong);
         ReleaseCommandMemory();
         _closeTimer = time.CreateTimer(_ => _connection.Abort(), null, CloseTimeout, Timeout.InfiniteTimeSpan);
-        _services.Backend.Disconnects.OnPipelineTooLong(Address);
+        _services.Disconnects.OnPipelineTooLong(Address);
     }
 
     // The first piece is copied before this returns, and longer replies leave their buffer to this method.

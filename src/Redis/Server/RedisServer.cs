@@ -42,6 +42,8 @@ public static class RedisServer
             AllowsFlush = allowsFlush,
             Stopping = services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping,
         });
+        builder.Services.TryAddSingleton(static services => new DisconnectLog(
+            services.GetRequiredService<Backend>().Time, services.GetRequiredService<ILogger<DisconnectLog>>()));
         builder.Services.TryAddSingleton<RedisInstruments>();
         builder.Services.TryAddSingleton<RedisServices>();
         builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(port.Endpoint, listen => Configure(listen, port)));
@@ -111,6 +113,7 @@ internal sealed record RedisServices(
     AuditLog Audit,
     MemoryLimiter Memory,
     ConnectionLimit Connections,
+    DisconnectLog Disconnects,
     HttpScheduler Scheduler,
     RequestActivity Activity);
 

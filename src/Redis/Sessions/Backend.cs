@@ -54,8 +54,6 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
 
     public Pushes Pushes { get; } = new();
 
-    public DisconnectLog Disconnects { get; } = new(time, logger);
-
     public IDiststore Store => store;
 
     public TimeProvider Time => time;

@@ -50,6 +50,9 @@ internal interface IClient
     /// <param name="isForwarded">Whether another process was called for a read.</param>
     void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded = false);
 
+    /// <summary>Logs the error of a setup command, for which the connection is closed.</summary>
+    void OnSetupFailed(string error);
+
     /// <summary>Adds the commands that have arrived to the session, without waiting.</summary>
     void TakeArrivedCommands();
 

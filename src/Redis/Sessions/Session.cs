@@ -308,7 +308,7 @@ internal sealed class Session
     {
         if (Errors.IsTemporary(error))
         {
-            _backend.Disconnects.OnSetupFailed(_client.Address, error);
+            _client.OnSetupFailed(error);
             Close();
         }
         else if (error == Errors.MaxClients)

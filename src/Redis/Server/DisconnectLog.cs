@@ -7,7 +7,7 @@ namespace Diststore.Redis;
 /// Logs why clients are disconnected, each reason at most once a minute. Otherwise they could fill the log.
 /// Thread-safe.
 /// </summary>
-internal sealed partial class DisconnectLog(TimeProvider time, ILogger logger)
+internal sealed partial class DisconnectLog(TimeProvider time, ILogger<DisconnectLog> logger)
 {
     private static readonly TimeSpan Period = TimeSpan.FromMinutes(1);
 
