@@ -1,9 +1,9 @@
-using System.Diagnostics;
 using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
+using static Diststore.SystemTests.Programs;
 
 namespace Diststore.SystemTests;
 
@@ -164,16 +164,6 @@ internal sealed partial class NetworkNamespace : IDisposable
     private static Socket NewSocket() => new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
 
     private string Filter(params string[] arguments) => Run("ip", ["netns", "exec", _name, "iptables", .. arguments]);
-
-    private static string Run(string program, params string[] arguments)
-    {
-        var start = new ProcessStartInfo(Programs.Find(program)!, arguments) { RedirectStandardOutput = true, RedirectStandardError = true };
-        using Process process = Process.Start(start)!;
-        string output = process.StandardOutput.ReadToEnd();
-        string error = process.StandardError.ReadToEnd();
-        process.WaitForExit();
-        return process.ExitCode == 0 ? output : throw new IOException($"{program} {string.Join(' ', arguments)}: {error}");
-    }
 
     [LibraryImport("libc", EntryPoint = "setns", SetLastError = true)]
     private static partial int EnterNamespace(SafeFileHandle handle, int kind);

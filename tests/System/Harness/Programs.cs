@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Reflection;
 
 namespace Diststore.SystemTests;
@@ -23,6 +24,23 @@ internal static class Programs
         (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':').Concat(["/usr/sbin", "/sbin"])
         .Select(directory => Path.Combine(directory, program))
         .FirstOrDefault(File.Exists);
+
+    /// <summary>Runs an installed program and returns its output. Throws if it fails.</summary>
+    public static string Run(string program, params string[] arguments)
+    {
+        var start = new ProcessStartInfo(Find(program)!, arguments)
+        {
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        };
+        using Process process = Process.Start(start)!;
+        string output = process.StandardOutput.ReadToEnd();
+        string error = process.StandardError.ReadToEnd();
+        process.WaitForExit();
+        return process.ExitCode == 0
+            ? output
+            : throw new IOException($"{program} {string.Join(' ', arguments)}: {error}");
+    }
 
     /// <summary>
     /// Returns the path of a program. It is the published one if the folder <c>DISTSTORE_PROGRAMS</c> has it, below the project's path.
