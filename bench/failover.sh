@@ -2,12 +2,12 @@
 # Measures the write outage when a master is lost: the longest time without an acknowledgement for any of 64 writers.
 # They use all nodes, and send a failed write to the next one at once. Both masters sync every write to disk.
 #
-# In three silos, the primary is killed, then stopped (SIGSTOP), then killed together with the registry. Then the third silo gets
-# Masters:Eligible=false, and either master is killed. For comparison, the leader of three etcd members is killed under the same
-# load. Prints a table in Markdown.
+# In three silos, the primary is killed, then stopped (SIGSTOP), then killed together with the registry. The secondary
+# is stopped too. Then the third silo gets Masters:Eligible=false, and either master is killed. For comparison, the
+# leader of three etcd members is killed under the same load. Prints a table in Markdown.
 #
 #   bench/failover.sh [ROUNDS [KIND...]]        default: 10 rounds; a third as many with SIGSTOP and with the registry
-#                                               kinds: killed stopped both small etcd; default: all
+#                                               kinds: killed stopped both secondary small etcd; default: all
 set -euo pipefail
 # shellcheck source=bench/cluster.sh
 . "$(dirname "${BASH_SOURCE[0]}")/cluster.sh"
@@ -22,9 +22,9 @@ build src/Silo bench/Load
 
 step_down() { curl -fsS -m 10 -o /dev/null -X POST "${nodes[$1 - 1]}/v1/cluster/step-down"; }
 
-# move_primary_to_registry: makes the registry's node the primary. The registry moves away from a primary soon after.
-move_primary_to_registry() {
-  local registry secondary
+# move_master_to_registry: makes the registry's node a master, and sets $registry to its number.
+move_master_to_registry() {
+  local secondary
   registry=$(cd "$work" && grep -H 'The registry runs on this node' silo-?.log |
     sed -E 's/silo-([0-9])\.log:[0-9-]+ ([0-9:.]+) .*/\2 \1/' | sort | tail -1 | cut -d' ' -f2)
   secondary=$(cluster_of 1 | named secondary)
@@ -32,6 +32,11 @@ move_primary_to_registry() {
     step_down "$secondary"
     until_complete 1 3
   fi
+}
+
+# move_primary_to_registry: makes the registry's node the primary. The registry moves away from a master soon after.
+move_primary_to_registry() {
+  move_master_to_registry
   if ((registry != primary)); then
     step_down "$primary"
     primary=$registry
@@ -64,6 +69,26 @@ lose() {
   fi
   end_writing
   until_complete "$other" 3
+}
+
+# pause_secondary: makes the registry's node the secondary, and stops it a while later. Otherwise like lose.
+pause_secondary() {
+  local paused
+  until_complete 1 3
+  primary=$(cluster_of 1 | named primary)
+  move_master_to_registry
+  # A writer at the stopped node would only wait for its own timeout.
+  write_on v1 "${nodes[primary - 1]}"
+  sleep 4 # until the registry has moved, and all nodes know its address
+  paused=$(cluster_of 1 | named secondary)
+  since >/dev/null
+  kill -STOP "${pid_of[silo-$paused]}"
+  until_complete "$primary" 2
+  since >"$work/now"
+  kill -CONT "${pid_of[silo-$paused]}"
+  ready "silo-$paused" "${nodes[paused - 1]}/health/ready"
+  end_writing
+  until_complete "$primary" 3
 }
 
 # lose_beside_small ROLE: kills the master with that role, and starts it again after writes have gone on. Otherwise like lose.
@@ -112,7 +137,7 @@ rounds_of() {
   shift 2
   : >"$work/$file"
   while ((round < count)); do
-    ((++tries <= 3 * count)) || { say "too few rounds of '$*' were valid"; exit 1; }
+    ((++tries <= 5 * count)) || { say "too few rounds of '$*' were valid"; exit 1; }
     "$@"
     if [[ ! -e $work/now ]]; then continue; fi
     cut -d' ' -f1 "$work/now" >>"$work/$file"
@@ -129,6 +154,7 @@ end_writing
 if wants killed; then rounds_of killed "$rounds" lose kill; fi
 if wants stopped; then rounds_of stopped "$fewer" lose stop; fi
 if wants both; then rounds_of both "$fewer" lose both; fi
+if wants secondary; then rounds_of secondary "$fewer" pause_secondary; fi
 if wants small; then
   until_complete 1 3
   stop silo-3
@@ -163,6 +189,7 @@ echo "| --- | --- | --- | --- | --- | --- |"
 row "primary, kill -9" killed 1000 3000
 row "primary, SIGSTOP" stopped 3000
 row "primary and registry on one silo, kill -9" both 2000
+row "secondary, SIGSTOP" secondary 2000
 row "primary beside a small third node, kill -9" small-primary 1000
 row "secondary beside a small third node, kill -9" small-secondary 1000
 row "etcd's leader, kill -9" etcd

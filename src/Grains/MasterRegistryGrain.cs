@@ -2,6 +2,7 @@ using Diststore.Contracts;
 using Microsoft.Extensions.Logging;
 using Orleans.Concurrency;
 using Orleans.Placement;
+using Orleans.Runtime.Placement;
 
 namespace Diststore.Grains;
 
@@ -68,13 +69,13 @@ internal sealed partial class MasterRegistryGrain(
 
     public Task<MemberList> GetMembersAsync() => Task.FromResult(members.List() with { Availability = node.OrNull?.Availability });
 
-    // One failure must not take both the primary and the registry. Moves the registry if this node has become the
-    // primary, but only while both masters are in sync. Migrates the grain, because nodes with a cached address would
-    // reactivate a deactivated grain here.
-    private void LeavePrimaryNode()
+    // Migrates the grain, because nodes with a cached address would reactivate a deactivated grain here.
+    private void MoveIfMisplaced()
     {
-        if (node.OrNull?.KnownView is { OtherInSync: true } view && view.Primary.Name == node.Name && members.Current.Names.Count > 1)
+        string chosen = _registry.ChooseNode(node.Name, node.OrNull?.KnownView);
+        if (chosen != node.Name && members.Current.FindSilo(chosen) is { } silo)
         {
+            RequestContext.Set(IPlacementDirector.PlacementHintKey, silo);
             MigrateOnIdle();
         }
     }
@@ -89,7 +90,7 @@ internal sealed partial class MasterRegistryGrain(
                 LogTickRecovered(logger);
             }
 
-            LeavePrimaryNode();
+            MoveIfMisplaced();
         }
         catch (Exception exception)
         {

@@ -7,11 +7,14 @@ namespace Diststore.Grains;
 [AttributeUsage(AttributeTargets.Class)]
 internal sealed class RegistryPlacementAttribute() : PlacementAttribute(new RegistryPlacement());
 
-/// <summary>Any silo with a node, except the primary's.</summary>
+/// <summary>A silo with a node.</summary>
 [GenerateSerializer, Immutable, Alias("diststore.registryplacement")]
 internal sealed class RegistryPlacement : PlacementStrategy;
 
-/// <summary>Picks a random silo that has a node. Excludes the primary's, if this node knows it and there is another one.</summary>
+/// <summary>
+/// Picks the silo that a moving registry has chosen. A new registry starts on the other master, because any other node
+/// may be cut off from the primary. Without one, it starts on a random node, if possible not on the primary.
+/// </summary>
 internal sealed class RegistryPlacementDirector(LocalNode node, ClusterMembers members) : IPlacementDirector
 {
     public Task<SiloAddress> OnAddActivation(PlacementStrategy strategy, PlacementTarget target, IPlacementContext context)
@@ -23,7 +26,18 @@ internal sealed class RegistryPlacementDirector(LocalNode node, ClusterMembers m
             return Task.FromException<SiloAddress>(new NodeNotFoundException("There is no live node for the registry."));
         }
 
-        SiloAddress? primary = node.OrNull?.KnownView is { } view ? current.FindSilo(view.Primary.Name) : null;
+        if (IPlacementDirector.GetPlacementHint(target.RequestContextData, silos) is { } chosen)
+        {
+            return Task.FromResult(chosen);
+        }
+
+        MasterView? view = node.OrNull?.KnownView;
+        if (view?.Other is { } master && current.FindSilo(master.Name) is { } other && silos.Contains(other))
+        {
+            return Task.FromResult(other);
+        }
+
+        SiloAddress? primary = view is null ? null : current.FindSilo(view.Primary.Name);
         SiloAddress[] others = [.. silos.Where(silo => !silo.Equals(primary))];
         SiloAddress[] choice = others.Length > 0 ? others : silos;
         return Task.FromResult(choice[Random.Shared.Next(choice.Length)]);

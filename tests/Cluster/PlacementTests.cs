@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using Diststore.Contracts;
+using Diststore.Grains;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Runtime;
 using Orleans.TestingHost;
@@ -30,6 +31,22 @@ public sealed class PlacementTests
             !(await nodes.Client.GetGrain<INodeGrain>(names[0]).WaitForMembersAsync(0, TimeSpan.Zero)).Members.Any(member => member.Name == names[2]));
         Assert.Same(kept, Activation(nodes, names[0]));
         Assert.False(kept.Deactivated.IsCompleted);
+    }
+
+    [Fact]
+    [Trait("Category", "long")]
+    public async Task The_registry_moves_to_the_node_without_a_role()
+    {
+        await using TestNodes nodes = await TestNodes.StartAsync();
+        await nodes.Nodes[0].WriteAsync(new Write("key", [1]));
+        MasterView view = await nodes.TwoMastersAsync();
+        await WaitForRegistryApartAsync(nodes);
+
+        // The node with the registry takes the secondary's place.
+        await nodes.Nodes[0].StepDownAsync(view.Other!.Name);
+        await Eventually.TrueAsync(() => nodes.Nodes[0].KnownView!.Epoch > view.Epoch);
+
+        await WaitForRegistryApartAsync(nodes);
     }
 
     [Fact]
@@ -102,6 +119,15 @@ public sealed class PlacementTests
             await Assert.ThrowsAnyAsync<ArgumentException>(() => grain.BeginSnapshotAsync(tooMany));
         }
     }
+
+    private static Task WaitForRegistryApartAsync(TestNodes nodes) => Eventually.TrueAsync(
+        "the registry runs on neither master",
+        async () =>
+        {
+            MasterView view = await nodes.TwoMastersAsync();
+            SiloAddress? place = nodes.ActivationOf(GrainViewStorage.RegistryGrainId)?.Address.SiloAddress;
+            return nodes.Silos.Single(silo => view.RoleOf(silo.Name) == NodeRole.Copies).SiloAddress.Equals(place);
+        });
 
     private static IGrainContext Activation(TestNodes nodes, string name)
     {

@@ -111,6 +111,8 @@ public sealed class FailoverPolicyTests
             Learning, [[Ping(A) with { CompactedThrough = 31 }, Pulling(B, 1, fully: true), Holding(C)]], null),
         ["a returned master, but it has stepped down"] = new(
             Learning, [[Ping(A), Pulling(B, 1, fully: true), Holding(C) with { HasSteppedDown = true }]], null),
+        ["a returned master, but it does not reach the primary"] = new(
+            Learning, [[Ping(A), Pulling(B, 1, fully: true), Holding(C) with { Reached = [] }]], null),
         ["a returned master, but it stops"] = new(
             Learning, [[Ping(A), Pulling(B, 1, fully: true), Holding(C) with { IsLeaving = true }]], null),
         ["a returned master, but of another history"] = new(
@@ -332,7 +334,8 @@ public sealed class FailoverPolicyTests
     // Its store misses only the changes after sequence 30.
     private static PingReply Small(MasterId id) => Ping(id) with { IsEligible = false };
 
-    private static PingReply Holding(MasterId id) => Ping(id) with { SyncPosition = new LogPosition(4, 30) };
+    private static PingReply Holding(MasterId id) =>
+        Ping(id) with { SyncPosition = new LogPosition(4, 30), Reached = [A] };
 
     private sealed record Case(
         MasterView View, PingReply[][] Rounds, string? Next, string[]? Members = null, string? Unreachable = null, RegistrySettings? Settings = null,

@@ -40,6 +40,8 @@ public sealed partial class RegistryTests
 
         public LogPosition SyncsFrom { get; set; }
 
+        public MasterId[]? Reached { get; set; }
+
         public KeptStore[]? Kept { get; set; }
 
         public long Floor { get; set; }
@@ -65,7 +67,7 @@ public sealed partial class RegistryTests
             return Task.FromResult(new PingReply(
                 Id, Remembers, Remembers?.Epoch ?? 0, last, last, Keys, Keys > 0, null, Role, IsLeaving,
                 new LearnerReport(PagesTaken, HasBeenWhole, SyncsFully, IsStreaming), History, SyncsFrom, Floor, HasSteppedDown: HasSteppedDown,
-                ClusterIdentity: Cluster, Kept: Kept, Committed: Committed, IsEligible: IsEligible));
+                ClusterIdentity: Cluster, Kept: Kept, Committed: Committed, IsEligible: IsEligible, Reached: Reached));
         }
     }
 

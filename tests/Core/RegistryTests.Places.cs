@@ -217,6 +217,7 @@ public sealed partial class RegistryTests
         back = _nodes.Add("back", keys: 1);
         MasterView view = _nodes.Store(_nodes["a"], learner, inSync: false);
         (back.History, back.SyncsFrom) = (view.History, new LogPosition(1, 5));
+        back.Reached = [view.Primary];
         return Begin();
     }
 

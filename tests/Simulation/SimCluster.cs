@@ -42,10 +42,14 @@ internal sealed partial class SimCluster
     };
 
     private readonly ILogger _log;
+    private readonly string[] _registryNames;
+    private readonly IReadOnlyCollection<string> _ineligible;
 
     public SimCluster(int seed, SimOptions? options = null)
     {
         options ??= new SimOptions();
+        _registryNames = RegistryNames[..options.Registries];
+        _ineligible = options.Ineligible;
         _applied = new AppliedLog(versionsAreUnique: options.Restores);
         _pump = new Pump(seed);
         ILoggerFactory logs = TraceLog.Open($"{(options.Durable ? "durable" : "memory")}-{seed}", () => _pump.Elapsed, options.OnLogged);
@@ -71,7 +75,8 @@ internal sealed partial class SimCluster
             Start(node);
         }
 
-        Registries = [.. RegistryNames.Select((name, i) => new SimRegistry(_pump, name, options.Nodes + i, _network, Storage, logs))];
+        Registries = [.. _registryNames.Select(
+            (name, i) => new SimRegistry(_pump, name, options.Nodes + i, _network, Storage, logs))];
         foreach (SimRegistry registry in Registries)
         {
             _network.Add(registry);
@@ -302,7 +307,8 @@ internal sealed partial class SimCluster
         StartIfDown(node);
     }
 
-    private void Start(SimNode node) => node.Start(_settings, RegistryNames);
+    private void Start(SimNode node) =>
+        node.Start(_settings with { IsEligible = !_ineligible.Contains(node.Name) }, _registryNames);
 
     // Like the supervisor of a real node: starts a new process, which reopens the store.
     private void OnFailed(SimNode node, Exception reason)

@@ -186,6 +186,28 @@ internal sealed class SimRegistry : SimHost
         Start();
     }
 
+    /// <summary>Starts a new activation on a node. From now on the registry moves as the grain does.</summary>
+    public void MoveTo(string node)
+    {
+        _network.Place(Name, node);
+        Restart();
+    }
+
+    private void MoveIfMisplaced(MasterRegistry registry)
+    {
+        string current = _network.MachineOf(Name);
+        if (_network.HostAt(current) is not SimNode host)
+        {
+            return;
+        }
+
+        string chosen = registry.ChooseNode(current, host.Node?.KnownView);
+        if (chosen != current)
+        {
+            Pump.Schedule(TimeSpan.Zero, () => MoveTo(chosen));
+        }
+    }
+
     private void Start()
     {
         var clock = new SimClock(Pump, Scheduler, 1, TimeSpan.Zero);
@@ -207,6 +229,8 @@ internal sealed class SimRegistry : SimHost
                 {
                     Refused?.Invoke(older);
                 }
+
+                MoveIfMisplaced(registry);
             }
             catch (StorageDownException)
             {

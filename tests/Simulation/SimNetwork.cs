@@ -9,6 +9,7 @@ internal sealed class SimNetwork(Pump pump)
     private readonly Dictionary<string, SimHost> _hosts = new(StringComparer.Ordinal);
     private readonly HashSet<(string From, string To)> _cut = [];
     private readonly HashSet<(string From, string To)> _losesNext = [];
+    private readonly Dictionary<string, string> _machines = new(StringComparer.Ordinal); // by the name of a guest
 
     public static readonly (int Min, int Max) DefaultSlowdown = (150, 300);
 
@@ -39,6 +40,12 @@ internal sealed class SimNetwork(Pump pump)
     public void Add(SimHost host) => _hosts[host.Name] = host;
 
     public SimHost HostAt(string name) => _hosts[name];
+
+    /// <summary>Lets a host use the links of another one, because it runs on that machine.</summary>
+    public void Place(string guest, string machine) => _machines[guest] = machine;
+
+    /// <summary>Returns the name of the host whose links a host uses.</summary>
+    public string MachineOf(string host) => _machines.GetValueOrDefault(host, host);
 
     public void Cut(string from, string to) => _cut.Add((from, to));
 
@@ -118,7 +125,7 @@ internal sealed class SimNetwork(Pump pump)
 
     private void Deliver(string from, string to, Action action)
     {
-        if (!_cut.Contains((from, to)) && pump.Random.NextDouble() >= LossRate)
+        if (!_cut.Contains((MachineOf(from), MachineOf(to))) && pump.Random.NextDouble() >= LossRate)
         {
             int extra = to == SlowHost ? pump.Random.Next(SlowdownMilliseconds.Min, SlowdownMilliseconds.Max) : 0;
             pump.Schedule(Delay() + TimeSpan.FromMilliseconds(extra), action);

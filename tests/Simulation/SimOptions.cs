@@ -12,6 +12,12 @@ internal sealed record SimOptions
     /// <summary>True if voters keep the registry's view; false if a server does.</summary>
     public bool UsesVoters { get; init; }
 
+    /// <summary>The number of registries that run at once: one or two.</summary>
+    public int Registries { get; init; } = 2;
+
+    /// <summary>The names of the nodes that may not become masters.</summary>
+    public IReadOnlyCollection<string> Ineligible { get; init; } = [];
+
     /// <summary>True to lose all in-memory stores at once now and then; null to decide at random.</summary>
     public bool? LosesAllStores { get; init; }
 

@@ -196,12 +196,14 @@ internal static class FailoverPolicy
     }
 
     // Finds a node that can replace a learner in full sync, because its store has this history and needs only changes.
+    // It must reach the primary. Otherwise it would stall, and interrupt each further full sync again.
     private static MasterId? FindReturnedMaster(MasterView view, MasterId learner, FailureDetector detector)
     {
         long compactedThrough = detector.Replies[view.Primary.Name].CompactedThrough;
         return detector.Replies.Values
             .Where(reply => reply.Id.StoreId != view.Primary.StoreId && reply.Id.StoreId != learner.StoreId)
             .Where(reply => detector.CanLearn(reply) && !reply.HasSteppedDown)
+            .Where(reply => reply.HasReached(view.Primary))
             .Where(reply => reply.History == view.History && reply.SyncPosition != LogPosition.Zero && reply.SyncPosition.Sequence >= compactedThrough)
             .MaxBy(static reply => reply.SyncPosition)?.Id;
     }

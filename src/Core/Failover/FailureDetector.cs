@@ -36,6 +36,9 @@ internal sealed record FailureDetector
     /// <summary>How long no member of the in-sync set has been alive.</summary>
     public TimeSpan OutageDuration => Outage is { } outage ? Now - outage.Since : TimeSpan.Zero;
 
+    /// <summary>How long every round has lacked the reply of some member.</summary>
+    public TimeSpan SilenceDuration => SilentSince is { } since ? Now - since : TimeSpan.Zero;
+
     /// <summary>The newest committed position that this activation knows, from the storage and from all pings.</summary>
     public CommittedLog? Committed { get; private init; }
 
@@ -56,6 +59,8 @@ internal sealed record FailureDetector
     private (string Name, TimeSpan Since)? Unreachable { get; init; }
 
     private (long Epoch, TimeSpan Since)? Outage { get; init; }
+
+    private TimeSpan? SilentSince { get; init; }
 
     private LearnerProgress? Progress { get; init; }
 
@@ -84,6 +89,7 @@ internal sealed record FailureDetector
             Committed = view is null ? floor : CommittedLog.After(floor, view.History, replies.Values, clock),
             Heartbeats = HeartbeatsAfter(replies, members, now),
             Rounds = Math.Min(Rounds + 1, MissedPingsLimit),
+            SilentSince = members.All(replies.ContainsKey) ? null : SilentSince ?? now,
         };
         return view is null or { IsContested: true } ? next : next.Under(view);
     }

@@ -66,6 +66,12 @@ public sealed class MasterRegistry : IRegistry
     /// </summary>
     public Task TickAsync() => _ticks.NextAsync();
 
+    /// <summary>Returns the name of the node on which the registry should run, by the latest round.</summary>
+    /// <param name="current">The name of the node on which it runs.</param>
+    /// <param name="view">The newest view that this node knows, if any.</param>
+    public string ChooseNode(string current, MasterView? view) =>
+        view is null ? current : RegistryPlace.Choose(current, view, _detector);
+
     /// <inheritdoc/>
     public async Task<MasterView?> ReadAsync() => (await _reads.NextAsync()).View;
 

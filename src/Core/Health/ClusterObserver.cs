@@ -18,6 +18,9 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
 
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
 
+    // Longer than two rounds. Replies are older only if this process was paused.
+    private static readonly TimeSpan ReachedLimit = 3 * Period;
+
     private readonly IsolationCheck _isolation = new(context);
     private volatile Availability _now = Availability.Joined;
     private volatile PingReply? _primary;
@@ -32,6 +35,8 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
     private bool _wasPrimarySilent; // at the last update
     private WriteRefusal _limit; // the limit of the store that was reached last; None since writes are acknowledged
     private int _outageRounds; // rounds in a row without a possible primary, up to RoundsBeforeOutage
+    private MasterId[]? _reached; // the nodes that replied in the last round
+    private long _reachedAt; // timestamp of that round's start
 
     /// <summary>The latest result. Thread-safe.</summary>
     public Availability Now => _now;
@@ -41,6 +46,12 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
 
     /// <summary>Whether this node reaches no other node, although it needs one. Thread-safe.</summary>
     public bool IsIsolated => _isolation.IsIsolated;
+
+    /// <summary>
+    /// The masters that replied in the last round; <see langword="null"/> if it is too long ago. A reply through a
+    /// relay does not count, because a registry or a learner on this node would call directly.
+    /// </summary>
+    public MasterId[]? Reached => context.Time.GetElapsedTime(_reachedAt) < ReachedLimit ? _reached : null;
 
     /// <summary>Returns whether no master in sync of this view has answered for some rounds.</summary>
     public bool HasLost(MasterView view) =>
@@ -56,9 +67,13 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
             IEnumerable<string> names = view is null || _isViewMissing
                 ? context.Transport.Members
                 : view.InSyncSet.Select(static master => master.Name);
+            long startedAt = context.Time.GetTimestamp();
+            string? relayed = context.Relay?.Primary;
             Task<PingReply?[]> pings = Task.WhenAll(names.Select(ping));
             await CheckRegistryAsync();
             PingReply?[] replies = await pings;
+            _reached = [.. replies.Select(static one => one?.Id).OfType<MasterId>().Where(id => id.Name != relayed)];
+            _reachedAt = startedAt;
 
             // If a new view has arrived, its masters were not all pinged. Start again without a pause.
             if (views.Newest == view)

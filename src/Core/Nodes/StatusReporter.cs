@@ -100,7 +100,8 @@ internal sealed class StatusReporter(
             IsEligible: context.Settings.IsEligible,
             Clock: context.Time.GetUtcNow(),
             FreeBytes: disk?.RecentFreeBytes,
-            LiveBytes: state.LiveBytes);
+            LiveBytes: state.LiveBytes,
+            Reached: observer.Reached);
     }
 
     // The masters have applied what this node has applied, and all changes that its copies include.

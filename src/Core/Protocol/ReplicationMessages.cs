@@ -160,6 +160,7 @@ public sealed record LearnerReport(
 /// <param name="Clock">Its time of day.</param>
 /// <param name="FreeBytes">The free bytes of its disk; <see langword="null"/> if it has none, or they are unknown.</param>
 /// <param name="LiveBytes">The bytes of the keys and values in its store.</param>
+/// <param name="Reached">The masters that it has just reached directly; <see langword="null"/> for none.</param>
 [GenerateSerializer, Immutable, Alias("diststore.pingreply")]
 public sealed record PingReply(
     [property: Id(0)] MasterId Id,
@@ -191,7 +192,8 @@ public sealed record PingReply(
     [property: Id(26)] bool IsEligible = true,
     [property: Id(27)] DateTimeOffset Clock = default,
     [property: Id(28)] long? FreeBytes = null,
-    [property: Id(29)] long LiveBytes = 0)
+    [property: Id(29)] long LiveBytes = 0,
+    [property: Id(30)] MasterId[]? Reached = null)
 {
     /// <summary>Whether the node may get a master's role now.</summary>
     public bool CanTakeRole => IsEligible && !IsLeaving;
@@ -201,6 +203,9 @@ public sealed record PingReply(
 
     /// <summary>What its damaged stores lack after a repair; <see langword="null"/> if none was repaired in part.</summary>
     public string? LostByDamage => DamagedStores.Select(static store => store.Repair).FirstOrDefault(static repair => repair?.IsComplete == false)?.Lost;
+
+    /// <summary>Returns whether that master has just answered a ping of the node.</summary>
+    public bool HasReached(MasterId master) => Reached?.Contains(master) == true;
 }
 
 /// <summary>

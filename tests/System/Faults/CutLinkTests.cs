@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
+using Diststore.Testing;
 using Xunit.Abstractions;
 
 namespace Diststore.SystemTests;
@@ -11,6 +12,9 @@ public sealed class CutLinkTests(ITestOutputHelper output)
     private const int Attempts = 8; // requests of each kind to the node that is cut off
 
     private static readonly TimeSpan Bound = TimeSpan.FromSeconds(1); // the default of Copies:MaxStaleness
+    private static readonly TimeSpan ChangesAllowed = TimeSpan.FromSeconds(20); // of the view, after a cut
+    private static readonly TimeSpan AddressSpreads = TimeSpan.FromSeconds(5); // of a registry that has moved
+    private static readonly TimeSpan LongCut = TimeSpan.FromSeconds(LongRun.Number("DISTSTORE_CUT_SECONDS", 120));
 
     [SkippableFact]
     public async Task A_primary_cut_off_from_its_peer_and_the_registry_acknowledges_nothing_and_shows_nothing_beyond_the_bound()
@@ -91,6 +95,44 @@ public sealed class CutLinkTests(ITestOutputHelper output)
         output.WriteLine(string.Create(
             CultureInfo.InvariantCulture,
             $"the first write took {stall.TotalSeconds:0.0} s, two masters were in sync again after {joined.TotalSeconds:0.0} s"));
+    }
+
+    [SkippableTheory]
+    [InlineData("primary", "secondary")]
+    [InlineData("primary", "third")]
+    [InlineData("secondary", "third")]
+    public async Task A_link_that_stays_cut_causes_no_loop_of_views(string one, string other)
+    {
+        (Lan lan, TestCluster cluster) = await StartAsync();
+        using Lan network = lan;
+        await using TestCluster nodes = cluster;
+        await cluster[1].Http.PutUntilDoneAsync("key", "0", cluster.Tails);
+        (ClusterView before, SiloProcess third) = await cluster.WaitForRegistryOnThirdNodeAsync();
+        var byRole = new Dictionary<string, SiloProcess>
+        {
+            ["primary"] = cluster[before.Primary!],
+            ["secondary"] = cluster[before.Secondary!],
+            ["third"] = third,
+        };
+
+        // This node reaches both others, so it knows each view.
+        SiloProcess observer = byRole.Single(pair => pair.Key != one && pair.Key != other).Value;
+        await WriteForAsync(observer, AddressSpreads, cluster);
+        Lan.Cut(byRole[one].Network!, byRole[other].Network!);
+        await WriteForAsync(observer, ChangesAllowed, cluster);
+        ClusterView settled = await observer.Http.ClusterAsync();
+        await WriteForAsync(observer, LongCut - ChangesAllowed, cluster);
+
+        ClusterView after = await cluster.WaitForTwoMastersAsync(observer, Eventually.Timeout);
+        Assert.True(after.Epoch == settled.Epoch, $"{before} -> {settled} -> {after}\n{cluster.Tails()}");
+        output.WriteLine($"{before} -> {after}");
+    }
+
+    private static async Task WriteForAsync(SiloProcess node, TimeSpan time, TestCluster cluster)
+    {
+        using var stop = new CancellationTokenSource(time);
+        await NumberedKey.EachAsync(
+            perSecond: 5, () => node.Http.PutUntilDoneAsync("key", "1", cluster.Tails), stop.Token);
     }
 
     private static async Task<(Lan Lan, TestCluster Cluster)> StartAsync()

@@ -7,6 +7,24 @@ public sealed class RegistryFaultTests
     private const int Keys = 50;
 
     [SkippableFact]
+    public async Task The_registry_leaves_a_node_that_becomes_the_secondary_and_so_can_drop_it_when_it_pauses()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        (ClusterView first, SiloProcess secondary) = await cluster.MakeMastersApartFromRegistryAsync();
+        SiloProcess primary = cluster[first.Primary!];
+        Answer answer = await primary.Http.SendAsync(HttpMethod.Post, $"/v1/cluster/step-down?node={first.Secondary}");
+        Assert.True(answer.Status == 200, $"{answer}\n{cluster.Tails()}");
+        await Eventually.TrueAsync(
+            async () => (await primary.Http.ClusterAsync()).Secondary == secondary.Name, cluster.Tails);
+
+        (_, SiloProcess third) = await cluster.WaitForRegistryOnThirdNodeAsync();
+        secondary.Process.Pause();
+
+        await primary.Http.PutUntilDoneAsync("key", "1", cluster.Tails);
+        await third.WaitForLogAsync(", because ");
+    }
+
+    [SkippableFact]
     public async Task The_registrys_silo_is_killed_the_pair_goes_on_and_the_registry_comes_back_elsewhere_with_its_view()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });

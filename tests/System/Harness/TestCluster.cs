@@ -260,6 +260,15 @@ internal sealed class TestCluster : IAsyncDisposable
         return (view, registry);
     }
 
+    /// <summary>Waits until the third of three nodes has the registry. Returns the view and that node.</summary>
+    public async Task<(ClusterView View, SiloProcess Registry)> WaitForRegistryOnThirdNodeAsync()
+    {
+        ClusterView view = await WaitForTwoMastersAsync(this[1], Eventually.Timeout);
+        SiloProcess third = _nodes.Single(node => !view.Masters.Contains(node.Name));
+        await Eventually.TrueAsync(() => HostsRegistry(third.Output), Tails, $"the registry is not on {third.Name}");
+        return (view, third);
+    }
+
     private static bool HostsRegistry(string output) =>
         output.LastIndexOf("The registry runs on this node", StringComparison.Ordinal)
             > output.LastIndexOf("The registry leaves this node", StringComparison.Ordinal);
