@@ -230,6 +230,7 @@ public sealed class FreshnessTests : IAsyncLifetime
             // Sent a second time, an answer has all that it can say.
             headers += "Idempotency-Key: once\r\n";
             await _server.SendAsync(method, target, headers, body);
+            headers += "Idempotency-Position: none\r\n";
         }
 
         Answer answer = await _server.SendAsync(method, target, headers, body);
@@ -237,7 +238,7 @@ public sealed class FreshnessTests : IAsyncLifetime
 
         string[] sent =
         [
-            .. new[] { "Age", "Cache-Status", "Diststore-Expires-In", "Diststore-Sequence", "ETag", "Idempotency-Replayed" }
+            .. new[] { "Age", "Cache-Status", "Diststore-Expires-In", "Diststore-Sequence", "ETag", "Idempotency-Position", "Idempotency-Replayed" }
                 .Where(name => answer.Header(name) is not null),
         ];
         JsonElement description = JsonDocument.Parse((await _server.SendAsync("GET", "/openapi/v1.json")).Body).RootElement;
