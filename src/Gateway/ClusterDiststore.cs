@@ -246,6 +246,14 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         long sent = _time.GetTimestamp();
         WriteResult result = await WriteAsync(grain => WriteAtAsync(grain, transaction, cancellation));
         _copies?.OnWritten(transaction, result, _time.GetElapsedTime(sent));
+
+        // The node may have lost the primary. Only a few nodes are polled, so the gateway would not learn that.
+        bool hasFailed = result.Outcome is WriteOutcome.Unavailable or WriteOutcome.Unknown;
+        if (hasFailed && result.Detail != RefusalText.Abandoned)
+        {
+            _nodes.All.FirstOrDefault(node => node.Name == result.Node)?.AwaitsProbe = true;
+        }
+
         return result;
     }
 

@@ -53,9 +53,9 @@ internal sealed partial class MembershipWatcher(NodePool nodes, Func<string> end
     private async Task ProbeAsync(ClusterNode node, CancellationToken stopping)
     {
         node.AwaitsProbe = true;
-        bool hasReplied = await TryUpdateAsync(
+        bool isUsable = await TryUpdateAsync(
             node.Name, () => node.Grain.WaitForMembersAsync(nodes.Version, TimeSpan.Zero), stopping);
-        node.AwaitsProbe = !hasReplied;
+        node.AwaitsProbe = !isUsable;
     }
 
     // The registry provides the first nodes, and new ones if no known node replies.
@@ -139,8 +139,7 @@ internal sealed partial class MembershipWatcher(NodePool nodes, Func<string> end
     {
         try
         {
-            nodes.Update(await read().WaitAsync(ReplyTimeout, time, stopping));
-            return true;
+            return nodes.Update(await read().WaitAsync(ReplyTimeout, time, stopping));
         }
         catch (Exception exception) when (!stopping.IsCancellationRequested)
         {

@@ -25,12 +25,16 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
 
     private static readonly TimeSpan SilenceBeforeNotReady = TimeSpan.FromSeconds(3);
 
+    // Longer than the time between two replies of a node that is polled.
+    private static readonly TimeSpan PrimaryReachedTime = TimeSpan.FromSeconds(1.5);
+
     private readonly Lock _updating = new();
     private volatile ClusterNode[] _nodes = [];
     private volatile Availability _availability = Availability.Joined; // written under _updating
     private volatile Func<string, INodeGrain>? _grains; // set when connected, before _nodes
     private long _version; // written under _updating
     private long _updatedAt; // written under _updating
+    private long? _primaryReachedAt; // when a node last reported that it reaches the primary; guarded by _updating
     private uint _next;
     private long _diedAt; // when a node last died without an orderly stop; 0 if never
 
@@ -102,23 +106,37 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
         }
     }
 
-    /// <summary>Updates the pool with a list from a node or from the registry.</summary>
-    public void Update(MemberList list)
+    /// <summary>
+    /// Updates the pool with a list from a node or from the registry. Returns false if that node has lost the primary
+    /// while another one reaches it. Its clients would only wait there.
+    /// </summary>
+    public bool Update(MemberList list)
     {
         lock (_updating)
         {
-            if (_grains is not { } grains || (list.Version < _version && Silence < OldListTime))
+            long now = time.GetTimestamp();
+            bool isCutOff = list.Availability is { HasLostPrimary: true }
+                && _primaryReachedAt is { } reachedAt
+                && time.GetElapsedTime(reachedAt, now) < PrimaryReachedTime;
+            if (isCutOff || _grains is not { } grains || (list.Version < _version && Silence < OldListTime))
             {
-                return;
+                return !isCutOff;
             }
 
             Volatile.Write(ref _version, list.Version);
-            Volatile.Write(ref _updatedAt, time.GetTimestamp());
+            Volatile.Write(ref _updatedAt, now);
             _availability = list.Availability ?? _availability;
+            if (list.Availability is { HasLostPrimary: false })
+            {
+                _primaryReachedAt = now;
+            }
+
             if (list.Members.Length > 0)
             {
                 Replace(list.Members, grains);
             }
+
+            return true;
         }
     }
 

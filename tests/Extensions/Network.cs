@@ -23,7 +23,10 @@ internal sealed class Network
         }
     }
 
-    /// <summary>The requests, also those that failed: the method, the path, and the value of <c>Cache-Control</c>.</summary>
+    /// <summary>
+    /// The requests, also those that failed: the method, the path, and the value of <c>Cache-Control</c>. Leaves out the
+    /// polls of a near cache, and requests that only fetch a position.
+    /// </summary>
     public ConcurrentQueue<string> Requests { get; } = new();
 
     /// <summary>Runs before a request is sent. A result is the response, and the request is not sent.</summary>
@@ -48,7 +51,9 @@ internal sealed class Network
     {
         protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
         {
-            if (request.RequestUri!.AbsolutePath != "/v1/invalidations") // polls of a near cache
+            bool fetchesPosition = request.Headers.TryGetValues("Idempotency-Position", out IEnumerable<string>? position)
+                && position.Contains("none");
+            if (request.RequestUri!.AbsolutePath != "/v1/invalidations" && (network.IsDown || !fetchesPosition))
             {
                 network.Requests.Enqueue($"{request.Method} {request.RequestUri.AbsolutePath} {request.Headers.CacheControl}".TrimEnd());
             }
@@ -58,7 +63,8 @@ internal sealed class Network
                 throw new HttpRequestException(HttpRequestError.ConnectionError, "The network is down.");
             }
 
-            return network.BeforeSending is { } before && await before(request).WaitAsync(cancellationToken) is { } response
+            return !fetchesPosition && network.BeforeSending is { } before
+                && await before(request).WaitAsync(cancellationToken) is { } response
                 ? response
                 : await base.SendAsync(request, cancellationToken);
         }

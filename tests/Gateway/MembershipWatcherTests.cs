@@ -60,6 +60,27 @@ public sealed class MembershipWatcherTests
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => watching.WaitAsync(Deadline));
     }
 
+    [Fact]
+    public async Task A_node_that_has_lost_the_primary_gets_no_requests_while_another_one_reaches_it()
+    {
+        var nodes = new FakeNodes("a", "b");
+        var reaches = new MemberList(1, [], Availability.Joined);
+        var lost = new MemberList(1, [], Availability.Joined with { HasLostPrimary = true });
+        nodes.Pool.Update(reaches);
+        nodes["b"].Answer = (method, _) => method == "WriteAsync"
+            ? new Core.WriteResult(Core.WriteOutcome.Unavailable, default, "b")
+            : null;
+        await nodes.Store.WriteAsync(Transaction.Of(new Write("key", [1])));
+        Assert.All(Enumerable.Range(0, 4), _ => Assert.Equal("a", nodes.Pool.Next()!.Name));
+
+        Assert.False(nodes.Pool.Update(lost));
+        Assert.False(nodes.Store.HasLostPrimary);
+
+        nodes.Time.Advance(TimeSpan.FromSeconds(2));
+        Assert.True(nodes.Pool.Update(lost));
+        Assert.True(nodes.Store.HasLostPrimary);
+    }
+
     private static IMembersGrain Silent() => DispatchProxy.Create<IMembersGrain, Silence>();
 
     [SuppressMessage("Performance", "CA1852", Justification = "The generated proxy derives from it.")]

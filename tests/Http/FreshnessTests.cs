@@ -230,7 +230,7 @@ public sealed class FreshnessTests : IAsyncLifetime
             // Sent a second time, an answer has all that it can say.
             headers += "Idempotency-Key: once\r\n";
             await _server.SendAsync(method, target, headers, body);
-            headers += "Idempotency-Position: none\r\n";
+            headers += $"Idempotency-Position: {new CommittedPosition(Guid.Empty, 0)}\r\n";
         }
 
         Answer answer = await _server.SendAsync(method, target, headers, body);

@@ -21,7 +21,7 @@ public sealed class UnreadRepliesTests
         await using TestServer server = await TestServer.StartAsync(portTime: _time);
         using Wire client = await ConnectWithSmallBuffersAsync(server);
 
-        await client.WriteAsync(Echoes(Commands)).WaitAsync(Eventually.Timeout);
+        await FireUntilAsync(client.WriteAsync(Echoes(Commands)), RedisConnection.StallTime);
 
         for (int i = 0; i < Commands; i++)
         {
@@ -40,9 +40,7 @@ public sealed class UnreadRepliesTests
             static options => options.MaxBytesInFlight = 4 * MiB, portTime: _time);
         using Wire client = await ConnectWithSmallBuffersAsync(server);
 
-        Task writing = client.WriteAsync(Echoes(2000));
-        await _time.FireAsync(RedisConnection.ReadGrace);
-        await writing.WaitAsync(Eventually.Timeout);
+        await FireUntilAsync(client.WriteAsync(Echoes(2000)), RedisConnection.StallTime, RedisConnection.ReadGrace);
 
         int answered = 0;
         string? reply = await client.ReadAsync();
@@ -55,6 +53,47 @@ public sealed class UnreadRepliesTests
         Assert.StartsWith("-LOADING this command and all later ones", reply, StringComparison.Ordinal);
         Assert.Null(await client.ReadAsync());
         Assert.Single(server.Log.AllOf(PipelineTooLong));
+    }
+
+    [Fact]
+    public async Task A_client_that_reads_while_it_sends_may_send_more_than_the_memory_limit()
+    {
+        const int Commands = 300;
+        string value = new('x', 100_000);
+        await using TestServer server = await TestServer.StartAsync(
+            static options => options.MaxBytesInFlight = 8 * MiB, portTime: _time);
+        using Wire client = await ConnectWithSmallBuffersAsync(server);
+
+        Task writing = client.WriteAsync(string.Concat(Enumerable.Repeat(Wire.Encode($"ECHO {value}"), Commands)));
+        await Eventually.TrueAsync(() => server.Services.GetRequiredService<MemoryLimiter>().ReservedBytes > MiB);
+
+        Assert.All(await client.ReadAsync(Commands), reply => Assert.Equal(value.Length, reply.Length));
+        await writing;
+    }
+
+    [Fact]
+    public async Task The_commands_of_a_client_that_has_gone_are_dropped()
+    {
+        const int Commands = 2000;
+        int scans = 0;
+        await using TestServer server = await TestServer.StartAsync(portTime: _time, store: node => new SlowStore(node)
+        {
+            BeforeList = _ =>
+            {
+                scans++;
+                _time.Advance(TimeSpan.FromMilliseconds(100));
+                return null;
+            },
+        });
+        MemoryLimiter memory = server.Services.GetRequiredService<MemoryLimiter>();
+        using (Wire client = await ConnectWithSmallBuffersAsync(server))
+        {
+            string commands = Echoes(1000) + string.Concat(Enumerable.Repeat(Wire.Encode("SCAN 0"), Commands)) + Echoes(1000);
+            await FireUntilAsync(client.WriteAsync(commands), RedisConnection.StallTime);
+        }
+
+        await Eventually.TrueAsync(() => memory.ReservedBytes == 0, () => $"{memory.ReservedBytes} bytes");
+        Assert.InRange(scans, 0, Commands / 10);
     }
 
     [Theory]
@@ -104,6 +143,17 @@ public sealed class UnreadRepliesTests
 
         Assert.Contains($"-{Errors.NoMemory}", replies);
         Assert.Equal("+OK", replies[^1]);
+    }
+
+    // Ends each of these waits of the server at once, until the client has sent everything.
+    private async Task FireUntilAsync(Task writing, params TimeSpan[] waits)
+    {
+        await Eventually.TrueAsync(() =>
+        {
+            Array.ForEach(waits, _time.FireAll);
+            return writing.IsCompleted;
+        });
+        await writing;
     }
 
     private static string Echoes(int count) =>

@@ -18,6 +18,10 @@ internal static class TcpKeepAlive
     private const int TcpUserTimeout = 18; // the option of Linux, see tcp(7)
     private const int UserTimeoutMilliseconds = (IdleSeconds + (Probes * IntervalSeconds)) * 1000;
 
+    // Linux would take megabytes for a slow client, and report its progress only after a third of them.
+    private const int TcpNotSentLowWater = 25; // TCP_NOTSENT_LOWAT
+    private const int MaxUnsentBytes = 256 * 1024;
+
     /// <summary>Creates a socket for listening. Its connections inherit the options.</summary>
     public static Socket CreateListenSocket(EndPoint endpoint)
     {
@@ -30,6 +34,7 @@ internal static class TcpKeepAlive
         {
             byte[] timeout = BitConverter.GetBytes(UserTimeoutMilliseconds);
             socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, TcpUserTimeout, timeout);
+            socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, TcpNotSentLowWater, BitConverter.GetBytes(MaxUnsentBytes));
         }
 
         return socket;

@@ -31,6 +31,9 @@ internal static class Errors
 
     public static string Unknown(string? reason) => $"UNKNOWN the write may have taken effect: {reason}";
 
+    /// <summary>Returns the reason in an error of <see cref="NothingDone"/> or <see cref="Unknown"/>.</summary>
+    public static string ReasonOf(string error) => error.Split(": ", 2)[^1];
+
     /// <summary>Returns the error for an exception. That is a bug.</summary>
     public static string Internal(Exception exception) => $"ERR internal error: {exception.GetType().Name}: {exception.Message}";
 

@@ -158,6 +158,7 @@ internal sealed class LuaSandbox
     }
 
     // A plain block is a new one that is no object: the buffer of a userdata, or the places for 2^n keys of a table.
+    // A list that is created with exactly 3 * 2^n elements has such a size too, so it is refused from 98,304 on.
     private bool MayAllocate(long bytes, bool isPlain)
     {
         if (_bytes + bytes > MaxBytes)

@@ -22,7 +22,13 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     private const int MaxCommandBytes = 1 << 30;
 
     /// <summary>
-    /// The time in which a client without room for its commands must read the replies. Otherwise a shortage of memory
+    /// The time without a sent byte after which the connection takes more commands. Until then TCP slows down a client
+    /// that sends faster than it reads, and its commands need no memory.
+    /// </summary>
+    public static readonly TimeSpan StallTime = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>
+    /// The time in which a client without room for its commands must read some replies. Otherwise a shortage of memory
     /// would also disconnect clients that read while they send.
     /// </summary>
     public static readonly TimeSpan ReadGrace = TimeSpan.FromSeconds(1.5);
@@ -47,6 +53,9 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     private bool _isBusy; // between commands too, so that a subscriber does not give way to a new connection
     private bool _isSubscriber; // counted by the limit of connections
     private long _receivedAt; // timestamp
+    private long? _endingSince; // the timestamp at which the client was found gone, or the host stopping
+    private long _sentPieces; // interlocked
+    private volatile bool _hasOutputEnded;
 
     public RedisConnection(ConnectionContext connection, RedisServices services, bool readsCopies)
     {
@@ -70,7 +79,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     private PipeReader Input => _connection.Transport.Input;
 
-    /// <summary>Serves the client until it has gone, or the host stops. Commands that have arrived are executed even then.</summary>
+    /// <summary>Serves the client until it has gone, or the host stops. Commands that have arrived get some more time.</summary>
     public async Task RunAsync()
     {
         await using CancellationTokenRegistration stops =
@@ -258,6 +267,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
                 SetExecuting(true);
                 await _session.ExecuteAsync();
                 SetExecuting(false);
+                DropLateCommands();
                 await SendAsync();
                 ReleaseCommandMemory();
                 if (!_session.HasCommands)
@@ -279,6 +289,22 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
 
         _services.Activity.OnEnded(_tracked);
+    }
+
+    // Otherwise the commands of a client that has gone could keep their memory, and delay a stop, for hours.
+    private void DropLateCommands()
+    {
+        if (!_session.HasCommands || !(_hasOutputEnded || _stopping.IsCancellationRequested))
+        {
+            return;
+        }
+
+        TimeProvider time = _services.Backend.Time;
+        _endingSince ??= time.GetTimestamp();
+        if (time.GetElapsedTime(_endingSince.Value) >= Backend.MaxWait)
+        {
+            _session.CloseWith(Errors.NothingDone("this connection ends"));
+        }
     }
 
     private void EndSubscriber()
@@ -335,11 +361,33 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         replies.Clear();
     }
 
-    // Waits until the earlier replies are sent. Meanwhile it takes commands, or drops them if the session has ended.
-    // Otherwise a client that sends all before it reads would wait for this process, and this process for it.
+    // Waits until the earlier replies are sent. While the client reads none, it takes commands, or drops them if the
+    // session has ended. Otherwise a client that sends all before it reads would wait for this process, and this for it.
     private async ValueTask ReadWhileSendingAsync()
     {
         while (!_sending.IsCompleted && _reader.IsTrusted && !_hasInputEnded)
+        {
+            if (_session.IsClosing || await IsStalledAsync(StallTime))
+            {
+                await ReadUntilClientReadsAsync();
+            }
+        }
+
+        await _sending;
+    }
+
+    // Returns whether nothing was sent for so long.
+    private async Task<bool> IsStalledAsync(TimeSpan time)
+    {
+        long before = Interlocked.Read(ref _sentPieces);
+        await _sending.WaitAsync(time, _services.Backend.Time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return !_sending.IsCompleted && Interlocked.Read(ref _sentPieces) == before;
+    }
+
+    private async Task ReadUntilClientReadsAsync()
+    {
+        long before = Interlocked.Read(ref _sentPieces);
+        while (!_sending.IsCompleted && !_hasInputEnded && Interlocked.Read(ref _sentPieces) == before)
         {
             Task<ReadResult> read = Input.ReadAsync().AsTask();
             if (await Task.WhenAny(read, _sending) != read)
@@ -349,26 +397,18 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
             int maxWaitingBytes = Math.Min(_session.WaitingBytes + Pipeline.MaxBytes, MaxCommandBytes);
             bool isAllTaken = Receive(await read, maxWaitingBytes);
-            if (!isAllTaken && !HasRoom(MaxCommandBytes))
+            if (!isAllTaken && !HasRoom(MaxCommandBytes) && await IsStalledAsync(ReadGrace))
             {
-                await CloseUnlessClientReadsAsync();
+                CloseLongPipeline();
             }
 
             await YieldAsync();
         }
-
-        await _sending;
     }
 
-    private async Task CloseUnlessClientReadsAsync()
+    private void CloseLongPipeline()
     {
         TimeProvider time = _services.Backend.Time;
-        await _sending.WaitAsync(ReadGrace, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (_sending.IsCompleted)
-        {
-            return;
-        }
-
         _session.CloseWith(Errors.PipelineTooLong);
         ReleaseCommandMemory();
         _closeTimer = time.CreateTimer(_ => _connection.Abort(), null, CloseTimeout, Timeout.InfiniteTimeSpan);
@@ -386,9 +426,11 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
                 replies = replies[piece.Length..];
                 if ((await _connection.Transport.Output.WriteAsync(piece)).IsCompleted)
                 {
-                    return; // the client has gone
+                    _hasOutputEnded = true; // the client has gone
+                    return;
                 }
 
+                Interlocked.Increment(ref _sentPieces);
                 memory?.Progress(piece.Length);
             }
         }

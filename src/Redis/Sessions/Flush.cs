@@ -55,7 +55,7 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
                 return error;
             }
 
-            LogEnded(backend.Logger, error);
+            LogEnded(backend.Logger, Errors.ReasonOf(error));
             return Errors.Unknown("the flush has ended early, so some keys may be left; repeat it");
         }
         finally
@@ -102,7 +102,8 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
         {
             "script" => DeleteAsync(ScriptStore.Prefix, static _ => true),
             "flushall" => DeleteAsync("", static key => !key.StartsWith(ScriptStore.Prefix, StringComparison.Ordinal)),
-            _ => DeleteAsync(Databases.PrefixOf(database), key => Databases.FromStored(database, key) is not null),
+            _ when database == 0 => DeleteAsync("", static key => Databases.FromStored(0, key) is not null),
+            _ => DeleteAsync(Databases.PrefixOf(database), static _ => true),
         });
     }
 

@@ -129,6 +129,11 @@ internal sealed class Session
             {
                 _client.TakeArrivedCommands(); // they have waited too
             }
+
+            if (_client.Gone.IsCancellationRequested)
+            {
+                break; // the connection decides whether the other commands run
+            }
         }
 
         if (!HasCommands)

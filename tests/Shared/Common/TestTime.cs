@@ -87,6 +87,10 @@ internal sealed class TestTime : TimeProvider
         found[0].Fire();
     }
 
+    /// <summary>Fires the timers with this duration that are set now. Does not advance the clock.</summary>
+    public void FireAll(TimeSpan duration) =>
+        Array.ForEach(FindTimers(timer => timer.Duration == duration), static timer => timer.Fire());
+
     private TestTimer[] FindTimers(Predicate<TestTimer> match)
     {
         lock (_lock)
