@@ -48,7 +48,7 @@ public static class DiststoreHttp
         {
             (sockets.MaxReadBufferSize, sockets.MaxWriteBufferSize) = (RequestBufferBytes, ResponseBufferBytes);
             sockets.Backlog = AcceptQueue;
-            sockets.CreateBoundListenSocket = TcpKeepAlive.CreateListenSocket;
+            sockets.CreateBoundListenSocket = ClientSockets.CreateListenSocket;
 
             // Saves a switch of threads for each request and response. It is unsafe only for code that blocks.
             sockets.UnsafePreferInlineScheduling = true;

@@ -59,7 +59,8 @@ internal sealed record SiloSettings : CommonSettings
         Takes = "Fsync (writes are on disk before they are acknowledged) or Memory")]
     public DataDurability Durability { get; set; } = DataDurability.Fsync;
 
-    [SizeSetting("Data:MaxBytes", "Quota for replicated keys and values. Above it, writes get 507 and deletes still work.", 0, long.MaxValue,
+    [SizeSetting("Data:MaxBytes", "Quota for replicated keys and values. Above it, writes get 507 and deletes still work. "
+        + "Redis commands get OOM from 90 % on.", 0, long.MaxValue,
         Takes = "a size in bytes, KiB, MiB or GiB, or 0 for no limit")]
     public long DataMaxBytes { get => _node.DataMaxBytes; set => _node = _node with { DataMaxBytes = value }; }
 

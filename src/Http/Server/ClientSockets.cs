@@ -5,10 +5,10 @@ using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 namespace Diststore.Http.Server;
 
 /// <summary>
-/// Lets the system close the connection of a client whose machine has vanished. Otherwise a subscriber would keep its
-/// connection forever.
+/// The TCP options of the ports for clients. Keepalive closes the connection of a client whose machine has vanished.
+/// Otherwise a subscriber would keep its connection forever.
 /// </summary>
-internal static class TcpKeepAlive
+internal static class ClientSockets
 {
     private const int IdleSeconds = 60;
     private const int IntervalSeconds = 10;
@@ -34,7 +34,8 @@ internal static class TcpKeepAlive
         {
             byte[] timeout = BitConverter.GetBytes(UserTimeoutMilliseconds);
             socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, TcpUserTimeout, timeout);
-            socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, TcpNotSentLowWater, BitConverter.GetBytes(MaxUnsentBytes));
+            byte[] unsent = BitConverter.GetBytes(MaxUnsentBytes);
+            socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, TcpNotSentLowWater, unsent);
         }
 
         return socket;
