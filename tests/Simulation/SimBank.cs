@@ -37,6 +37,7 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(1.5);
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
 
+    private readonly List<(IdempotencyToken Token, Task<WriteResult> Result)> _attempts = [];
     private readonly List<Task<WriteResult>> _givenUp = []; // attempts with a position
     private int _tokens;
 
@@ -72,6 +73,21 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
                 await (pump.Random.NextDouble() < ReadShare ? ReadBalancesAsync(bank, clock) : TransferAsync(bank, clock));
             }
         });
+    }
+
+    /// <summary>
+    /// Checks that all acknowledged attempts of a transfer have one version. The balances cannot show a late attempt,
+    /// because no client reads its bank any more.
+    /// </summary>
+    public void CheckDoneOnce()
+    {
+        IEnumerable<IGrouping<string, LogPosition>> transfers = _attempts
+            .Where(static attempt => attempt.Result is { IsCompletedSuccessfully: true, Result.IsAcknowledged: true })
+            .GroupBy(static attempt => attempt.Token.Key, static attempt => attempt.Result.Result.Version);
+        foreach (IGrouping<string, LogPosition> versions in transfers)
+        {
+            pump.Require(versions.Distinct().Count() == 1, $"a transfer was done twice: {string.Join(", ", versions)}");
+        }
     }
 
     /// <summary>Returns the keys of a bank's accounts, or null if the name is not a bank.</summary>
@@ -171,6 +187,7 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
         }
 
         Task<WriteResult> request = pump.Pick(candidates).Node!.WriteAsync(transaction).AsTask();
+        _attempts.Add((transaction.IdempotencyToken!, request));
         await Task.WhenAny(request, Task.Delay(Timeout, clock));
         if (request.IsCompleted)
         {

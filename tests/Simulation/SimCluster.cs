@@ -238,8 +238,8 @@ internal sealed partial class SimCluster
     }
 
     /// <summary>
-    /// Runs transfers under random faults. Two nodes are also paused for longer than idempotency records live, and
-    /// clients go on calling them.
+    /// Runs transfers, half of the time under random faults. Two nodes are paused for longer than idempotency records
+    /// live, and clients go on calling them.
     /// </summary>
     public void RunLongPauses(TimeSpan faultDuration)
     {
@@ -254,7 +254,10 @@ internal sealed partial class SimCluster
             });
         }
 
-        Run(faultDuration, clients: 1, localClients: 0, gatewayClients: 0, bankClients: 2 * BankClientCount);
+        // Other faults often end a pause early, and each new primary keeps the records for longer.
+        bool randomFaults = _pump.Random.Next(2) == 0;
+        Run(faultDuration, clients: 1, localClients: 0, gatewayClients: 0, 2 * BankClientCount, randomFaults);
+        Bank.CheckDoneOnce();
     }
 
     /// <summary>Repeatedly sets the wall clock of a random node one hour ahead.</summary>
