@@ -244,7 +244,7 @@ public sealed class ProtocolTests
         AssertMean(3, "views", static run => run.Views);
         if (to - from >= SeedsForMeans)
         {
-            AssertMean(options.Durable ? 0.25 : 0, "replayed transfers", static run => run.ReplayedTransfers);
+            AssertMean(0, "replayed transfers", static run => run.ReplayedTransfers); // about seven in twenty runs
             AssertMean(2, "relayed writes", static run => run.RelayedWrites);
         }
 
