@@ -244,7 +244,11 @@ public sealed class ProtocolTests
         AssertMean(3, "views", static run => run.Views);
         if (to - from >= SeedsForMeans)
         {
-            AssertMean(0, "replayed transfers", static run => run.ReplayedTransfers); // about seven in twenty runs
+            // There are about seven in twenty runs. In memory a new history makes repeats outdated, so there may be none.
+            if (options.Durable)
+            {
+                AssertMean(0, "replayed transfers", static run => run.ReplayedTransfers);
+            }
             AssertMean(2, "relayed writes", static run => run.RelayedWrites);
         }
 
