@@ -20,7 +20,6 @@ public sealed partial class HouseRulesTests
         ["Http"] = ["Core"],
         ["Client"] = [],
         ["Extensions"] = ["Client"],
-        ["Aspire"] = [],
         ["AspNetCore"] = ["Extensions"],
         ["Testing"] = ["Client", "Core", "Http"],
         ["Cli"] = ["Client"],
