@@ -64,7 +64,11 @@ install() {
 
 # Builds everything, with all analyzers. The tests with real processes then start the published node, which has machine code, as a release does.
 build() {
-  step 8 "build" dotnet build Diststore.Orleans.sln -c Release --nologo -v quiet -p:CheckAll=true
+  # A compiler server of its own. If a server that an earlier build left does not answer, each project starts a new
+  # compiler, and the build takes several times as long.
+  export SharedCompilationId=${results##*/}
+  step 5 "restore" dotnet restore Diststore.Orleans.sln -v quiet
+  ((${#failures[@]})) || step 15 "build" dotnet build Diststore.Orleans.sln -c Release --no-restore --nologo -v minimal -p:CheckAll=true
   export DISTSTORE_PROGRAMS=$results/published
   ((${#failures[@]})) || step 4 "publish" dotnet publish src/Silo -c Release -o "$DISTSTORE_PROGRAMS/src/Silo" --nologo -v quiet
   chmod o+x "$results"
