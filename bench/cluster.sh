@@ -210,11 +210,6 @@ load_with() {
     /Non-2xx|Socket errors/ { print > "/dev/stderr" } END { printf "%.0f %.0f %.0f\n", rate, p50, p99 }'
 }
 
-# restore_silo NUMBER FILE: restores a node's data directory from a backup.
-restore_silo() {
-  dotnet "$(program src/Silo Diststore.Silo)" --restore "$2" "${cluster[@]}" --Diststore:Node:Name="node-$1" --Diststore:Data:Path="$work/data/node-$1" >&2
-}
-
 # until_cluster NUMBER TEXT: waits until a node's /v1/cluster contains the text, for at most two minutes.
 until_cluster() {
   local deadline=$((SECONDS + 120)) cluster
@@ -223,20 +218,6 @@ until_cluster() {
     sleep 0.1
   done
 }
-
-# until_logged NAME TEXT: waits until a log contains the text, for at most two minutes. Unlike a request, this does not
-# disturb the process.
-until_logged() {
-  local deadline=$((SECONDS + 120))
-  until grep -q "$2" "$work/$1.log"; do
-    alive "$1"
-    ((SECONDS < deadline)) || { say "$1 has not logged '$2'"; exit 1; }
-    sleep 0.5 # the log has exact times, so there is no need to poll faster
-  done
-}
-
-# until_role NUMBER ROLE: waits until a node reports the role.
-until_role() { until_cluster "$1" "\"name\":\"node-$1\",\"role\":\"$2\""; }
 
 # cluster_of NUMBER: prints a node's /v1/cluster.
 cluster_of() { curl -fsS -m 5 "${nodes[$1 - 1]}/v1/cluster"; }
@@ -248,19 +229,6 @@ named() { sed -nE "s/.*\"$1\":\"node-([0-9])\".*/\1/p"; }
 ticks_of() {
   local pid
   for pid in "$@"; do awk '{ sub(/^.*\) /, ""); print $12 + $13 }' "/proc/$pid/stat"; done | awk '{ all += $1 } END { print all }'
-}
-
-# per_request TICKS REQUESTS: prints the CPU time per request in microseconds.
-per_request() { awk -v ticks="$1" -v hz="$(getconf CLK_TCK)" -v requests="$2" 'BEGIN { printf "%.2f\n", ticks / hz * 1000000 / requests }'; }
-
-# put_cost URLS SECONDS PID...: stores new keys of 100 bytes by 64 connections; prints the processes' CPU time per PUT in
-# microseconds.
-put_cost() {
-  local urls=$1 seconds=$2 before rate
-  shift 2
-  before=$(ticks_of "$@")
-  rate=$(dotnet "$(program bench/Load Diststore.Load)" posts --api v1 --urls "$urls" --connections 64 --bytes 100 --seconds "$seconds" --warm-up 0 | awk '{ print $1 }')
-  per_request $(($(ticks_of "$@") - before)) $((rate * seconds))
 }
 
 # node_with ROLE: prints the address of the first node with the role, according to node-1.

@@ -1,4 +1,4 @@
-// The baseline of bench/http.sh: a minimal Kestrel endpoint that returns as many bytes as a stored value.
+// The baseline of bench/peers.sh: a minimal Kestrel endpoint that returns as many bytes as a stored value.
 // Run as: Diststore.Bare --urls http://127.0.0.1:PORT --bytes 100
 
 WebApplicationBuilder builder = WebApplication.CreateSlimBuilder(args);

@@ -30,14 +30,13 @@ internal static class Filling
     {
         int left = arguments.Number("count", 0), of = arguments.Number("of", 0);
         byte[] expected = new byte[arguments.Number("bytes", 100)];
-        Func<int> next = arguments.Number("zipf", 0) == 1 ? Zipf(of) : () => Random.Shared.Next(of);
         var connections = new Connections(arguments);
         await connections.RunAsync(async client =>
         {
             byte[] value = (byte[])expected.Clone();
             while (Interlocked.Decrement(ref left) >= 0)
             {
-                ulong number = (ulong)next();
+                ulong number = (ulong)Random.Shared.Next(of);
                 int status = await client.SendAsync("GET", $"/v1/kv/{NumberedEntry.Key(number)}", []);
                 NumberedEntry.WriteValue(number, value);
                 if (status != 200)
@@ -51,33 +50,6 @@ internal static class Filling
             }
         });
         return connections.Report() ? 0 : 1;
-    }
-
-    /// <summary>Prints the keys of the first <c>--to</c> entries.</summary>
-    public static int PrintKeys(Arguments arguments)
-    {
-        for (int number = 0; number < arguments.Number("to", 0); number++)
-        {
-            Console.WriteLine(NumberedEntry.Key((ulong)number));
-        }
-
-        return 0;
-    }
-
-    // Returns a function that draws a number below "of": n with a probability proportional to 1/(n+1).
-    private static Func<int> Zipf(int of)
-    {
-        double[] sums = new double[of];
-        for (int number = 0; number < of; number++)
-        {
-            sums[number] = (number == 0 ? 0 : sums[number - 1]) + (1.0 / (number + 1));
-        }
-
-        return () =>
-        {
-            int found = Array.BinarySearch(sums, Random.Shared.NextDouble() * sums[^1]);
-            return Math.Min(found < 0 ? ~found : found, of - 1);
-        };
     }
 
     /// <summary>Lists all keys and prints their number.</summary>

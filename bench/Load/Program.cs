@@ -6,10 +6,6 @@ using Diststore.Load;
 const string Usage = """
     Diststore.Load real-input --gateway URL --nodes URL,URL,... --root DIR [--root DIR] [--limit FILES] [--max-bytes N] [--parallel N]
         stores every regular file through the gateway, with its path as the key; lists and reads all from every node, and compares
-    Diststore.Load cold-miss --put URL --get URL --count N --bytes N
-        stores N keys at one URL and reads each once at the other; prints the latency in microseconds: median and 99th percentile
-    Diststore.Load absent --get URL --count N
-        reads N keys that do not exist; prints the same
     Diststore.Load posts --api v1|etcd --urls URL,URL,... --seconds N [--warm-up N] [--connections N] [--bytes N]
         stores new keys; prints acknowledged writes per second, microseconds (median, 99th and 99.9th percentile), and the number of failed writes
     Diststore.Load outages --api v1|etcd --urls URL,URL,... [--connections N] [--bytes N]
@@ -17,10 +13,8 @@ const string Usage = """
         longest time without an acknowledgement in milliseconds, the acknowledged writes and the failed attempts since the previous line
     Diststore.Load fill --urls URL,URL,... --from N --to N [--connections N] [--bytes N]
         stores the numbered entries of this range; its end is exclusive
-    Diststore.Load reads --urls URL,URL,... --count N --of N [--zipf 1] [--connections N] [--bytes N]
-        reads random entries out of the first --of that fill stored, and compares; with --zipf 1, entry n gets 1/(n+1) of the reads of entry 0
-    Diststore.Load keys --to N
-        prints the keys of the first N entries that fill stores
+    Diststore.Load reads --urls URL,URL,... --count N --of N [--connections N] [--bytes N]
+        reads random entries out of the first --of that fill stored, and compares
     Diststore.Load list --get URL
         lists all keys; prints their number
     Diststore.Load long-keys|large|delete|expire --urls URL,URL,... --count N [--connections N] [--key-bytes N | --bytes N | --in SECONDS]
@@ -33,18 +27,8 @@ const string Usage = """
         follows the changes until N keys that start with P were deleted; prints the number of deletes
     Diststore.Load streams --get URL --since ID --count N --seconds N
         opens N change streams and reads them; prints the number of streams still open at the end, and the MiB read
-    Diststore.Load idle --get URL --count N --seconds N
-        opens N connections, sends one request on each and then nothing; prints the same
-    Diststore.Load others --get URL --key KEY --seconds N
-        reads a key on an open and on a new connection, and stores another one, every 20 ms; prints the latency of the reads in microseconds
-        (median, 99th percentile and maximum), the number of requests, and how many of them failed
-    Diststore.Load pages --get URL --count N --seconds N
-        opens N pages of a node, with the requests that the overview repeats; prints the number of requests
     Diststore.Load trickle --get URL --count N --bytes N --rate N --seconds N
         opens N connections that each post a form of so many bytes at so many bytes per second; prints the number still open at the end
-    Diststore.Load messages --hosts HOST,HOST,... --port N --seconds N [--rate N]
-        publishes so many messages per second over the Redis protocol, from 10 publishers to 10 channels with 10 subscribers each; prints the
-        messages per second, and the delay from PUBLISH to receipt in microseconds: median and 99th percentile
     """;
 
 if (args.Length == 0 || !Arguments.TryParse(args[1..], out Arguments? arguments))
@@ -58,13 +42,10 @@ try
     return args[0] switch
     {
         "real-input" => await RealInput.RunAsync(arguments),
-        "cold-miss" => await Latency.ColdMissAsync(arguments),
-        "absent" => await Latency.AbsentAsync(arguments),
         "posts" => await Posts.RunAsync(arguments),
         "outages" => await Outages.RunAsync(arguments),
         "fill" => await Filling.FillAsync(arguments),
         "reads" => await Filling.ReadAsync(arguments),
-        "keys" => Filling.PrintKeys(arguments),
         "list" => await Filling.ListAsync(arguments),
         "long-keys" => await Volume.LongKeysAsync(arguments),
         "large" => await Volume.LargeAsync(arguments),
@@ -73,12 +54,8 @@ try
         "names" => await Volume.NamesAsync(arguments),
         "listings" => await Volume.ListingsAsync(arguments),
         "watch" => await Streams.WatchAsync(arguments),
-        "streams" => await Streams.OpenAsync(arguments, $"/v1/changes?since={arguments.One("since")}"),
-        "idle" => await Streams.OpenAsync(arguments, "/health/live"),
-        "pages" => await Pages.RunAsync(arguments),
-        "others" => await Others.RunAsync(arguments),
+        "streams" => await Streams.OpenAsync(arguments),
         "trickle" => await Streams.TrickleAsync(arguments),
-        "messages" => await Messages.RunAsync(arguments),
         _ => throw new ArgumentException($"unknown command {args[0]}\n{Usage}"),
     };
 }

@@ -41,11 +41,12 @@ internal static class Streams
     }
 
     /// <summary>
-    /// Opens <c>--count</c> connections, requests the target once on each, and reads for <c>--seconds</c>. Prints the
-    /// number still open and the MiB read.
+    /// Opens <c>--count</c> change streams, and reads them for <c>--seconds</c>. Prints the number still open and the
+    /// MiB read.
     /// </summary>
-    public static async Task<int> OpenAsync(Arguments arguments, string target)
+    public static async Task<int> OpenAsync(Arguments arguments)
     {
+        string target = $"/v1/changes?since={arguments.One("since")}";
         int open = 0;
         long bytes = 0;
         using var end = new CancellationTokenSource(TimeSpan.FromSeconds(arguments.Number("seconds", 60)));
