@@ -12,9 +12,11 @@ public delegate bool OperatorCheck(string? authorization);
 /// <summary>
 /// Refuses calls of gateways that are not for them, and views that do not come from the registry. Orleans writes the
 /// caller into each message, and a forged message can name another one. So this is a second lock; the first one is the
-/// key of the port. The grains of this project call it for each request. Other grains are unaffected, except by <see cref="ForOtherGrains"/>.
+/// key of the port.
 /// </summary>
-internal sealed partial class CallerFilter(LocalNode node, ILogger<CallerFilter> logger, OperatorCheck? operators = null, IMeterFactory? meters = null)
+internal sealed partial class CallerFilter(
+    NodeSettings node, ILogger<CallerFilter> logger, OperatorCheck? operators = null, IMeterFactory? meters = null)
+    : IIncomingGrainCallFilter
 {
     /// <summary>The name of the meter.</summary>
     public const string MeterName = "Diststore.Calls";
@@ -38,18 +40,34 @@ internal sealed partial class CallerFilter(LocalNode node, ILogger<CallerFilter>
 
     private readonly HashSet<string> _logged = new(StringComparer.Ordinal); // guarded by itself
 
-    /// <summary>Passes a call of a grain of this project on, or refuses it.</summary>
+    /// <summary>Passes a call on, or refuses it.</summary>
     public Task Invoke(IIncomingGrainCallContext context)
     {
         string? authorization = OperatorToken.Take();
-        Type type = context.InterfaceMethod.DeclaringType!;
         bool isGateway = IsGateway(context.SourceId);
-        bool isRefused = isGateway ? !IsForGateways(type) || context.Grain is RelayGrain
-            : type == typeof(IPeer) && context.MethodName == nameof(IPeer.AnnounceAsync) && context.SourceId != GrainViewStorage.RegistryGrainId;
-        return isRefused ? Refuse(context)
-            : isGateway && OperatorCalls.Contains(context.InterfaceMethod) && operators?.Invoke(authorization) != true
-                ? Task.FromException(new OperatorRefusedException("the nodes do not accept this token for an administrative request"))
-                : context.Invoke();
+        bool mayCall = isGateway ? MayGatewayCall(context) : MayNodeCall(context);
+        if (!mayCall)
+        {
+            return Refuse(context);
+        }
+
+        if (isGateway && OperatorCalls.Contains(context.InterfaceMethod) && operators?.Invoke(authorization) != true)
+        {
+            return Task.FromException(
+                new OperatorRefusedException("the nodes do not accept this token for an administrative request"));
+        }
+
+        return context.Invoke();
+    }
+
+    private static bool MayGatewayCall(IIncomingGrainCallContext context) =>
+        IsForGateways(context.InterfaceMethod.DeclaringType!) && context.Grain is not RelayGrain;
+
+    private static bool MayNodeCall(IIncomingGrainCallContext context)
+    {
+        bool isAnnouncement = context.InterfaceMethod.DeclaringType == typeof(IPeer)
+            && context.MethodName == nameof(IPeer.AnnounceAsync);
+        return !isAnnouncement || context.SourceId == MasterRegistryGrain.Id;
     }
 
     // Nodes call from a client too, the one that Orleans hosts in each silo.
@@ -58,19 +76,6 @@ internal sealed partial class CallerFilter(LocalNode node, ILogger<CallerFilter>
     private static bool IsForGateways(Type type) =>
         type == typeof(INodeGrain) || type == typeof(INamedNode) || type == typeof(IMembersGrain)
         || type.Name is ManifestInterface or CancellationInterface or TestInterface;
-
-    /// <summary>
-    /// Refuses calls of gateways to all other grains, which are those of Orleans. Only for silos that have no grains of users.
-    /// </summary>
-    internal sealed class ForOtherGrains(CallerFilter callers) : IIncomingGrainCallFilter
-    {
-        /// <inheritdoc/>
-        public Task Invoke(IIncomingGrainCallContext context) =>
-            context.Grain is NodeGrain or RelayGrain or MasterRegistryGrain
-            || !IsGateway(context.SourceId) || IsForGateways(context.InterfaceMethod.DeclaringType!)
-                ? context.Invoke()
-                : callers.Refuse(context);
-    }
 
     private Task Refuse(IIncomingGrainCallContext context)
     {

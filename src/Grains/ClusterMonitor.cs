@@ -11,22 +11,22 @@ internal sealed partial class ClusterMonitor : IClusterActivity
 {
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(1);
 
-    private readonly LocalNode _node;
+    private readonly Node _node;
     private readonly IGrainFactory _grains;
     private readonly ClusterMembers _members;
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
-    private readonly IRequestActivity? _requests;
+    private readonly IRequestActivity _requests;
 
     /// <param name="node">This node.</param>
     /// <param name="grains">Reaches the other nodes.</param>
     /// <param name="members">The live nodes.</param>
     /// <param name="time">The clock.</param>
     /// <param name="logger">The log.</param>
-    /// <param name="requests">The requests of this node's clients; <see langword="null"/> if it has no HTTP API.</param>
+    /// <param name="requests">The requests of this node's clients.</param>
     public ClusterMonitor(
-        LocalNode node, IGrainFactory grains, ClusterMembers members, TimeProvider time, ILogger<ClusterMonitor> logger,
-        IRequestActivity? requests = null)
+        Node node, IGrainFactory grains, ClusterMembers members, TimeProvider time, ILogger<ClusterMonitor> logger,
+        IRequestActivity requests)
     {
         (_node, _grains, _members, _time, _logger, _requests) = (node, grains, members, time, logger, requests);
         Gateways = new GatewayReports(time);
@@ -59,7 +59,7 @@ internal sealed partial class ClusterMonitor : IClusterActivity
         KeyActivity[] top = HotKeyRanking.Merge(processes);
         string[] keys = [.. top.Select(static key => key.Key)];
         (string Name, bool[]? Holds)[] holders = await Task.WhenAll(nodes.Where(static node => node.Reply is not null).Select(async node =>
-            (node.Name, Holds: node.Name == _node.Name ? await _node.Current.HoldsAsync(keys) : await CallAsync(node.Name, grain => grain.HoldsAsync(keys)))));
+            (node.Name, Holds: node.Name == _node.Name ? await _node.HoldsAsync(keys) : await CallAsync(node.Name, grain => grain.HoldsAsync(keys)))));
         string[][] nodesOfKeys = [.. keys.Select((_, i) => holders
             .Where(holder => holder.Holds?[i] == true).Select(static holder => holder.Name).ToArray())];
         return new HotKeys(
@@ -75,16 +75,15 @@ internal sealed partial class ClusterMonitor : IClusterActivity
     /// <summary>Returns the activity of this node alone.</summary>
     public async Task<NodeActivity> ReadOwnAsync(ActivityDetail detail)
     {
-        Node node = _node.Current;
-        PingReply state = await node.PingAsync(write: false);
-        ProcessActivity activity = _requests?.Read(detail) ?? ProcessActivity.None(_node.Name);
+        PingReply state = await _node.PingAsync(write: false);
+        ProcessActivity activity = _requests.Read(detail);
         return new NodeActivity(
             activity with { Name = _node.Name },
             [.. GatewayReports.Limit(Gateways.Current().Select(gateway => gateway with { Activity = Only(detail, gateway.Activity) }))],
             state.Role,
             state.Keys,
-            node.Sync,
-            node.ReadDiskActivity());
+            _node.Sync,
+            _node.ReadDiskActivity());
     }
 
     // Gateways always report everything.

@@ -21,11 +21,11 @@ public sealed class GrainTransport : ITransport
 {
     private readonly IGrainFactory _grains;
     private readonly ClusterMembers _members;
-    private readonly IDatagrams? _datagrams;
+    private readonly IDatagrams _datagrams;
     private readonly ConcurrentDictionary<string, IPeer> _peers = new(StringComparer.Ordinal); // one for each node seen
 
-    /// <summary>Creates the transport. Without datagrams it only makes calls, as the registry does.</summary>
-    public GrainTransport(IGrainFactory grains, ClusterMembers members, IDatagrams? datagrams = null)
+    /// <summary>Creates the transport.</summary>
+    public GrainTransport(IGrainFactory grains, ClusterMembers members, IDatagrams datagrams)
     {
         _grains = grains;
         _members = members;
@@ -51,11 +51,11 @@ public sealed class GrainTransport : ITransport
         : _grains.GetGrain<IRelayGrain>(RelayGrain.KeyOf(relay, node));
 
     /// <inheritdoc/>
-    public void Multicast(ReadOnlySpan<byte> datagram) => _datagrams?.Multicast(datagram);
+    public void Multicast(ReadOnlySpan<byte> datagram) => _datagrams.Multicast(datagram);
 
     /// <inheritdoc/>
-    public void Send(string node, ReadOnlySpan<byte> datagram) => _datagrams?.Send(node, datagram);
+    public void Send(string node, ReadOnlySpan<byte> datagram) => _datagrams.Send(node, datagram);
 
     /// <inheritdoc/>
-    public void Filter(QuerySampler sampler) => _datagrams?.Filter(sampler);
+    public void Filter(QuerySampler sampler) => _datagrams.Filter(sampler);
 }

@@ -6,23 +6,28 @@ using Orleans.Runtime.Placement;
 
 namespace Diststore.Grains;
 
-/// <summary>Runs the registry on one node of the cluster. Core decides, and grain storage holds the view.</summary>
+/// <summary>Runs the registry on one node of the cluster. Core decides, and the voters hold the view.</summary>
 [Reentrant, KeepAlive, Immovable, RegistryPlacement]
 internal sealed partial class MasterRegistryGrain(
     IViewStorage views,
     ITransport transport,
-    LocalNode node,
+    Node node,
+    NodeSettings settings,
     ClusterMembers members,
-    CallerFilter callers,
     TimeProvider time,
-    ILogger<MasterRegistry> logger) : Grain, IMasterRegistryGrain, IMembersGrain, IIncomingGrainCallFilter
+    ILogger<MasterRegistry> logger) : Grain, IMasterRegistryGrain, IMembersGrain
 {
     private MasterRegistry _registry = null!; // grain scheduler only; created on activation
     private readonly RetryLog _tickLog = new();
 
+    /// <summary>The id of the only registry grain.</summary>
+    public static GrainId Id { get; } =
+        GrainId.Create(GrainType.Create("masterregistry"), GrainIdKeyExtensions.CreateIntegerKey(0));
+
     public override Task OnActivateAsync(CancellationToken cancellationToken)
     {
-        _registry = new MasterRegistry(views, transport, time, new Random(), logger, node.RegistrySettings);
+        var rules = new RegistrySettings(settings.MinInSync, settings.RestartGrace);
+        _registry = new MasterRegistry(views, transport, time, new Random(), logger, rules);
 
         // The period begins when a tick ends, so ticks never overlap. Calls can run between their steps.
         this.RegisterGrainTimer(
@@ -43,8 +48,6 @@ internal sealed partial class MasterRegistryGrain(
 
         return Task.CompletedTask;
     }
-
-    public Task Invoke(IIncomingGrainCallContext context) => callers.Invoke(context);
 
     public Task<MasterView?> ReadAsync() => _registry.ReadAsync();
 
@@ -67,12 +70,12 @@ internal sealed partial class MasterRegistryGrain(
 
     public Task<OperatorReply> StartMaintenanceAsync(string node, TimeSpan time) => _registry.StartMaintenanceAsync(node, time);
 
-    public Task<MemberList> GetMembersAsync() => Task.FromResult(members.List() with { Availability = node.OrNull?.Availability });
+    public Task<MemberList> GetMembersAsync() => Task.FromResult(members.List() with { Availability = node.Availability });
 
     // Migrates the grain, because nodes with a cached address would reactivate a deactivated grain here.
     private void MoveIfMisplaced()
     {
-        string chosen = _registry.ChooseNode(node.Name, node.OrNull?.KnownView);
+        string chosen = _registry.ChooseNode(node.Name, node.KnownView);
         if (chosen != node.Name && members.Current.FindSilo(chosen) is { } silo)
         {
             RequestContext.Set(IPlacementDirector.PlacementHintKey, silo);

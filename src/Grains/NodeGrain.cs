@@ -6,25 +6,21 @@ using Orleans.Placement;
 namespace Diststore.Grains;
 
 /// <summary>Makes the silo's node callable from the whole cluster. Has no state.</summary>
-[GrainType(NodeNameAttribute.NodeGrainType), Reentrant, Immovable, KeepAlive, NodePlacement, NodeName, GrainDirectory(NoDirectory.Name)]
+[Reentrant, Immovable, KeepAlive, NodePlacement, GrainDirectory(NoDirectory.Name)]
 internal sealed class NodeGrain(
-    LocalNode local, ClusterMembers members, GatewayRequests requests, ClusterMonitor monitor, IClusterActivity activity, EventLog eventLog,
-    ClusterEvents clusterEvents, CallerFilter callers)
-    : Grain, INodeGrain, IPeerGrain, IActivityGrain, IIncomingGrainCallFilter
+    Node node, ClusterMembers members, GatewayRequests requests, ClusterMonitor monitor, IClusterActivity activity, EventLog eventLog,
+    ClusterEvents clusterEvents)
+    : Grain, INodeGrain, IPeerGrain, IActivityGrain
 {
     // A gateway calls another node after this exception.
-    private Node Serving => Node.IsStopping ? throw Stopping : Node;
+    private Node Serving => node.IsStopping ? throw Stopping : node;
 
-    private Node Node => local.Current;
-
-    private NodeNotFoundException Stopping => new($"{local.Name} is shutting down");
-
-    public Task Invoke(IIncomingGrainCallContext context) => callers.Invoke(context);
+    private NodeNotFoundException Stopping => new($"{node.Name} is shutting down");
 
     public Task<ReadResult?[]> TryGetManyAsync(string[] keys)
     {
         GatewayRequests.Check(keys, BatchLimits.MaxRequests);
-        return Node.FindManyLocallyAsync(keys, BatchLimits.MaxResponseBytes).AsTask();
+        return node.FindManyLocallyAsync(keys, BatchLimits.MaxResponseBytes).AsTask();
     }
 
     public Task<GatewayInvalidationReply?> GetGatewayInvalidationsAsync(GatewayInvalidationRequest request) =>
@@ -51,7 +47,7 @@ internal sealed class NodeGrain(
     public async Task<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellation)
     {
         WriteResult result = await Serving.WriteAsync(requests.Check(transaction), cancellation);
-        return result.Outcome == WriteOutcome.Unavailable && Node.IsStopping ? throw Stopping : result;
+        return result.Outcome == WriteOutcome.Unavailable && node.IsStopping ? throw Stopping : result;
     }
 
     public Task<MessageReply> ExchangeAsync(MessageRequest request)
@@ -60,11 +56,11 @@ internal sealed class NodeGrain(
         return Serving.ExchangeAsync(request).AsTask();
     }
 
-    public Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request) => Node.ExchangeOnPrimaryAsync(request);
+    public Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request) => node.ExchangeOnPrimaryAsync(request);
 
     public Task<PrefixDeleteResult> DeleteAsync(PrefixDelete request) => Serving.DeleteAsync(request).AsTask();
 
-    public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) => Node.DeletePrefixPageAsync(request);
+    public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) => node.DeletePrefixPageAsync(request);
 
     public Task<ChangesResult> ReadChangesAsync(ChangesQuery query) => Serving.ReadChangesAsync(query).AsTask();
 
@@ -91,7 +87,7 @@ internal sealed class NodeGrain(
     public Task<bool[]> HoldsAsync(string[] keys)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan(keys.Length, ProcessActivity.MaxKeys);
-        return Node.HoldsAsync(keys).AsTask();
+        return node.HoldsAsync(keys).AsTask();
     }
 
     public Task<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss) => Serving.ForceElectionAsync(node, acceptsDataLoss).AsTask();
@@ -99,7 +95,7 @@ internal sealed class NodeGrain(
     public Task<RoleResult> MaintainAsync(string node, TimeSpan time) => Serving.StartMaintenanceAsync(node, time).AsTask();
 
     public Task<EventList> GetEventsAsync(int limit) =>
-        Node.IsStopping ? throw Stopping : clusterEvents.GetEventsAsync(Math.Clamp(limit, 1, IClusterEvents.MaxEvents)).AsTask();
+        node.IsStopping ? throw Stopping : clusterEvents.GetEventsAsync(Math.Clamp(limit, 1, IClusterEvents.MaxEvents)).AsTask();
 
     public Task ReportAsync(OperatorRequest request) => clusterEvents.ReportAsync(request).AsTask();
 
@@ -113,92 +109,92 @@ internal sealed class NodeGrain(
     public Task<EventPage> ReadEventsAsync(Guid log, long after) => Task.FromResult(eventLog.Read(log, after));
 
     public async Task<MemberList> WaitForMembersAsync(long known, TimeSpan timeout) =>
-        await members.WaitAsync(known, timeout) with { Availability = Node.Availability };
+        await members.WaitAsync(known, timeout) with { Availability = node.Availability };
 
     public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellation) =>
-        Node.WriteOnPrimaryAsync(request, cancellation);
+        node.WriteOnPrimaryAsync(request, cancellation);
 
-    public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) => Node.ReplicateAsync(request);
+    public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) => node.ReplicateAsync(request);
 
-    public Task<ReplicateReply> AlignAsync(AlignRequest request) => Node.AlignAsync(request);
+    public Task<ReplicateReply> AlignAsync(AlignRequest request) => node.AlignAsync(request);
 
-    public Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request) => Node.ConfirmEpochAsync(request);
+    public Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request) => node.ConfirmEpochAsync(request);
 
-    public Task<MasterReply> ScrubAsync() => Node.ScrubAsync();
+    public Task<MasterReply> ScrubAsync() => node.ScrubAsync();
 
-    public Task<PingReply> PingAsync(bool write) => Node.PingAsync(write);
+    public Task<PingReply> PingAsync(bool write) => node.PingAsync(write);
 
-    public Task AnnounceAsync(MasterView view) => Node.AnnounceAsync(view);
+    public Task AnnounceAsync(MasterView view) => node.AnnounceAsync(view);
 
-    public Task<SyncStartReply> StartSyncAsync(SyncStartRequest request) => Node.StartSyncAsync(request);
+    public Task<SyncStartReply> StartSyncAsync(SyncStartRequest request) => node.StartSyncAsync(request);
 
-    public Task<SyncPageReply> ReadPageAsync(SyncPageRequest request) => Node.ReadPageAsync(request);
+    public Task<SyncPageReply> ReadPageAsync(SyncPageRequest request) => node.ReadPageAsync(request);
 
-    public Task<SyncChangesReply> ReadSyncChangesAsync(SyncChangesRequest request) => Node.ReadSyncChangesAsync(request);
+    public Task<SyncChangesReply> ReadSyncChangesAsync(SyncChangesRequest request) => node.ReadSyncChangesAsync(request);
 
-    public Task<MasterReply> StartStreamAsync(StreamRequest request) => Node.StartStreamAsync(request);
+    public Task<MasterReply> StartStreamAsync(StreamRequest request) => node.StartStreamAsync(request);
 
     public Task<Entry?[]> ReadVersionsAsync(KeyVersion[] wanted)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan(wanted.Length, BatchLimits.MaxRequests);
-        return Node.ReadVersionsAsync(wanted);
+        return node.ReadVersionsAsync(wanted);
     }
 
-    public Task<KeyVersion[]> ReadKeptIndexAsync(long after) => Node.ReadKeptIndexAsync(after);
+    public Task<KeyVersion[]> ReadKeptIndexAsync(long after) => node.ReadKeptIndexAsync(after);
 
-    public Task<LogReply> FindInLogAsync(LogRequest request) => Node.FindInLogAsync(request);
+    public Task<LogReply> FindInLogAsync(LogRequest request) => node.FindInLogAsync(request);
 
-    public Task<MasterReply> CheckStreamAsync(StreamRequest request) => Node.CheckStreamAsync(request);
+    public Task<MasterReply> CheckStreamAsync(StreamRequest request) => node.CheckStreamAsync(request);
 
-    public Task<InvalidationReply> GetInvalidationsAsync(InvalidationRequest request) => Node.GetInvalidationsAsync(request);
+    public Task<InvalidationReply> GetInvalidationsAsync(InvalidationRequest request) => node.GetInvalidationsAsync(request);
 
     public Task<FetchReply?[]> FetchAsync(FetchRequest[] requests)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan(requests.Length, BatchLimits.MaxRequests);
-        return Node.FetchAsync(requests);
+        return node.FetchAsync(requests);
     }
 
     public Task<SnapshotReply> ReadSnapshotAsync(MultiGetRequest query)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan(query.Keys.Length, MultiGetRequest.MaxKeys);
-        return Node.ReadSnapshotAsync(query);
+        return node.ReadSnapshotAsync(query);
     }
 
-    public Task<SnapshotPart> ReadSnapshotRestAsync(Guid id, int from) => Node.ReadSnapshotRestAsync(id, from);
+    public Task<SnapshotPart> ReadSnapshotRestAsync(Guid id, int from) => node.ReadSnapshotRestAsync(id, from);
 
-    public Task<LocalReply> FetchLocalAsync(string key) => Node.FetchLocalAsync(key);
+    public Task<LocalReply> FetchLocalAsync(string key) => node.FetchLocalAsync(key);
 
-    public Task<BackupStart> StartBackupAsync() => Node.StartBackupAsync();
+    public Task<BackupStart> StartBackupAsync() => node.StartBackupAsync();
 
-    public Task<BackupPart> ReadBackupAsync(Guid id) => Node.ReadBackupAsync(id);
+    public Task<BackupPart> ReadBackupAsync(Guid id) => node.ReadBackupAsync(id);
 
-    public Task<bool> EndBackupAsync(Guid id) => Node.EndBackupAsync(id);
+    public Task<bool> EndBackupAsync(Guid id) => node.EndBackupAsync(id);
 
-    public Task<WatchReply> WatchAsync(ChangesQuery query) => Node.WatchAsync(query);
+    public Task<WatchReply> WatchAsync(ChangesQuery query) => node.WatchAsync(query);
 
-    public Task<ListResult?> ListFromPrimaryAsync(ListQuery query) => Node.ListFromPrimaryAsync(query);
+    public Task<ListResult?> ListFromPrimaryAsync(ListQuery query) => node.ListFromPrimaryAsync(query);
 
-    public Task<RoleResult> StepDownAsync() => Node.StepDownAsync();
+    public Task<RoleResult> StepDownAsync() => node.StepDownAsync();
 
     public Task<WriteResult> PutLocalAsync(string key, byte[] value, string? contentType)
     {
         ArgumentNullException.ThrowIfNull(value);
         GatewayRequests.Check(key);
         requests.Check(value, contentType);
-        return Node.PutLocalAsync(key, value, contentType);
+        return node.PutLocalAsync(key, value, contentType);
     }
 
     public Task<WriteResult> DeleteLocalAsync(string key)
     {
         GatewayRequests.Check(key);
-        return Node.DeleteLocalAsync(key);
+        return node.DeleteLocalAsync(key);
     }
 
     public Task<ReadResult> GetLocalAsync(string key)
     {
         GatewayRequests.Check(key);
-        return Node.GetLocalAsync(key);
+        return node.GetLocalAsync(key);
     }
 
-    public Task<KeysResult> GetKeysAsync(string? after) => Node.GetKeysAsync(after);
+    public Task<KeysResult> GetKeysAsync(string? after) => node.GetKeysAsync(after);
 }

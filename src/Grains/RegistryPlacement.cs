@@ -7,7 +7,7 @@ namespace Diststore.Grains;
 [AttributeUsage(AttributeTargets.Class)]
 internal sealed class RegistryPlacementAttribute() : PlacementAttribute(new RegistryPlacement());
 
-/// <summary>A silo with a node.</summary>
+/// <summary>Placement by <see cref="RegistryPlacementDirector"/>.</summary>
 [GenerateSerializer, Immutable, Alias("diststore.registryplacement")]
 internal sealed class RegistryPlacement : PlacementStrategy;
 
@@ -15,23 +15,18 @@ internal sealed class RegistryPlacement : PlacementStrategy;
 /// Picks the silo that a moving registry has chosen. A new registry starts on the other master, because any other node
 /// may be cut off from the primary. Without one, it starts on a random node, if possible not on the primary.
 /// </summary>
-internal sealed class RegistryPlacementDirector(LocalNode node, ClusterMembers members) : IPlacementDirector
+internal sealed class RegistryPlacementDirector(Node node, ClusterMembers members) : IPlacementDirector
 {
     public Task<SiloAddress> OnAddActivation(PlacementStrategy strategy, PlacementTarget target, IPlacementContext context)
     {
         MemberSet current = members.Current;
-        SiloAddress[] silos = [.. context.GetCompatibleSilos(target).Where(current.HasNode)];
-        if (silos.Length == 0)
-        {
-            return Task.FromException<SiloAddress>(new NodeNotFoundException("There is no live node for the registry."));
-        }
-
+        SiloAddress[] silos = context.GetCompatibleSilos(target);
         if (IPlacementDirector.GetPlacementHint(target.RequestContextData, silos) is { } chosen)
         {
             return Task.FromResult(chosen);
         }
 
-        MasterView? view = node.OrNull?.KnownView;
+        MasterView? view = node.KnownView;
         if (view?.Other is { } master && current.FindSilo(master.Name) is { } other && silos.Contains(other))
         {
             return Task.FromResult(other);

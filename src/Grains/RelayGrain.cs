@@ -10,8 +10,7 @@ namespace Diststore.Grains;
 /// transport and not its own node, so no call passes two relays. The callers limit their calls. Has no state.
 /// </summary>
 [GrainType(TypeName), Reentrant, Immovable, NodePlacement, GrainDirectory(NoDirectory.Name)]
-internal sealed class RelayGrain(ITransport transport, CallerFilter callers)
-    : Grain, IRelayGrain, IIncomingGrainCallFilter
+internal sealed class RelayGrain(ITransport transport) : Grain, IRelayGrain
 {
     private const string TypeName = "diststore-relay";
 
@@ -27,8 +26,6 @@ internal sealed class RelayGrain(ITransport transport, CallerFilter callers)
 
     /// <summary>Returns the name of the relay in a key.</summary>
     public static string RelayOf(string key) => key.Split(Separator)[0];
-
-    public Task Invoke(IIncomingGrainCallContext context) => callers.Invoke(context);
 
     public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellation) =>
         Target.WriteOnPrimaryAsync(request, cancellation);

@@ -99,12 +99,12 @@ internal sealed class DuplicateNodeCheck(
             ? silent
             : new Problem(
                 $"The data in {settings.DataPath} belongs to {twin.Id.Name}, which runs at {current.EndpointOf(twin.Id.Name)}. Two nodes cannot use "
-                + $"copies of one data directory. Set {settings.Texts.PathSetting} to another directory.",
+                + "copies of one data directory. Set Diststore:Data:Path to another directory.",
                 IsCertain: !twin.IsLeaving);
     }
 
     private string NameTaken(SiloAddress namesake) =>
-        $"Another node named {node.Name} runs at {namesake.Endpoint}. Stop it, or set {settings.Texts.NameSetting} to another name.";
+        $"Another node named {node.Name} runs at {namesake.Endpoint}. Stop it, or set Diststore:Node:Name to another name.";
 
     private async Task<PingReply?> PingAsync(string key)
     {

@@ -25,13 +25,4 @@ internal sealed record HostedNodeSettings
 
     /// <summary>The multicast group of the nodes; <see langword="null"/> if they send to each other one by one.</summary>
     public IPEndPoint? Group { get; init; }
-
-    /// <summary>What error messages say about these settings.</summary>
-    public required OperatorTexts Texts { get; init; }
 }
-
-/// <summary>The parts of error messages that depend on how a node is configured.</summary>
-/// <param name="NameSetting">The setting of the node's name.</param>
-/// <param name="PathSetting">The setting of the data directory.</param>
-/// <param name="HowToJoin">Sentences about a node whose data belongs to another cluster.</param>
-internal sealed record OperatorTexts(string NameSetting, string PathSetting, string HowToJoin);

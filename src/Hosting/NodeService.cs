@@ -25,7 +25,13 @@ internal sealed partial class NodeService(
         {
             LogRefused(node.Name, problem);
             throw new JoinRefusedException(
-                $"{node.Name} cannot join the cluster '{settings.ClusterId}': {problem}. {settings.Texts.HowToJoin} The data is in {settings.DataPath}.");
+                $"{node.Name} cannot join the cluster '{settings.ClusterId}': {problem}. "
+                + "Either this node or the cluster may have the newer data, so first copy this node's directory "
+                + "and run 'diststore backup'. If the data of this node does not count, run "
+                + "'diststore restore --empty' here, and the node joins. If it counts and that of the cluster "
+                + $"does not, stop all nodes and gateways, and run 'diststore restore --source {node.Name}' here "
+                + "and 'diststore restore --empty' on every other machine. Both commands take the node's --config. "
+                + $"The data is in {settings.DataPath}.");
         }
 
         _watch = WatchAsync();

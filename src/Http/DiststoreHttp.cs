@@ -35,11 +35,8 @@ public static class DiststoreHttp
     /// <summary>Adds the services of the API: its options, Kestrel's limits and the metrics.</summary>
     /// <param name="services">The services of a host that serves nothing else.</param>
     /// <param name="configure">Configures the API.</param>
-    /// <param name="exports">
-    /// Whether to export telemetry if a receiver is configured. Not in a process with other hosts: their requests would be exported too.
-    /// </param>
     public static IServiceCollection AddDiststoreHttp(
-        this IServiceCollection services, Action<DiststoreHttpOptions>? configure = null, bool exports = true)
+        this IServiceCollection services, Action<DiststoreHttpOptions>? configure = null)
     {
         ArgumentNullException.ThrowIfNull(services);
         services.AddOptions<DiststoreHttpOptions>().Configure(options => configure?.Invoke(options));
@@ -68,7 +65,7 @@ public static class DiststoreHttp
         services.AddLogging(logging => logging
             // At any other level this category creates an unused activity and a log scope for each request.
             .AddFilter("Microsoft.AspNetCore.Hosting.Diagnostics", LogLevel.None));
-        services.AddTelemetry(static provider => Options(provider).Name, exports);
+        services.AddTelemetry(static provider => Options(provider).Name);
         return services;
     }
 

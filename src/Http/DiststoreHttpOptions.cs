@@ -78,11 +78,6 @@ public sealed class DiststoreHttpOptions
     /// </summary>
     public long MaxWatchedBytes { get; set; } = 64L << 20;
 
-    /// <summary>
-    /// Replaces an empty <see cref="AllowedHosts"/> for requests to the API's own port. Requests that another server passes on may name any host.
-    /// </summary>
-    internal IReadOnlyList<string> PortHosts { get; set; } = [];
-
     /// <summary>Whether requests need a token.</summary>
     internal bool HasTokens => Tokens.Count > 0 || TokensFile is not null;
 

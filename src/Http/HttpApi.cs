@@ -26,7 +26,6 @@ internal sealed partial class HttpApi(
     private readonly RouteTable _routes =
         new(diststore, nodes, cluster, activity, events, options, memory, connections, metrics, time, logger, stopping);
     private readonly HostCheck _hosts = new(options.AllowedHosts);
-    private readonly HostCheck _portHosts = new(options.AllowedHosts.Count > 0 ? options.AllowedHosts : options.PortHosts);
 
     /// <summary>Serves one request.</summary>
     public Task InvokeAsync(HttpContext context)
@@ -88,7 +87,7 @@ internal sealed partial class HttpApi(
         return Dispatch(context, connection: null, ref request);
     }
 
-    // Without a connection, the request is not counted. It comes from another server, or its host was checked before.
+    // Without a connection, the request is not counted.
     private Task Dispatch(HttpContext context, TrackedConnection? connection, ref CountedRequest request)
     {
         string raw = context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
@@ -102,7 +101,7 @@ internal sealed partial class HttpApi(
         target = target with { KeyStart = route.KeyStart };
         request = request with { Route = route };
         TokenPrincipal? principal = null;
-        ApiProblem? refusal = Refusal(context.Request, target, connection is null ? _hosts : _portHosts);
+        ApiProblem? refusal = Refusal(context.Request, target);
         if (ReferenceEquals(refusal, HostCheck.OtherOrigin))
         {
             if (context.Features.Get<OriginCheck>() is not { } origin)
@@ -207,7 +206,7 @@ internal sealed partial class HttpApi(
     }
 
     // Checks that do not depend on the route.
-    private static ApiProblem? Refusal(HttpRequest request, RequestTarget target, HostCheck hosts)
+    private ApiProblem? Refusal(HttpRequest request, RequestTarget target)
     {
         // Kestrel decodes only "chunked". Other codings would be stored as part of the value (RFC 9112, section 6.1).
         StringValues coding = request.Headers.TransferEncoding;
@@ -217,7 +216,7 @@ internal sealed partial class HttpApi(
                 ProblemType.NotImplemented,
                 "the only supported transfer coding is chunked",
                 Closes: true)
-            : hosts.FindProblem(request, target);
+            : _hosts.FindProblem(request, target);
     }
 
     private async Task CompleteAsync(HttpContext context, Task serving, TrackedConnection? connection, CountedRequest request)

@@ -47,7 +47,7 @@ public sealed class DiststoreTestNode : IAsyncDisposable
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.WebHost.UseKestrelCore();
         builder.ListenOn(IPAddress.Loopback, port: 0);
-        builder.Services.AddDiststoreHttp(static options => options.Name = Name, exports: false);
+        builder.Services.AddDiststoreHttp(static options => options.Name = Name);
         builder.Services.AddSingleton(time);
         builder.Services.AddSingleton<IClusterActivity>(static services => new SingleNodeActivity(Name, services.GetRequiredService<IRequestActivity>()));
         builder.Services.AddSingleton<IClusterEvents>(new NoEvents(Name));

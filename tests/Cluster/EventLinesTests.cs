@@ -92,7 +92,7 @@ public sealed class EventLinesTests : IDisposable
         new[]
         {
             typeof(MasterRegistry), typeof(Node), typeof(MembershipEvents), typeof(CallerFilter), typeof(ConnectionGuard), typeof(Storage.RocksStore),
-            typeof(Hosting.NodeStore), typeof(Silo.NodeSupervisor), typeof(Hosting.NodeService), typeof(Hosting.EmbeddedNode),
+            typeof(Hosting.NodeStore), typeof(Silo.NodeSupervisor), typeof(Hosting.NodeService),
         }.Select(static type => type.Name).Order());
 
     private static void AssertDraft(string text, string detail, OperatorAction action, string? token, TimeSpan duration)

@@ -125,7 +125,7 @@ public sealed class PlacementTests
         async () =>
         {
             MasterView view = await nodes.TwoMastersAsync();
-            SiloAddress? place = nodes.ActivationOf(GrainViewStorage.RegistryGrainId)?.Address.SiloAddress;
+            SiloAddress? place = nodes.ActivationOf(MasterRegistryGrain.Id)?.Address.SiloAddress;
             return nodes.Silos.Single(silo => view.RoleOf(silo.Name) == NodeRole.Copies).SiloAddress.Equals(place);
         });
 

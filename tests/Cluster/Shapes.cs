@@ -14,7 +14,7 @@ namespace Diststore.Cluster.Tests;
 /// </summary>
 internal static class Shapes
 {
-    private static readonly Assembly[] s_assemblies = [typeof(Entry).Assembly, typeof(INodeGrain).Assembly, typeof(ViewText).Assembly];
+    private static readonly Assembly[] s_assemblies = [typeof(Entry).Assembly, typeof(INodeGrain).Assembly, typeof(NodeGrain).Assembly];
 
     /// <summary>Returns the shapes of this build in order.</summary>
     public static IReadOnlyList<string> Current()

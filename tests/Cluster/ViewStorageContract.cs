@@ -1,9 +1,5 @@
-using Diststore.Grains;
 using Diststore.Voters;
-using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging.Abstractions;
-using Orleans;
-using Orleans.Storage;
 
 namespace Diststore.Cluster.Tests;
 
@@ -141,28 +137,5 @@ public sealed class VotersViewStorageTests : ViewStorageContract, IAsyncLifetime
         Guid stored = (await register.GetAsync()).View.Tag;
         await register.ChangeAsync(new DocumentChange(Guid.NewGuid(), DocumentKind.View, stored, []));
         return new RegisterViewStorage(register, TimeProvider.System);
-    }
-}
-
-/// <summary>The view in the grain storage of an application.</summary>
-public sealed class GrainViewStorageTests : ViewStorageContract, IAsyncLifetime
-{
-    private AppSilos? _silos;
-
-    public async Task InitializeAsync() => _silos = await AppSilos.StartAsync(1, static (_, _) => { });
-
-    public async Task DisposeAsync() => await _silos!.DisposeAsync();
-
-    internal override async Task<IViewStorage> CreateAsync()
-    {
-        var storage = _silos!.Silos[0].SiloHost.Services.GetRequiredKeyedService<IGrainStorage>(GrainViewStorage.StorageName);
-        var stored = new GrainState<ViewText>();
-        await storage.ReadStateAsync(GrainViewStorage.StateName, GrainViewStorage.RegistryGrainId, stored);
-        if (stored.RecordExists)
-        {
-            await storage.ClearStateAsync(GrainViewStorage.StateName, GrainViewStorage.RegistryGrainId, stored);
-        }
-
-        return new GrainViewStorage(storage);
     }
 }

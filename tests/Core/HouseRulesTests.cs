@@ -26,7 +26,7 @@ public sealed partial class HouseRulesTests
         ["Redis"] = ["Core", "Http"],
         ["Daemon"] = ["Http", "Redis"],
         ["Grains"] = ["Core", "Contracts"],
-        ["Hosting"] = ["Core", "Grains", "Http", "Redis", "Storage"],
+        ["Hosting"] = ["Core", "Grains", "Storage"],
         ["Gateway"] = ["Core", "Contracts", "Daemon", "Http"],
         ["Silo"] = ["Core", "Storage", "Contracts", "Daemon", "Http", "Grains", "Hosting"],
     };

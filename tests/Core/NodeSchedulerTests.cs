@@ -41,10 +41,23 @@ public sealed class NodeSchedulerTests
     }
 
     [Fact]
-    public async Task An_idle_node_runs_on_the_thread_of_its_caller_if_it_uses_callers()
+    public async Task An_idle_node_runs_on_the_thread_of_its_caller()
     {
-        Assert.True(await RunsOnCallerAsync(new NodeScheduler(), attempts: int.MaxValue));
-        Assert.False(await RunsOnCallerAsync(new NodeScheduler(usesCallers: false), attempts: 200));
+        var scheduler = new NodeScheduler();
+        bool isOnCaller = false;
+        await OnOwnThreadAsync(() =>
+        {
+            // polls: the pool must be idle for a moment
+            long began = Environment.TickCount64;
+            while (!isOnCaller && Environment.TickCount64 - began < Deadline.TotalMilliseconds)
+            {
+                Task<int> thread = NodeScheduler.RunAsync(
+                    scheduler, static () => Task.FromResult(Environment.CurrentManagedThreadId));
+                Assert.True(thread.Wait(Deadline));
+                isOnCaller = thread.Result == Environment.CurrentManagedThreadId;
+            }
+        });
+        Assert.True(isOnCaller);
     }
 
     [Fact]
@@ -114,23 +127,6 @@ public sealed class NodeSchedulerTests
             });
             Assert.False(isNested);
         }
-    }
-
-    private static async Task<bool> RunsOnCallerAsync(NodeScheduler scheduler, int attempts)
-    {
-        bool isOnCaller = false;
-        await OnOwnThreadAsync(() =>
-        {
-            // polls: the pool must be idle for a moment
-            long began = Environment.TickCount64;
-            for (int i = 0; !isOnCaller && i < attempts && Environment.TickCount64 - began < Deadline.TotalMilliseconds; i++)
-            {
-                Task<int> thread = NodeScheduler.RunAsync(scheduler, static () => Task.FromResult(Environment.CurrentManagedThreadId));
-                Assert.True(thread.Wait(Deadline));
-                isOnCaller = thread.Result == Environment.CurrentManagedThreadId;
-            }
-        });
-        return isOnCaller;
     }
 
     // A thread without a scheduler and without a synchronization context, as of a server. xunit's own has one.

@@ -10,7 +10,7 @@ public sealed class VoterTests
     [Fact]
     public async Task A_voter_that_cannot_write_its_state_does_not_vote_until_it_can()
     {
-        ChangeOutcome outcome = await NodeScheduler.RunAsync(new NodeScheduler(usesCallers: false), static async () =>
+        ChangeOutcome outcome = await NodeScheduler.RunAsync(new NodeScheduler(), static async () =>
         {
             var world = new World();
             var voter = new Voter(new VoterContext("a", ["a"], world, world, TimeProvider.System, new Random(1), NullLogger.Instance), state: null);
@@ -26,7 +26,7 @@ public sealed class VoterTests
     [Fact]
     public async Task A_first_view_that_was_decided_in_a_lost_register_is_not_stored_in_the_next_one()
     {
-        ChangeOutcome outcome = await NodeScheduler.RunAsync(new NodeScheduler(usesCallers: false), static async () =>
+        ChangeOutcome outcome = await NodeScheduler.RunAsync(new NodeScheduler(), static async () =>
             (await VoterOf(seed: 2).ChangeAsync(ChangeOf(await VoterOf(seed: 1).GetAsync()))).Outcome);
         Assert.NotEqual(ChangeOutcome.Done, outcome);
 
@@ -35,7 +35,7 @@ public sealed class VoterTests
     }
 
     [Fact]
-    public Task A_restored_voter_does_not_vote_by_a_majority_of_former_voters() => NodeScheduler.RunAsync(new NodeScheduler(usesCallers: false), async () =>
+    public Task A_restored_voter_does_not_vote_by_a_majority_of_former_voters() => NodeScheduler.RunAsync(new NodeScheduler(), async () =>
     {
         VoterId[] all = [.. "abcde".Select(static name => new VoterId($"{name}", Guid.NewGuid()))];
         var present = new VoterSet(3, all[..3], []);
@@ -51,7 +51,7 @@ public sealed class VoterTests
     });
 
     [Fact]
-    public Task A_restored_voter_does_not_become_the_only_one_under_its_former_id() => NodeScheduler.RunAsync(new NodeScheduler(usesCallers: false), async () =>
+    public Task A_restored_voter_does_not_become_the_only_one_under_its_former_id() => NodeScheduler.RunAsync(new NodeScheduler(), async () =>
     {
         VoterId a = new("a", Guid.NewGuid()), b = new("b", Guid.NewGuid());
         var voters = new VoterSet(1, [a], []);
@@ -71,7 +71,7 @@ public sealed class VoterTests
     [InlineData(2, true)] // a change that it has not accepted yet
     [InlineData(3, false)]
     public Task The_only_voter_knows_that_it_was_restored_if_the_voters_have_changed_without_it(int number, bool keepsId) =>
-        NodeScheduler.RunAsync(new NodeScheduler(usesCallers: false), async () =>
+        NodeScheduler.RunAsync(new NodeScheduler(), async () =>
         {
             VoterId a = new("a", Guid.NewGuid()), b = new("b", Guid.NewGuid());
             var world = new World();

@@ -44,7 +44,7 @@ internal sealed class TestServer(WebApplication app, Node node, TestLog log) : I
         builder.WebHost.UseKestrelCore();
         builder.Logging.AddProvider(log);
         builder.Services.AddSingleton(portTime ?? time);
-        builder.Services.AddDiststoreHttp(configure, exports: false);
+        builder.Services.AddDiststoreHttp(configure);
         foreach (bool readsCopies in (bool[])[false, true])
         {
             var port = new RedisPort(new IPEndPoint(IPAddress.Loopback, 0), readsCopies, certificates, requiresTls);

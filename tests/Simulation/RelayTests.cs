@@ -52,12 +52,15 @@ public sealed class RelayTests
         SimNode cut = ElectMasters();
         Assert.Equal([1], _cluster.Call(cut, static node => node.GetAsync("key")).Entry!.Value);
         Cut(cut, Primary);
-        Assert.True(cut.Node!.TryGet("key", out _, out _));
+        Assert.NotNull(FindCopy());
 
         Put(Primary, "key", 2);
         _cluster.RunFor(SimCluster.MaxStaleness);
 
-        Assert.False(cut.Node.TryGet("key", out _, out _));
+        Assert.Null(FindCopy());
+
+        ReadResult? FindCopy() =>
+            _cluster.Call(cut, static node => node.FindManyLocallyAsync(["key"], BatchLimits.MaxResponseBytes))[0];
     }
 
     [Fact]

@@ -17,14 +17,7 @@ public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
     private static bool _isLent;
 
     private readonly Queue<Task> _queue = new(); // guarded by itself
-    private readonly bool _usesCallers;
     private bool _isRunning; // guarded by _queue
-
-    /// <param name="usesCallers">
-    /// Whether <see cref="RunAsync"/> lends the threads of callers. An application may call a node while it holds a lock, so a node that
-    /// it can call directly must not use them.
-    /// </param>
-    public NodeScheduler(bool usesCallers = true) => _usesCallers = usesCallers;
 
     /// <inheritdoc/>
     public override int MaximumConcurrencyLevel => 1;
@@ -40,10 +33,10 @@ public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
         return before;
     }
 
-    /// <summary>Runs work of a node. The caller lends its thread if the scheduler uses callers, and must not hold a lock then.</summary>
+    /// <summary>Runs work of a node. The caller lends its thread, and must not hold a lock.</summary>
     public static Task<T> RunAsync<T>(TaskScheduler scheduler, Func<Task<T>> work)
     {
-        bool before = LendThread(scheduler is NodeScheduler { _usesCallers: true });
+        bool before = LendThread(scheduler is NodeScheduler);
         try
         {
             return Task.Factory.StartNew(work, CancellationToken.None, TaskCreationOptions.DenyChildAttach, scheduler).Unwrap();

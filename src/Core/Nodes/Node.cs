@@ -1,4 +1,3 @@
-using System.Diagnostics.CodeAnalysis;
 using System.Diagnostics.Metrics;
 using Microsoft.Extensions.Logging;
 
@@ -150,7 +149,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     /// <summary>The node's role. Any thread.</summary>
     public NodeRole Role => _partition.Role;
 
-    /// <summary>Whether the node is leaving or stopping. Gateways then call another one. Any thread.</summary>
+    /// <summary>Whether the node is stopping. Gateways then call another one. Any thread.</summary>
     public bool IsStopping => _roles.IsStopping;
 
     /// <summary>The reasons to doubt that the store is whole. Thread-safe.</summary>
@@ -196,20 +195,6 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         });
 
     /// <summary>
-    /// Prepares a stop: gives the node's roles to others. Until <see cref="StopAsync"/> it still serves the requests of its own process,
-    /// through them. If all nodes leave, the primary waits for the others and keeps its role: they still write through it.
-    /// </summary>
-    public Task LeaveAsync()
-    {
-        _roles.OnStopping();
-        return _context.OnSchedulerAsync(async () =>
-        {
-            await _roles.TryLeaveMastersAsync(isServing: true);
-            return true;
-        });
-    }
-
-    /// <summary>
     /// Stops the node gracefully: rejects new requests, hands over its roles, drains requests for a limited time, ends
     /// its loops. The outcome of a request that is still in progress then is unknown.
     /// </summary>
@@ -219,7 +204,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         ReportStopping();
         return _context.OnSchedulerAsync(async () =>
         {
-            await _roles.TryLeaveMastersAsync(isServing: false);
+            await _roles.TryLeaveMastersAsync();
             await _requests.DrainAsync(_writes.AnswerTimeout);
             _partition.Primary?.End();
             _context.Stop();
@@ -250,17 +235,6 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         return Hit(found, options) is { } hit
             ? new ValueTask<ReadResult>(hit)
             : new ValueTask<ReadResult>(ForwardReadAsync(key, options, ForwardingReason(found), cancellation));
-    }
-
-    /// <summary>
-    /// Reads a key as <see cref="GetAsync"/> does by default, but only from this node's memory. Returns <see langword="false"/> if it is
-    /// not there, or if the data is older than <see cref="NodeSettings.MaxStaleness"/>. Takes no lock. A hit allocates nothing.
-    /// </summary>
-    public bool TryGet(string key, [NotNullWhen(true)] out Entry? entry, out TimeSpan age)
-    {
-        LookupResult found = _localLookup.Find(key);
-        (entry, age) = found.Satisfies(default, _context.Settings.MaxStaleness) ? (found.Entry, found.Age) : (null, TimeSpan.Zero);
-        return entry is not null;
     }
 
     /// <inheritdoc/>

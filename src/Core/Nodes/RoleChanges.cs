@@ -8,7 +8,7 @@ internal sealed class RoleChanges(NodeContext context, Partition partition, Time
 
     private volatile bool _isStopping;
 
-    /// <summary>Whether the node is leaving or stopping. Thread-safe.</summary>
+    /// <summary>Whether the node is stopping. Thread-safe.</summary>
     public bool IsStopping => _isStopping;
 
     /// <summary>Whether the node has given up its role at an operator's request.</summary>
@@ -16,7 +16,7 @@ internal sealed class RoleChanges(NodeContext context, Partition partition, Time
 
     private string Name => context.Settings.Name;
 
-    /// <summary>Records that the node is leaving or stopping. Thread-safe.</summary>
+    /// <summary>Records that the node is stopping. Thread-safe.</summary>
     public void OnStopping() => _isStopping = true;
 
     /// <summary>Passes an operator's request to the registry.</summary>
@@ -65,12 +65,11 @@ internal sealed class RoleChanges(NodeContext context, Partition partition, Time
     }
 
     /// <summary>Tries for a limited time to give this node's role to another node.</summary>
-    /// <param name="isServing">Whether the node still serves the requests of its own process.</param>
-    public async Task TryLeaveMastersAsync(bool isServing)
+    public async Task TryLeaveMastersAsync()
     {
         try
         {
-            await LeaveMastersAsync(isServing).WaitAsync(HandOverTimeout, context.Time, context.Stopping);
+            await LeaveMastersAsync().WaitAsync(HandOverTimeout, context.Time, context.Stopping);
         }
         catch (Exception e) when (e is TimeoutException or StoreFailedException)
         {
@@ -84,14 +83,13 @@ internal sealed class RoleChanges(NodeContext context, Partition partition, Time
 
     // Repeats until this node has no role, or no other node remains that could take it. If all nodes stop at once, a
     // handover would only move the role to another stopping node. Silent nodes are asked again, but not for long.
-    // If this node still serves its process, so do the others: the primary then waits for those that are leaving.
-    private async Task LeaveMastersAsync(bool isServing)
+    private async Task LeaveMastersAsync()
     {
         long heard = context.Time.GetTimestamp();
         while (partition.Role != NodeRole.Copies)
         {
             PingReply?[] others = await context.PingOthersAsync();
-            if (others.Any(other => other is not null && (isServing || other.CanTakeRole)))
+            if (others.Any(static other => other is { CanTakeRole: true }))
             {
                 heard = context.Time.GetTimestamp();
             }

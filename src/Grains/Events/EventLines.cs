@@ -23,7 +23,7 @@ internal static class EventLines
     public static readonly FrozenSet<string> Categories = new[]
     {
         nameof(MasterRegistry), nameof(Node), nameof(MembershipEvents), nameof(CallerFilter), "ConnectionGuard", "RocksStore", "NodeStore",
-        "NodeSupervisor", "NodeService", "EmbeddedNode",
+        "NodeSupervisor", "NodeService",
     }.ToFrozenSet(StringComparer.Ordinal);
 
     /// <summary>Returns the event of a log line, or <see langword="null"/>.</summary>

@@ -5,7 +5,7 @@ namespace Diststore.Grains;
 
 /// <summary>Logs which nodes join the cluster, leave it or are lost. Every node observes that itself.</summary>
 internal sealed partial class MembershipEvents(
-    IClusterMembershipService membership, ILocalSiloDetails local, ClusterMembers members, ILogger<MembershipEvents> logger)
+    IClusterMembershipService membership, ILocalSiloDetails local, ILogger<MembershipEvents> logger)
     : BackgroundService
 {
     /// <summary>The event id for a node that joined.</summary>
@@ -27,7 +27,7 @@ internal sealed partial class MembershipEvents(
         {
             foreach (ClusterMember member in snapshot.Members.Values)
             {
-                await OnStatusAsync(member, known.GetValueOrDefault(member.SiloAddress), stoppingToken);
+                OnStatus(member, known.GetValueOrDefault(member.SiloAddress));
             }
 
             known = snapshot.Members.Values.ToDictionary(static member => member.SiloAddress, static member => member.Status);
@@ -35,24 +35,19 @@ internal sealed partial class MembershipEvents(
     }
 
     // Only an orderly stop begins with ShuttingDown.
-    private async Task OnStatusAsync(ClusterMember member, SiloStatus before, CancellationToken stopping)
+    private void OnStatus(ClusterMember member, SiloStatus before)
     {
-        if (before == member.Status || await members.FindNameAsync(member.SiloAddress, stopping) is not { } name)
-        {
-            return;
-        }
-
         string silo = member.SiloAddress.ToParsableString();
         switch (before, member.Status)
         {
             case (not SiloStatus.Active, SiloStatus.Active):
-                LogJoined(name, silo);
+                LogJoined(member.Name, silo);
                 break;
             case (SiloStatus.Active, SiloStatus.ShuttingDown):
-                LogLeft(name, silo);
+                LogLeft(member.Name, silo);
                 break;
             case (SiloStatus.Active or SiloStatus.Stopping, SiloStatus.Dead):
-                LogLost(name, silo);
+                LogLost(member.Name, silo);
                 break;
             default:
                 break;

@@ -14,17 +14,20 @@ public static class DiststoreGrainsExtensions
     /// <summary>How often a live silo updates its row in the membership table.</summary>
     public static readonly TimeSpan AliveReportPeriod = TimeSpan.FromSeconds(5);
 
-    /// <summary>For the parts of a message other than the value, in bytes: key, view and headers.</summary>
-    public const int MessageOverheadBytes = 1 << 20;
+    // For the parts of a message other than the value: key, view and headers.
+    private const int MessageOverheadBytes = 1 << 20;
 
     /// <summary>
-    /// Makes the silo a node, and adapts Orleans to it: its timeouts, its background work, and what gateways may call. So the silo
-    /// must have no other grains. It must register an <see cref="IStore"/>, an <see cref="IDatagrams"/> and an <see cref="IViewStorage"/>.
+    /// Makes the silo a node, and adapts Orleans to it: its timeouts, its background work, and what gateways may call. The silo
+    /// must register an <see cref="IStore"/>, an <see cref="IDatagrams"/>, an <see cref="IViewStorage"/> and an
+    /// <see cref="IRequestActivity"/>.
     /// The silo's name must be the node's name. An <see cref="EventLog"/> that is registered before is used.
     /// </summary>
     public static ISiloBuilder AddDiststoreGrains(this ISiloBuilder builder, NodeSettings settings, int maxValueBytes)
     {
         IServiceCollection services = builder.Services;
+        services.TryAddSingleton(TimeProvider.System);
+        services.AddSingleton(settings);
         services.AddSingleton(provider => new Node(
             settings,
             provider.GetRequiredService<IStore>(),
@@ -34,18 +37,21 @@ public static class DiststoreGrainsExtensions
             new Random(),
             provider.GetRequiredService<ILogger<Node>>(),
             provider.GetService<IMeterFactory>()));
-        services.AddSingleton(provider =>
-        {
-            var node = new Lazy<Node>(provider.GetRequiredService<Node>);
-            return new LocalNode(settings, () => node.Value);
-        });
         services.AddSingleton(provider => new ClusterMembers(
             provider.GetRequiredService<IClusterMembershipService>(), provider.GetRequiredService<ILocalSiloDetails>(), settings.Name));
         services.AddSingleton<ITransport, GrainTransport>();
-        builder.AddNodeGrains(_ => maxValueBytes);
+        services.AddSingleton(new GatewayRequests(maxValueBytes));
+        services.AddSingleton<ClusterMonitor>();
+        services.AddSingleton<IClusterActivity>(static provider =>
+            new SharedActivity(provider.GetRequiredService<ClusterMonitor>(), provider.GetRequiredService<TimeProvider>()));
+        services.AddEvents(settings.Name);
+
+        builder.AddPlacementDirector<NodePlacement, NodePlacementDirector>();
+        builder.AddPlacementDirector<RegistryPlacement, RegistryPlacementDirector>();
+        builder.AddGrainDirectory(NoDirectory.Name, static (_, _) => new NoDirectory());
 
         services.AddOrleansIdleTuning();
-        builder.AddIncomingGrainCallFilter<CallerFilter.ForOtherGrains>();
+        builder.AddIncomingGrainCallFilter<CallerFilter>();
         builder.Configure<SiloMessagingOptions>(options =>
         {
             options.ResponseTimeout = TimeSpan.Parse(CallTimeouts.Limit, CultureInfo.InvariantCulture);
@@ -55,30 +61,9 @@ public static class DiststoreGrainsExtensions
         return builder.ConfigureFailureDetection().ConfigureMembershipTable();
     }
 
-    /// <summary>
-    /// Adds the grains and what they need, and changes nothing else in the silo. It must register a <see cref="LocalNode"/>, its
-    /// <see cref="ClusterMembers"/>, an <see cref="ITransport"/> and an <see cref="IViewStorage"/>.
-    /// </summary>
-    /// <param name="builder">The silo.</param>
-    /// <param name="maxValueBytes">Returns the size of the largest value that clients may write, in bytes.</param>
-    public static ISiloBuilder AddNodeGrains(this ISiloBuilder builder, Func<IServiceProvider, int> maxValueBytes)
+    private static void AddEvents(this IServiceCollection services, string node)
     {
-        IServiceCollection services = builder.Services;
-        services.TryAddSingleton(TimeProvider.System);
-        services.AddSingleton(provider => new GatewayRequests(maxValueBytes(provider)));
-        services.AddSingleton<CallerFilter>();
-        services.AddSingleton<ClusterMonitor>();
-        services.AddSingleton<IClusterActivity>(static provider =>
-            new SharedActivity(provider.GetRequiredService<ClusterMonitor>(), provider.GetRequiredService<TimeProvider>()));
-        services.AddEvents();
-        builder.AddPlacementDirector<NodePlacement, NodePlacementDirector>();
-        builder.AddPlacementDirector<RegistryPlacement, RegistryPlacementDirector>();
-        return builder.AddGrainDirectory(NoDirectory.Name, static (_, _) => new NoDirectory());
-    }
-
-    private static void AddEvents(this IServiceCollection services)
-    {
-        services.TryAddSingleton(provider => new EventLog(provider.GetRequiredService<LocalNode>().Name, provider.GetRequiredService<TimeProvider>()));
+        services.TryAddSingleton(provider => new EventLog(node, provider.GetRequiredService<TimeProvider>()));
         services.AddSingleton<ILoggerProvider>(static provider =>
             new EventLoggerProvider(new Lazy<EventLog>(provider.GetRequiredService<EventLog>)));
         services.AddLogging(static logging => logging.AddEventFilter());
@@ -92,7 +77,7 @@ public static class DiststoreGrainsExtensions
     /// Detects a killed silo in about 0.4 s and a paused one in about 1 s. Removing a silo needs two votes, so that one
     /// bad link cannot remove a healthy silo. With two silos, one vote is enough.
     /// </summary>
-    internal static ISiloBuilder ConfigureFailureDetection(this ISiloBuilder builder) =>
+    private static ISiloBuilder ConfigureFailureDetection(this ISiloBuilder builder) =>
         builder.Configure<ClusterMembershipOptions>(static options =>
         {
             options.ProbeTimeout = TimeSpan.FromMilliseconds(500);

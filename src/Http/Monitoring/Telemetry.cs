@@ -28,12 +28,11 @@ public static class Telemetry
     /// <summary>Adds the metrics and the exporters.</summary>
     /// <param name="services">The services of the host.</param>
     /// <param name="process">Returns the name of the node or gateway.</param>
-    /// <param name="exports">Whether to add the exporters if a receiver is configured.</param>
-    internal static void AddTelemetry(this IServiceCollection services, Func<IServiceProvider, string> process, bool exports)
+    internal static void AddTelemetry(this IServiceCollection services, Func<IServiceProvider, string> process)
     {
         OpenTelemetryBuilder telemetry = services.AddOpenTelemetry()
             .WithMetrics(static metrics => metrics.AddMeter("Diststore.*", "System.Runtime").AddPrometheusExporter());
-        if (!exports || !IsExported)
+        if (!IsExported)
         {
             telemetry.ConfigureResource(static resource => resource.AddService("diststore", autoGenerateServiceInstanceId: false));
             return;

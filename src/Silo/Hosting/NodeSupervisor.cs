@@ -11,6 +11,9 @@ namespace Diststore.Silo;
 /// </summary>
 internal sealed partial class NodeSupervisor : IAsyncDisposable
 {
+    private static readonly TimeSpan s_minPause = TimeSpan.FromMilliseconds(500); // before a restart
+    private static readonly TimeSpan s_maxPause = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan s_steadyUptime = TimeSpan.FromMinutes(1); // then the pause is short again
     private static readonly TimeSpan s_slowStart = TimeSpan.FromSeconds(10); // then logs that the node has not joined yet
     private static readonly TimeSpan s_endTimeout = TimeSpan.FromSeconds(15);
     private static readonly TimeSpan s_stopTimeout = NodeHostFactory.ShutdownTimeout + TimeSpan.FromSeconds(2); // after the host's own
@@ -24,7 +27,8 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     private readonly NodeStore _store; // owned; survives restarts of the host
     private readonly EventLog _events; // survives them too
     private readonly OutageServer _outage;
-    private readonly NodeRestarts _restarts;
+    private readonly RetryLog _failures = new();
+    private volatile string _notRunningReason;
     private SiloFault _fault = new();
     private bool _hasJoined;
     private WebApplication? _app;
@@ -36,12 +40,12 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     {
         (_settings, _store, _events, _clustering, _configuration) = (settings, store, events, clustering, configuration);
         (_output, _logger, _time) = (output, logger, time);
-        _restarts = new NodeRestarts(settings.NodeName, time, logger);
-        _outage = new OutageServer(settings, configuration, output, logger, () => _restarts.NotRunningReason);
+        _notRunningReason = $"{settings.NodeName} is starting";
+        _outage = new OutageServer(settings, configuration, output, logger, () => _notRunningReason);
     }
 
     /// <summary>The reason why the node is not ready, or <see langword="null"/>. Thread-safe.</summary>
-    public string? NotReadyBecause => _node is { } node ? node.NotReadyBecause : _restarts.NotRunningReason;
+    public string? NotReadyBecause => _node is { } node ? node.NotReadyBecause : _notRunningReason;
 
     /// <summary>The reason why the node refuses writes, or <see langword="null"/>. Thread-safe.</summary>
     public string? NotWritableBecause => _node?.Availability.Reason;
@@ -89,14 +93,33 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
 
     /// <summary>Restarts the node whenever it fails, until <paramref name="stop"/>.</summary>
     /// <exception cref="JoinRefusedException">The node may not join the cluster again.</exception>
-    public Task WatchAsync(CancellationToken stop) => _restarts.RunAsync(
-        failure => RunOnceAsync(failure, stop),
-        async () =>
+    public async Task WatchAsync(CancellationToken stop)
+    {
+        TimeSpan pause = TimeSpan.Zero;
+        Exception? failure = null;
+        while (!stop.IsCancellationRequested)
         {
+            long startedAt = _time.GetTimestamp();
+            failure = await RunOnceAsync(failure, stop);
+            if (failure is null || stop.IsCancellationRequested)
+            {
+                return;
+            }
+
+            pause = NextPause(pause, _time.GetElapsedTime(startedAt));
+            _notRunningReason = $"{_settings.NodeName} is down and tries to start again at least every "
+                + $"{s_maxPause.TotalSeconds} s: {failure.Message}";
+            if (_failures.OnFailure(failure.Message))
+            {
+                LogFailed(_settings.NodeName, failure.Message);
+                LogStartingAgain(_settings.NodeName, pause.TotalSeconds, s_maxPause.TotalSeconds);
+            }
+
             await EndHostAsync(orderly: false);
             await _outage.StartAsync();
-        },
-        stop);
+            await Task.Delay(pause, _time, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
 
     /// <summary>Stops the node in an orderly way: HTTP first, then the node, then its silo.</summary>
     public Task StopAsync() => EndHostAsync(orderly: true);
@@ -118,7 +141,10 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
                 _fault = new SiloFault();
                 await _store.ReopenAsync(lastFailure);
                 await StartHostAsync(stop);
-                _restarts.OnStarted();
+                if (_failures.OnSuccess())
+                {
+                    LogStarted(_settings.NodeName);
+                }
             }
 
             return await _fault.Reason.WaitAsync(stop);
@@ -138,14 +164,14 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
 
         Task joining = _clustering.JoinAsync(
-            _store.Current!.Id, reason => _restarts.NotRunningReason = $"{_settings.NodeName} is waiting for the voters: {reason}", stop);
-        if (await Task.WhenAny(joining, Task.Delay(NodeRestarts.MinPause, _time, stop)) != joining)
+            _store.Current!.Id, reason => _notRunningReason = $"{_settings.NodeName} is waiting for the voters: {reason}", stop);
+        if (await Task.WhenAny(joining, Task.Delay(s_minPause, _time, stop)) != joining)
         {
             await _outage.StartAsync();
         }
 
         await joining;
-        _restarts.NotRunningReason = $"{_settings.NodeName} is starting";
+        _notRunningReason = $"{_settings.NodeName} is starting";
         _hasJoined = true;
     }
 
@@ -189,7 +215,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
 
         _node = null;
-        await _restarts.EndAsync(async () =>
+        await RunEndStepAsync(async () =>
         {
             try
             {
@@ -201,10 +227,46 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
                 // Expected with a cancelled token.
             }
         });
-        await _restarts.EndAsync(() => app.DisposeAsync().AsTask().WaitAsync(s_endTimeout, _time));
+        await RunEndStepAsync(() => app.DisposeAsync().AsTask().WaitAsync(s_endTimeout, _time));
+    }
+
+    // Only logs an error, so that it does not hide why the node ended.
+    private async Task RunEndStepAsync(Func<Task> step)
+    {
+        try
+        {
+            await step();
+        }
+        catch (Exception exception)
+        {
+            LogDidNotStop(_settings.NodeName, Innermost(exception));
+        }
+    }
+
+    private static TimeSpan NextPause(TimeSpan last, TimeSpan uptime)
+    {
+        if (last == TimeSpan.Zero || uptime > s_steadyUptime)
+        {
+            return s_minPause;
+        }
+
+        return last * 2 < s_maxPause ? last * 2 : s_maxPause;
     }
 
     private static string Innermost(Exception exception) => exception.GetBaseException().Message.Split('\n')[0].Trim();
+
+    [LoggerMessage(EventId = 3001, Level = LogLevel.Warning, Message = "{Node} cannot go on: {Reason}")]
+    private partial void LogFailed(string node, string reason);
+
+    [LoggerMessage(EventId = 3002, Level = LogLevel.Information,
+        Message = "{Node} starts again in {Seconds} s. It tries until it succeeds, at least every {MaxSeconds} s")]
+    private partial void LogStartingAgain(string node, double seconds, double maxSeconds);
+
+    [LoggerMessage(EventId = 3003, Level = LogLevel.Information, Message = "{Node} has started again")]
+    private partial void LogStarted(string node);
+
+    [LoggerMessage(EventId = 3004, Level = LogLevel.Warning, Message = "{Node} did not stop in an orderly way: {Reason}")]
+    private partial void LogDidNotStop(string node, string reason);
 
     [LoggerMessage(EventId = 3005, Level = LogLevel.Warning, Message = "{Node} has not joined the cluster yet and keeps trying.")]
     private partial void LogStillStarting(string node);

@@ -152,13 +152,6 @@ internal sealed record SiloSettings : CommonSettings
         DataCacheBytes = DataCacheBytes,
         Endpoint = new IPEndPoint(Address, SiloPort),
         Group = MulticastEnabled ? new IPEndPoint(MulticastGroup, MulticastPort) : null,
-        Texts = new OperatorTexts(
-            "Diststore:Node:Name",
-            "Diststore:Data:Path",
-            "Either this node or the cluster may have the newer data, so first copy this node's directory and run 'diststore backup'. "
-            + "If the data of this node does not count, run 'diststore restore --empty' here, and the node joins. If it counts and that of the cluster "
-            + $"does not, stop all nodes and gateways, and run 'diststore restore --source {NodeName}' here and "
-            + "'diststore restore --empty' on every other machine. Both commands take the node's --config."),
     };
 
     /// <summary>Returns these settings, or those of <paramref name="count"/> nodes with consecutive ports.</summary>
