@@ -11,9 +11,6 @@ public interface IDatagrams
 
     /// <summary>Sends to one node.</summary>
     void Send(string node, ReadOnlySpan<byte> datagram);
-
-    /// <summary>Sets the sampler of who-has queries. Queries that it excludes need not reach the node.</summary>
-    void Filter(QuerySampler sampler);
 }
 
 /// <summary>Implements <see cref="ITransport"/> with grain calls and the datagrams of the silo.</summary>
@@ -55,7 +52,4 @@ public sealed class GrainTransport : ITransport
 
     /// <inheritdoc/>
     public void Send(string node, ReadOnlySpan<byte> datagram) => _datagrams.Send(node, datagram);
-
-    /// <inheritdoc/>
-    public void Filter(QuerySampler sampler) => _datagrams.Filter(sampler);
 }

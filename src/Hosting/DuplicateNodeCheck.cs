@@ -1,6 +1,5 @@
 using Diststore.Contracts;
 using Diststore.Grains;
-using Microsoft.Extensions.DependencyInjection;
 
 namespace Diststore.Hosting;
 
@@ -13,7 +12,7 @@ internal sealed class JoinRefusedException(string message) : Exception(message);
 /// </summary>
 internal sealed class DuplicateNodeCheck(
     IGrainFactory grains, ClusterMembers members, ILocalSiloDetails local, Node node, HostedNodeSettings settings,
-    [FromKeyedServices(TimeProviderNames.Membership)] TimeProvider time)
+    TimeProvider time)
 {
     /// <summary>The limit for waiting until a former incarnation of this node has ended or is declared dead.</summary>
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(30);

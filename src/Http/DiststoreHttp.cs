@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using System.Net;
 using Microsoft.AspNetCore.Builder;
@@ -135,7 +134,6 @@ public static class DiststoreHttp
             services.GetRequiredService<FileWatcher>().Add(tokens);
         }
 
-        RefusedRequests.Explain(services.GetRequiredService<DiagnosticListener>());
         var api = new HttpApi(
             diststore,
             nodes,

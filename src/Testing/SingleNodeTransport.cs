@@ -34,10 +34,6 @@ internal class SingleNodeTransport : ITransport, IViewStorage
     {
     }
 
-    public void Filter(QuerySampler sampler)
-    {
-    }
-
     public Task<StoredView> ReadAsync() => Task.FromResult(_stored);
 
     public Task<bool> TryReplaceAsync(StoredView read, MasterView next, CommittedLog? committed) =>

@@ -34,10 +34,5 @@ internal sealed class DatagramBus
                 target.ReceiveDatagram(name, datagram);
             }
         }
-
-        public void Filter(QuerySampler sampler)
-        {
-            // Each node samples queries by itself.
-        }
     }
 }

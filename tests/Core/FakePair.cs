@@ -64,10 +64,6 @@ internal sealed class FakePair : ITransport
     {
     }
 
-    public void Filter(QuerySampler sampler)
-    {
-    }
-
     private static Task<T> Answer<TRequest, T>(object?[]? args, Func<TRequest, T>? answer, List<TRequest>? asked = null)
     {
         asked?.Add((TRequest)args![0]!);

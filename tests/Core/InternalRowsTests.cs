@@ -126,7 +126,5 @@ public sealed class InternalRowsTests : IAsyncLifetime
         public void Multicast(ReadOnlySpan<byte> datagram) => Datagrams.Add(datagram.ToArray());
 
         public void Send(string node, ReadOnlySpan<byte> datagram) => throw new NotSupportedException();
-
-        public void Filter(QuerySampler sampler) => throw new NotSupportedException();
     }
 }

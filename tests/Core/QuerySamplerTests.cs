@@ -37,7 +37,6 @@ public sealed class QuerySamplerTests
             Assert.True(Of("a", 1000).Accepts(query with { AsksEveryNode = true }));
             Assert.True(Of("a", 1000, holdsLocalOnly: true).Accepts(local));
             Assert.Equal(Of("a", 1000).Accepts(query), Of("a", 1000, holdsLocalOnly: true).Accepts(query));
-            Assert.True(Of("a", 1000).Accepts(new Datagram(DatagramType.Invalidation, query.Sender, query.RequestId)));
         }
     }
 

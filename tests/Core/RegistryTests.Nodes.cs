@@ -124,8 +124,6 @@ public sealed partial class RegistryTests
 
         public void Multicast(ReadOnlySpan<byte> datagram) => throw new NotSupportedException();
 
-        public void Filter(QuerySampler sampler) => throw new NotSupportedException();
-
         public void Send(string node, ReadOnlySpan<byte> datagram) => throw new NotSupportedException();
 
         public CommittedLog? Committed { get; set; }

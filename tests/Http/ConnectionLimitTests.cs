@@ -186,31 +186,6 @@ public sealed class ConnectionLimitTests
         await served.WaitAsync(Deadline);
     }
 
-    [Fact]
-    public async Task The_memory_of_thousands_of_closed_connections_is_collected()
-    {
-        int collections = 0;
-        using var limit = new ConnectionLimit(HeapTrimmer.MinClosed, _time, NullLogger.Instance, () => collections++);
-        Connection[] crowd = [.. Enumerable.Range(0, HeapTrimmer.MinClosed).Select(static _ => new Connection())];
-        Task[] served = [.. crowd.Select(one => limit.ServeAsync(one, _ => one.Flush.Task))];
-        await CloseAsync(1..);
-        Assert.Equal(0, collections);
-        await CloseAsync(..1);
-        Assert.Equal(HeapTrimmer.Collections, collections);
-
-        async Task CloseAsync(Range range)
-        {
-            foreach (Connection one in crowd[range])
-            {
-                one.Abort(new ConnectionAbortedException());
-                one.Flush.SetResult(default);
-            }
-
-            await Task.WhenAll(served[range]).WaitAsync(Deadline);
-            _time.AdvanceSeconds(3600);
-        }
-    }
-
     private static async Task<bool> TryEnterAsync(ConnectionLimit limit)
     {
         bool isServed = false;

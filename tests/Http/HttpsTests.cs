@@ -46,10 +46,6 @@ public sealed class HttpsTests : IDisposable
             Assert.Equal(HttpStatusCode.Created, written.StatusCode);
             Assert.Equal(value, await client.GetByteArrayAsync($"/v1/kv/{size}"));
         }
-
-        // Kestrel itself rejects this one, so its response is written past the API.
-        using HttpResponseMessage rejected = await client.GetAsync("/v1/kv/a%00b");
-        Assert.Contains("problem:bad-request", await rejected.Content.ReadAsStringAsync(), StringComparison.Ordinal);
     }
 
     [Fact]

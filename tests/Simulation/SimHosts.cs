@@ -62,7 +62,6 @@ internal sealed class SimNode(
             StoreGeneration++;
         }
 
-        Sampler = null;
         _store = new SimStore(_disk, Pump, _clock) { HistoryStarted = timeline.OnHistoryStarted, Kept = _kept };
         var node = new Node(
             settings with { Name = Name },

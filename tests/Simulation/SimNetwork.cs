@@ -115,10 +115,7 @@ internal sealed class SimNetwork(Pump pump)
             Deliver(from, to, () =>
             {
                 SimHost target = _hosts[to];
-                if (target.Accepts(datagram))
-                {
-                    target.Scheduler.Post(() => (target.Service as Node)?.ReceiveDatagram(from, datagram));
-                }
+                target.Scheduler.Post(() => (target.Service as Node)?.ReceiveDatagram(from, datagram));
             });
         }
     }
@@ -156,10 +153,4 @@ internal abstract class SimHost(Pump pump, string name, int number)
 
     /// <summary>The object that handles calls, or null while the process is down.</summary>
     public object? Service { get; protected set; }
-
-    /// <summary>The filter for incoming who-has queries, or null.</summary>
-    public QuerySampler? Sampler { get; set; }
-
-    public bool Accepts(byte[] datagram) =>
-        Sampler is not { } sampler || !DatagramCodec.TryRead(datagram, [], out Datagram read) || sampler.Accepts(read);
 }

@@ -25,8 +25,6 @@ internal sealed class SimTransport(SimNetwork network, SimHost self, IReadOnlyLi
     }
 
     public void Send(string node, ReadOnlySpan<byte> datagram) => network.Send(self.Name, node, datagram.ToArray());
-
-    public void Filter(QuerySampler sampler) => self.Sampler = sampler;
 }
 
 internal sealed class SimRegistryProxy(SimNetwork network, SimHost self, string registry) : IRegistry

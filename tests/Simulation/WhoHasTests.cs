@@ -59,12 +59,14 @@ public sealed class WhoHasTests
     [Fact]
     public void Masters_and_holders_of_local_only_entries_accept_every_query()
     {
-        Assert.All(_cluster.Nodes, node => Assert.Equal(View.InSyncSet.Contains(node.Node!.Id), node.Sampler!.Value.MaxHash == uint.MaxValue));
-        Assert.All(_cluster.Nodes, static node => Assert.False(node.Sampler!.Value.HoldsLocalOnly));
+        Assert.All(View.InSyncSet, master => AssertRespondsToEveryQuery(master.Name));
 
-        WriteResult local = _cluster.Call(_reader, node => new ValueTask<WriteResult>(((IPeer)node).PutLocalAsync("local", [1], null)));
+        SimNode holder = _holders[0];
+        WriteResult local = _cluster.Call(
+            holder, node => new ValueTask<WriteResult>(((IPeer)node).PutLocalAsync("local", [1], null)));
         Assert.Equal(WriteOutcome.Created, local.Outcome);
-        Assert.True(_reader.Sampler!.Value.HoldsLocalOnly);
+        _cluster.RunFor(TimeSpan.FromSeconds(5));
+        AssertRespondsToEveryQuery(holder.Name, new ReadOptions { Scope = ReadScope.IncludingLocalOnly });
 
         // Another node replaces the lost master and must then respond to every query.
         MasterId lost = View.Primary;
@@ -72,12 +74,33 @@ public sealed class WhoHasTests
         _cluster.RunFor(TimeSpan.FromSeconds(30));
         Assert.Equal(2, View.InSyncSet.Count());
         Assert.DoesNotContain(lost, View.InSyncSet);
-        Assert.All(
-            _cluster.Nodes.Where(static node => node.IsUp),
-            node => Assert.Equal(View.InSyncSet.Contains(node.Node!.Id), node.Sampler!.Value.MaxHash == uint.MaxValue));
+        Assert.All(View.InSyncSet, master => AssertRespondsToEveryQuery(master.Name));
     }
 
     private static string Key(int key) => $"key-{key}";
+
+    private void AssertRespondsToEveryQuery(string name, ReadOptions options = default)
+    {
+        SimNode reader = _cluster.Nodes.Last(node => node.IsUp && View.RoleOf(node.Node!.Id) == NodeRole.Copies);
+        var answered = new HashSet<ulong>();
+        OnSent(reader, datagram =>
+        {
+            bool isResponse = datagram.Type is DatagramType.None or DatagramType.NoneLocal;
+            if (isResponse && datagram.Sender == DatagramCodec.SenderOf(name))
+            {
+                answered.Add(datagram.RequestId);
+            }
+        });
+
+        for (int key = 0; key < Keys; key++)
+        {
+            ReadResult read = _cluster.Call(reader, node => node.GetAsync($"missing-{key}", options));
+            Assert.Equal(ReadOutcome.NotFound, read.Outcome);
+        }
+
+        _cluster.RunFor(TimeSpan.FromSeconds(1));
+        Assert.True(answered.Count >= Keys, $"{name} responded to {answered.Count} of {Keys} queries");
+    }
 
     private void CacheAllKeys(SimNode[] holders) => Array.ForEach(
         holders, holder => Assert.All(Enumerable.Range(0, Keys), key => Assert.Equal(ReadOutcome.Found, Get(holder, key))));

@@ -43,16 +43,12 @@ internal sealed class InvalidationPoller
         }
     }
 
-    /// <summary>Runs before each periodic poll, for state that depends on members or local-only entries.</summary>
-    public Action? OnRound { get; set; }
-
     /// <summary>Polls until the node stops.</summary>
     public async Task RunAsync()
     {
         while (true)
         {
             _context.RecordMembers();
-            OnRound?.Invoke();
             await RefreshAsync();
             await _context.DelayToNextPeriod(Period);
         }

@@ -32,12 +32,12 @@ internal static class DatagramCodec
     public const int MaxChanges = byte.MaxValue;
 
     internal const byte Format = 1;
-    internal const int SenderAt = 6;
-    internal const int RequestAt = 14;
-    internal const int HeaderBytes = 22;
-    internal const byte LocalOnlyFlag = 1;
-    internal const byte EveryNodeFlag = 2;
 
+    private const int SenderAt = 6;
+    private const int RequestAt = 14;
+    private const int HeaderBytes = 22;
+    private const byte LocalOnlyFlag = 1;
+    private const byte EveryNodeFlag = 2;
     private const int TypeAt = 5;
     private const int MacBytes = 16;
     private const int PositionBytes = 16;

@@ -4,24 +4,6 @@ namespace Diststore.Core.Discovery;
 internal sealed class WhoHasResponder(DatagramChannel channel, Partition partition, LocalLookup localLookup, NodeContext context)
 {
     private readonly ulong _self = DatagramCodec.SenderOf(context.Settings.Name);
-    private QuerySampler? _current; // the transport's filter; node scheduler only
-
-    private QuerySampler Sampler =>
-        QuerySampler.Of(_self, context.Transport.Members.Count, partition.ReadSource.IsFromStore, context.Store.State.LocalEntries > 0);
-
-    /// <summary>
-    /// Updates the transport's filter if it has changed. Until then this node may miss queries, which costs only time:
-    /// no read relies on a response. Node scheduler only.
-    /// </summary>
-    public void UpdateFilter()
-    {
-        QuerySampler sampler = Sampler;
-        if (sampler != _current)
-        {
-            _current = sampler;
-            context.Transport.Filter(sampler);
-        }
-    }
 
     /// <summary>
     /// Responds to a query if this node can serve the key. Only a sample of many holders responds, unless the query
@@ -29,7 +11,11 @@ internal sealed class WhoHasResponder(DatagramChannel channel, Partition partiti
     /// </summary>
     public async ValueTask HandleAsync(string sender, Datagram query)
     {
-        QuerySampler sampler = Sampler;
+        QuerySampler sampler = QuerySampler.Of(
+            _self,
+            context.Transport.Members.Count,
+            isMaster: partition.ReadSource.IsFromStore,
+            holdsLocalOnly: context.Store.State.LocalEntries > 0);
         if (!sampler.Accepts(query))
         {
             return;

@@ -24,7 +24,6 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     private readonly InvalidationPoller _poller;
     private readonly LocalOnlyEntries _locals;
     private readonly ClusterObserver _observer;
-    private readonly WhoHasResponder _responder;
     private readonly FetchHandler _fetchHandler;
     private readonly ReadPath _reads;
     private readonly SharedVerification _verification; // thread-safe
@@ -95,12 +94,12 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         _keys = new NodeKeys(_context, _partition, copies);
         var locator = new PrimaryLocator(_context, _partition.Views);
         _observer = new ClusterObserver(_context, _partition.Views, locator, PingAsync);
-        _poller = new InvalidationPoller(_context, _partition, locator) { OnRound = OnPollRound };
+        _poller = new InvalidationPoller(_context, _partition, locator);
         _gatewayFeed = new GatewayInvalidationFeed(_context, _partition, _poller);
         _messages = new MessageHub(_context, _partition, locator);
         var queries = new PendingQueries(_context, channel);
-        _responder = new WhoHasResponder(channel, _partition, _localLookup, _context);
-        _datagrams = new DatagramReceiver(_context, channel, _partition, _responder, queries, _gatewayFeed);
+        var responder = new WhoHasResponder(channel, _partition, _localLookup, _context);
+        _datagrams = new DatagramReceiver(_context, channel, _partition, responder, queries, _gatewayFeed);
         _fetchHandler = new FetchHandler(_partition, _localLookup);
         var fetcher = new PeerFetcher(_context, _fetchHandler);
         _reads = new ReadPath(_context, _partition, locator, _observer, queries, fetcher);
@@ -653,12 +652,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         return true;
     });
 
-    // After a new view or local-only entry: answer other who-has queries, and inform the primary soon.
-    private void RefreshNow()
-    {
-        _responder.UpdateFilter();
-        _context.RunInBackground(_poller.RefreshAsync());
-    }
+    // After a new view or local-only entry: inform the primary soon.
+    private void RefreshNow() => _context.RunInBackground(_poller.RefreshAsync());
 
     private void OnViewEntered()
     {
@@ -669,8 +664,6 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     private void OnDataChanged() => _gatewayFeed.OnChanged();
 
     private Task<PingReply?> PingAsync(string member) => _status.PingAsync(member);
-
-    private void OnPollRound() => _responder.UpdateFilter();
 
     // Never report a disk read error as "not found". End this node instead.
     private void OnReadFailed(StoreFailedException reason) => FailOnScheduler(() => End(reason));

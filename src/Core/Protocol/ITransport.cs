@@ -34,9 +34,6 @@ public interface ITransport
 
     /// <summary>Sends a datagram to one node. Never fails, but the datagram may be lost.</summary>
     void Send(string node, ReadOnlySpan<byte> datagram);
-
-    /// <summary>Sets which who-has queries this node may answer. The transport may drop the others.</summary>
-    void Filter(QuerySampler sampler);
 }
 
 /// <summary>No live node has the name. The call was not sent, and nothing was done.</summary>

@@ -13,9 +13,6 @@ internal static class OrleansIdleTuning
 
     public static void AddOrleansIdleTuning(this IServiceCollection services)
     {
-        var time = new CoalescingTimeProvider();
-        services.AddKeyedSingleton<TimeProvider>(TimeProviderNames.Membership, time);
-        services.AddKeyedSingleton<TimeProvider>(TimeProviderNames.SystemTimers, time);
         services.Configure<DeploymentLoadPublisherOptions>(static options => options.DeploymentLoadPublisherRefreshTime = LoadPeriod);
         services.Replace(ServiceDescriptor.Singleton<IEnvironmentStatisticsProvider, NoStatistics>());
     }

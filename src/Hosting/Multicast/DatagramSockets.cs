@@ -89,24 +89,6 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
     }
 
     /// <summary>
-    /// Lets the Linux kernel drop the queries that the sampler skips. Without that, the node samples them.
-    /// </summary>
-    public void Filter(QuerySampler sampler)
-    {
-        try
-        {
-            if (_group is not null && OperatingSystem.IsLinux() && !SocketFilter.TryAttach(_group, sampler))
-            {
-                _instruments.Failed();
-            }
-        }
-        catch (ObjectDisposedException)
-        {
-            // The node is stopping.
-        }
-    }
-
-    /// <summary>
     /// Passes every datagram of another live node to <paramref name="handler"/>, which must not block. Each socket has
     /// its own thread, because the thread pool would wake two or three for each query.
     /// </summary>

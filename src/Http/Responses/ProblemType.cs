@@ -11,7 +11,7 @@ internal static class ProblemType
     /// <summary>400: the request is not valid.</summary>
     public const string BadRequest = "bad-request";
 
-    /// <summary>408, 414, 431: the request could not be read completely.</summary>
+    /// <summary>408, 431: the request could not be read completely.</summary>
     public const string Malformed = "malformed";
 
     /// <summary>401.</summary>
@@ -86,9 +86,7 @@ internal static class ProblemType
     /// <summary>Returns the code for a request that Kestrel rejected with this status.</summary>
     public static string FromStatus(int status) => status switch
     {
-        408 or 414 or 431 => Malformed,
-        413 => TooLarge,
-        405 => MethodNotAllowed,
+        408 or 431 => Malformed,
         _ => BadRequest,
     };
 

@@ -33,8 +33,8 @@ internal static class Problems
         return context.Request.IsHead() ? Task.CompletedTask : response.BodyWriter.WriteAsync(body).AsTask();
     }
 
-    /// <summary>Sets the headers of an error response and returns its body.</summary>
-    public static byte[] Describe(ApiProblem error, IHeaderDictionary headers, bool json)
+    // Sets the headers of an error response and returns its body.
+    private static byte[] Describe(ApiProblem error, IHeaderDictionary headers, bool json)
     {
         headers.XContentTypeOptions = KnownHeaders.NoSniff;
 

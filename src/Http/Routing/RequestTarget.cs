@@ -9,9 +9,6 @@ namespace Diststore.Http.Routing;
 /// </summary>
 internal readonly struct RequestTarget
 {
-    /// <summary>The problem of a target without a path.</summary>
-    public const string NoPath = "the request target is neither a path nor an absolute URI";
-
     private readonly string _raw;
     private readonly int _pathStart;
     private readonly int _pathEnd;
@@ -61,7 +58,7 @@ internal readonly struct RequestTarget
             authority = scheme + 3;
             if (scheme <= 0 || raw.AsSpan(0, scheme).Contains('?'))
             {
-                problem = NoPath;
+                problem = "the request target is neither a path nor an absolute URI";
                 return false;
             }
 

@@ -11,8 +11,7 @@ namespace Diststore.Http.Server;
 /// are required, connections without a valid one are replaced first, even busy ones. Subscribers are never idle,
 /// so they get only half of the connections. Thread-safe.
 /// </summary>
-internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogger logger, Action? collectGarbage = null)
-    : IDisposable
+internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogger logger) : IDisposable
 {
     /// <summary>
     /// How long clients can read their last responses when the host stops. The node needs the remaining time to hand
@@ -24,7 +23,6 @@ internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogge
 
     private readonly Lock _lock = new();
     private readonly List<TrackedConnection> _open = []; // guarded by _lock
-    private readonly HeapTrimmer _trimmer = new(time, collectGarbage);
     private readonly RefusalLimit _refusedConnections = new(time, LogPeriod);
     private readonly RefusalLimit _refusedSubscribers = new(time, LogPeriod);
     private int _subscribers; // guarded by _lock
@@ -74,11 +72,7 @@ internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogge
         _stop = time.CreateTimer(static limit => ((ConnectionLimit)limit!).AbortAll(), this, StopTimeout, Timeout.InfiniteTimeSpan);
 
     /// <inheritdoc/>
-    public void Dispose()
-    {
-        _stop?.Dispose();
-        _trimmer.Dispose();
-    }
+    public void Dispose() => _stop?.Dispose();
 
     /// <summary>Counts a subscriber until <see cref="RemoveSubscriber"/>. Returns false at the limit.</summary>
     public bool TryAddSubscriber()
@@ -183,7 +177,6 @@ internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogge
 
             connection.Index = _open.Count;
             _open.Add(connection);
-            _trimmer.Report(_open.Count);
             return true;
         }
     }
@@ -199,7 +192,6 @@ internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogge
             _open[connection.Index].Index = connection.Index;
             _open.RemoveAt(_open.Count - 1);
             connection.Index = -1;
-            _trimmer.Report(_open.Count);
         }
     }
 

@@ -112,9 +112,6 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     public void Send(string node, ReadOnlySpan<byte> datagram) => _grains.Send(node, datagram);
 
     /// <inheritdoc/>
-    public void Filter(QuerySampler sampler) => _grains.Filter(sampler);
-
-    /// <inheritdoc/>
     public void Dispose() => _target?.Close("the node stops");
 
     private static bool IsMagic(in ReadResult read)

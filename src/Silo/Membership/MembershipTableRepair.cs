@@ -10,7 +10,7 @@ internal sealed partial class MembershipTableRepair(
     IMembershipTable table,
     IClusterMembershipService membership,
     LocalSilo local,
-    [FromKeyedServices(TimeProviderNames.Membership)] TimeProvider time,
+    TimeProvider time,
     ILogger<MembershipTableRepair> logger) : BackgroundService
 {
     /// <summary>The limit for waiting for the rows of other silos, which may have died.</summary>
