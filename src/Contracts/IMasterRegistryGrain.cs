@@ -1,6 +1,6 @@
 namespace Diststore.Contracts;
 
-/// <summary>The registry, a singleton, for nodes. The key is the number of the partition, always 0.</summary>
+/// <summary>The registry, a singleton, for nodes. The key is always 0.</summary>
 [Alias("diststore.IMasterRegistryGrain")]
 public interface IMasterRegistryGrain : IGrainWithIntegerKey, IRegistry;
 

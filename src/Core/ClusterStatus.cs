@@ -61,13 +61,11 @@ public sealed record NodeStatus(
 public sealed record MissingMaster(
     [property: Id(0)] string Name, [property: Id(1)] DateTimeOffset Since, [property: Id(2)] bool IsInMaintenance = false);
 
-/// <summary>The state of one partition, as one node sees it.</summary>
-/// <param name="Number">The partition's number. There is only partition 0.</param>
+/// <summary>The state of the masters, as one node sees it.</summary>
 /// <param name="View">The newest view that the node knows.</param>
-/// <param name="Missing">The masters that the partition waits for.</param>
-[GenerateSerializer, Immutable, Alias("diststore.partitionstatus")]
-public sealed record PartitionStatus(
-    [property: Id(0)] int Number, [property: Id(1)] MasterView View, [property: Id(2)] MissingMaster[] Missing);
+/// <param name="Missing">The masters that the cluster waits for.</param>
+[GenerateSerializer, Immutable, Alias("diststore.mastersstatus")]
+public sealed record MastersStatus([property: Id(0)] MasterView View, [property: Id(1)] MissingMaster[] Missing);
 
 /// <summary>A node that keeps the membership and the masters' view.</summary>
 /// <param name="Address">Its address as a voter, <c>host:port</c>.</param>
@@ -109,7 +107,7 @@ public sealed record VoterReport([property: Id(0)] long Number, [property: Id(1)
 }
 
 /// <summary>The state of the cluster, as one node sees it.</summary>
-/// <param name="Partitions">The partitions; none before the first election.</param>
+/// <param name="Masters">The masters; null before the first election.</param>
 /// <param name="Nodes">All live nodes, by name.</param>
 /// <param name="Node">The node that answered the caller.</param>
 /// <param name="Availability">Whether writes can be acknowledged now.</param>
@@ -118,7 +116,7 @@ public sealed record VoterReport([property: Id(0)] long Number, [property: Id(1)
 /// <param name="Down">The nodes that are down.</param>
 [GenerateSerializer, Immutable, Alias("diststore.clusterstatus")]
 public sealed record ClusterStatus(
-    [property: Id(0)] PartitionStatus[] Partitions,
+    [property: Id(0)] MastersStatus? Masters,
     [property: Id(1)] NodeStatus[] Nodes,
     [property: Id(2)] string Node,
     [property: Id(3)] Availability Availability,

@@ -521,7 +521,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     /// <inheritdoc/>
     public async ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellation = default)
     {
-        ClusterStatus status = await AnyAsync(grain => grain.GetStatusAsync(), static _ => true) ?? new ClusterStatus([], [], "", Availability);
+        ClusterStatus status = await AnyAsync(grain => grain.GetStatusAsync(), static _ => true) ?? new ClusterStatus(null, [], "", Availability);
         IEnumerable<string> own = _settings is null ? []
             : _settings.CurrentWarnings.Append(OpenGatewayCheck.FindProblem(_settings, status)).OfType<string>();
         return status with { Warnings = [.. status.Warnings ?? [], .. own.Select(warning => $"gateway {_settings!.NodeName}: {warning}")] };

@@ -118,9 +118,9 @@ public sealed class AvailabilityTests
         await using TestServer server = await TestServer.StartAsync();
         Meter meter = server.Services.GetRequiredService<IMeterFactory>().CreateFor("a", "Diststore.Test");
         meter.ObserveAvailability(NodeMeters.TagOf("a"), () => now);
-        PartitionStatus[] partitions = seen.View is { } view ? [new PartitionStatus(0, view, [])] : [];
+        MastersStatus? masters = seen.View is { } view ? new MastersStatus(view, []) : null;
         server.Store.Availability = now;
-        server.Store.Status = () => new ClusterStatus(partitions, [FakeCluster.New("a")], "a", now);
+        server.Store.Status = () => new ClusterStatus(masters, [FakeCluster.New("a")], "a", now);
 
         Answer ready = await server.SendAsync("GET", "/health/ready");
         Assert.Equal((200, now.IsWritable ? "ok\n" : $"ok, but not writable: {now.Reason}\n"), (ready.Status, ready.Body));
@@ -131,10 +131,12 @@ public sealed class AvailabilityTests
         Assert.Equal(now.Reason, root.GetProperty("writesRefusedBecause").GetString());
         Assert.Equal(now.IsRegistryReachable, root.GetProperty("registryReachable").GetBoolean());
         Assert.Equal(now.NoFailoverReason is null, root.GetProperty("failoverPossible").GetBoolean());
-        foreach (JsonElement partition in root.GetProperty("partitions").EnumerateArray())
+        JsonElement elected = root.GetProperty("masters");
+        Assert.Equal(masters is null, elected.ValueKind == JsonValueKind.Null);
+        if (masters is not null)
         {
-            Assert.Equal(now.IsWritable, partition.GetProperty("writable").GetBoolean());
-            Assert.Equal(now.InSync, partition.GetProperty("inSync").EnumerateArray().Select(static name => name.GetString()!));
+            Assert.Equal(now.IsWritable, elected.GetProperty("writable").GetBoolean());
+            Assert.Equal(now.InSync, elected.GetProperty("inSync").EnumerateArray().Select(static name => name.GetString()!));
         }
 
         string metrics = (await server.SendAsync("GET", "/metrics")).Body;

@@ -12,21 +12,21 @@ internal static class FakeCluster
     public static ClusterStatus Of(string primary, string? other, bool isInSync, string[] missing, params NodeStatus[] nodes)
     {
         var view = new MasterView(4, Guid.Empty, Master(primary), other is null ? null : Master(other), isInSync);
-        var partition = new PartitionStatus(0, view, [.. missing.Select(static name => new MissingMaster(name, Since))]);
-        return new ClusterStatus([partition], nodes, primary, Seen(view, missing));
+        var masters = new MastersStatus(view, [.. missing.Select(static name => new MissingMaster(name, Since))]);
+        return new ClusterStatus(masters, nodes, primary, Seen(view, missing));
     }
 
     /// <summary>The healthy cluster with another observation.</summary>
     public static ClusterStatus With(this ClusterStatus status, Func<ClusterObservation, ClusterObservation> seen) =>
-        status with { Availability = Availability.Of(seen(Observed(status.Partitions[0].View, []))) };
+        status with { Availability = Availability.Of(seen(Observed(status.Masters!.View, []))) };
 
     /// <summary>The cluster after an operator has announced a maintenance of each missing master.</summary>
     public static ClusterStatus WithMaintenance(this ClusterStatus status) => status with
     {
-        Partitions = [.. status.Partitions.Select(static partition => partition with
+        Masters = status.Masters! with
         {
-            Missing = [.. partition.Missing.Select(static missing => missing with { IsInMaintenance = true })],
-        })],
+            Missing = [.. status.Masters.Missing.Select(static missing => missing with { IsInMaintenance = true })],
+        },
     };
 
     public static NodeStatus Live(string name, NodeRole role, long keys, long sequence) =>

@@ -44,7 +44,7 @@ public sealed class OperatorCommandTests : IAsyncLifetime
         Assert.Contains("c\tnone\tmaintenance\t", (await CliRun.OfAsync(_server, "cluster")).Output, StringComparison.Ordinal);
 
         using JsonDocument json = JsonDocument.Parse((await CliRun.OfAsync(_server, "cluster", "-o", "json")).Output);
-        Assert.Equal("b", json.RootElement.GetProperty("partitions")[0].GetProperty("learner").GetString());
+        Assert.Equal("b", json.RootElement.GetProperty("masters").GetProperty("learner").GetString());
         JsonElement learner = json.RootElement.GetProperty("nodes")[1];
         Assert.Equal((500, 0.455), (learner.GetProperty("behind").GetInt64(), learner.GetProperty("synced").GetDouble()));
     }
@@ -65,7 +65,7 @@ public sealed class OperatorCommandTests : IAsyncLifetime
 
             if (!shown.Contains("No node responds", StringComparison.Ordinal))
             {
-                return new ClusterStatus([], [], "a", Availability.Joined); // no node responds: 503
+                return new ClusterStatus(null, [], "a", Availability.Joined); // no node responds: 503
             }
 
             interrupt.Cancel();
@@ -128,7 +128,7 @@ public sealed class OperatorCommandTests : IAsyncLifetime
             "versions differ, 0.4.0 on a, 0.3.0 on b");
         await WarnsAsync(Healthy, "3 of 4 nodes are live: a, b, c", "--nodes", "4");
         await WarnsAsync(Healthy, "d and e are not live", "--nodes", "a,b,c,d,e");
-        _server.Store.Status = () => new ClusterStatus([], [FakeCluster.New("a")], "a", Availability.Joined);
+        _server.Store.Status = () => new ClusterStatus(null, [FakeCluster.New("a")], "a", Availability.Joined);
         Assert.Equal(
             (0, "OK: there are no masters yet, the first request elects them; 1 node answers.\n"), Said(await CliRun.OfAsync(_server, "check")));
 
@@ -144,7 +144,7 @@ public sealed class OperatorCommandTests : IAsyncLifetime
         Assert.Equal(
             (2, "CRITICAL: writes are refused: the masters hold as much as Data:MaxBytes allows: delete keys, or raise that setting on every node.\n"),
             Said(await CliRun.OfAsync(_server, "check")));
-        _server.Store.Status = () => Healthy() with { Partitions = [] };
+        _server.Store.Status = () => Healthy() with { Masters = null };
         CliRun none = await CliRun.OfAsync(_server, "check");
         Assert.Equal((2, "CRITICAL: there are no masters.\n"), Said(none));
 
@@ -165,10 +165,10 @@ public sealed class OperatorCommandTests : IAsyncLifetime
     public async Task Check_waits_until_the_cluster_is_healthy()
     {
         int calls = 0;
-        _server.Store.Status = () => Interlocked.Increment(ref calls) > 1 ? Healthy() : Healthy() with { Partitions = [] };
+        _server.Store.Status = () => Interlocked.Increment(ref calls) > 1 ? Healthy() : Healthy() with { Masters = null };
         Assert.Equal(0, (await CliRun.OfAsync(_server, "check", "--wait", "1m")).Code);
 
-        _server.Store.Status = () => Healthy() with { Partitions = [] };
+        _server.Store.Status = () => Healthy() with { Masters = null };
         Assert.Equal((2, "CRITICAL: there are no masters.\n"), Said(await CliRun.OfAsync(_server, "check", "--wait", "1")));
     }
 

@@ -299,9 +299,9 @@ public sealed partial class ServerTests : IAsyncLifetime
         Assert.Equal(
             ("no-node", "no node answers", false, "no node answers"),
             (state.WritesRefused, state.WritesRefusedBecause, state.IsRegistryReachable, state.NoFailoverBecause));
-        PartitionState partition = Assert.Single(state.Partitions);
-        Assert.Equal((0L, 3L, "n1", null, false), (partition.Number, partition.Epoch, partition.Primary, partition.Secondary, partition.IsWritable));
-        Assert.Equal(new MissingNode("n2", DateTimeOffset.UnixEpoch), Assert.Single(partition.Missing));
+        MastersState masters = state.Masters!;
+        Assert.Equal((0L, 3L, "n1", null, false), (masters.Number, masters.Epoch, masters.Primary, masters.Secondary, masters.IsWritable));
+        Assert.Equal(new MissingNode("n2", DateTimeOffset.UnixEpoch), Assert.Single(masters.Missing));
         Assert.Equal(("n1", "primary", true), (Assert.Single(state.Nodes).Name, state.Nodes[0].Role, state.Nodes[0].IsReachable));
         Assert.True(await _client.Cluster.IsReadyAsync());
         await _client.Cluster.StepDownAsync("n1");

@@ -84,7 +84,7 @@ internal sealed class TestNodes : IAsyncDisposable
         MasterView? view = null;
         await Eventually.TrueAsync("there are two in-sync masters, both alive", async () =>
         {
-            view = (await Nodes[0].GetStatusAsync()).Partitions.SingleOrDefault()?.View;
+            view = (await Nodes[0].GetStatusAsync()).Masters?.View;
             return view is { OtherInSync: true } && Nodes.Count(node => node.Name == view.Primary.Name || node.Name == view.Other!.Name) == 2;
         });
         return view!;

@@ -16,7 +16,7 @@ public sealed class OpenGatewayCheckTests
     {
         var nodes = new FakeNodes("a");
         nodes["a"].Answer = (method, _) => method != "GetStatusAsync" ? null : new ClusterStatus(
-            [], [new NodeStatus("a", NodeRole.Copies, true, 0, default, default, 0, RequiresToken: nodesHaveTokens)], "a", Availability.Joined);
+            null, [new NodeStatus("a", NodeRole.Copies, true, 0, default, default, 0, RequiresToken: nodesHaveTokens)], "a", Availability.Joined);
         var log = new Messages();
         using var check = new OpenGatewayCheck(new GatewaySettings { Tokens = hasTokens ? ["t"] : [] }, nodes.Store, nodes.Time, log);
         await check.StartAsync(CancellationToken.None);

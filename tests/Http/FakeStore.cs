@@ -388,7 +388,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
 
         var master = new MasterId(Name, Guid.Empty, Guid.Empty, Durable: false);
         return ValueTask.FromResult(new ClusterStatus(
-            [new PartitionStatus(0, new MasterView(3, Guid.Empty, master, null, false), [new MissingMaster("n2", DateTimeOffset.UnixEpoch)])],
+            new MastersStatus(new MasterView(3, Guid.Empty, master, null, false), [new MissingMaster("n2", DateTimeOffset.UnixEpoch)]),
             [new NodeStatus(
                 Name, NodeRole.Primary, true, Replicated.Count, new LogPosition(1, _sequence),
                     new LogPosition(1, _sequence), 3, "http://127.0.0.1:1", "0.1.0")],

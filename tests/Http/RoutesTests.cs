@@ -254,9 +254,9 @@ public sealed class RoutesTests : IAsyncLifetime
         Assert.Equal((200, "ok, but not writable: all are gone\n"), (readsOnly.Status, readsOnly.Body));
 
         JsonElement cluster = JsonDocument.Parse((await _server.SendAsync("GET", "/v1/cluster")).Body).RootElement;
-        Assert.Equal("n1", cluster.GetProperty("partitions")[0].GetProperty("primary").GetString());
-        Assert.False(cluster.GetProperty("partitions")[0].GetProperty("writable").GetBoolean());
-        JsonElement missing = cluster.GetProperty("partitions")[0].GetProperty("missing")[0];
+        Assert.Equal("n1", cluster.GetProperty("masters").GetProperty("primary").GetString());
+        Assert.False(cluster.GetProperty("masters").GetProperty("writable").GetBoolean());
+        JsonElement missing = cluster.GetProperty("masters").GetProperty("missing")[0];
         Assert.Equal(("n2", "1970-01-01T00:00:00.000Z"), (missing.GetProperty("name").GetString(), missing.GetProperty("since").GetString()));
         Assert.False(missing.GetProperty("maintenance").GetBoolean());
         Assert.Equal("primary", cluster.GetProperty("nodes")[0].GetProperty("role").GetString());

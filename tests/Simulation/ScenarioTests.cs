@@ -78,7 +78,7 @@ public sealed class ScenarioTests
         _cluster.RunFor(SettlingTime);
         _cluster.Network.Separate(observer.Name, [secondary.Name]);
 
-        MissingMaster missing = Assert.Single(Call(observer, static node => node.GetStatusAsync()).Partitions[0].Missing);
+        MissingMaster missing = Assert.Single(Call(observer, static node => node.GetStatusAsync()).Masters!.Missing);
 
         Assert.Equal((secondary.Name, false), (missing.Name, missing.IsInMaintenance));
     }
@@ -298,7 +298,7 @@ public sealed class ScenarioTests
         Assert.Null(third.Node!.Availability.Reason);
         Assert.Empty(Missing());
 
-        MissingMaster[] Missing() => Call(third, static node => node.GetStatusAsync()).Partitions[0].Missing;
+        MissingMaster[] Missing() => Call(third, static node => node.GetStatusAsync()).Masters!.Missing;
     }
 
     [Fact]
@@ -435,7 +435,7 @@ public sealed class ScenarioTests
         Kill(stopped);
         _cluster.RunFor(SettlingTime);
 
-        MissingMaster missing = Assert.Single(Call(primary, static node => node.GetStatusAsync()).Partitions[0].Missing);
+        MissingMaster missing = Assert.Single(Call(primary, static node => node.GetStatusAsync()).Masters!.Missing);
         Assert.Equal((stopped.Name, true), (missing.Name, missing.IsInMaintenance));
     }
 

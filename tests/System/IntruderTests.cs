@@ -110,7 +110,7 @@ public sealed class IntruderTests
         // What a gateway does.
         INodeGrain node = client.GetGrain<INodeGrain>(cluster[2].Name);
         Assert.Equal("1"u8.ToArray(), (await node.GetAsync("key", default)).Entry!.Value);
-        MasterView view = Assert.Single((await node.GetStatusAsync()).Partitions).View;
+        MasterView view = (await node.GetStatusAsync()).Masters!.View;
 
         // What made an empty node the primary, and what replaced an acknowledged write.
         var registry = client.GetGrain<IMasterRegistryGrain>(0);
@@ -129,7 +129,7 @@ public sealed class IntruderTests
             await Assert.ThrowsAsync<UnauthorizedAccessException>(attack);
         }
 
-        Assert.Equal(view.Epoch, Assert.Single((await node.GetStatusAsync()).Partitions).View.Epoch);
+        Assert.Equal(view.Epoch, (await node.GetStatusAsync()).Masters!.View.Epoch);
     }
 
     private static async Task<IHost> ConnectAsync(TestCluster cluster, PeerIdentity? identity)

@@ -13,7 +13,7 @@ internal sealed class ShowClusterCommand : ClusterCommand
     public ShowClusterCommand(SharedOptions shared, Terminal terminal)
         : base(
             "cluster", "Show the masters and all live nodes with their roles and replication lag.", shared, terminal,
-            "diststore cluster", "diststore cluster --watch", "diststore cluster -o json | jq -r '.partitions[0].primary'") => AddParameters(_watch);
+            "diststore cluster", "diststore cluster --watch", "diststore cluster -o json | jq -r '.masters.primary'") => AddParameters(_watch);
 
     /// <inheritdoc/>
     protected override double? DefaultTimeoutSeconds(ParseResult parsed) => parsed.GetValue(_watch) ? WatchedCallSeconds : null;

@@ -13,12 +13,12 @@ internal static class ClusterText
     public const int FileColumns = 1_000;
 
     /// <summary>Describes the masters, without a final period.</summary>
-    public static string Masters(ClusterState state) => (state.Partitions is [var first, ..] ? first : null) switch
+    public static string Masters(ClusterState state) => state.Masters switch
     {
         null => "there are no masters yet, the first request elects them",
-        { Secondary: { } other } partition => $"{partition.Primary} is the primary, {other} the secondary",
-        { Learner: { } other } partition => $"{partition.Primary} is the primary, {other} is syncing",
-        var partition => $"{partition.Primary} is the primary and the only master",
+        { Secondary: { } other } masters => $"{masters.Primary} is the primary, {other} the secondary",
+        { Learner: { } other } masters => $"{masters.Primary} is the primary, {other} is syncing",
+        var masters => $"{masters.Primary} is the primary and the only master",
     };
 
     /// <summary>Writes a sentence or, as JSON, the new state of the cluster.</summary>
@@ -76,13 +76,15 @@ internal static class ClusterText
     /// <summary>Returns the members of the API with some computed ones.</summary>
     public static string Json(ClusterState state) => EntryJson.Line(json =>
     {
-        json.WriteStartArray("partitions");
-        foreach (PartitionState partition in state.Partitions)
+        if (state.Masters is { } masters)
         {
-            Write(json, partition);
+            Write(json, masters);
+        }
+        else
+        {
+            json.WriteNull("masters");
         }
 
-        json.WriteEndArray();
         json.WriteStartArray("nodes");
         foreach (NodeRow row in NodeRow.Of(state).Where(static row => row.Node is not null))
         {
@@ -98,18 +100,18 @@ internal static class ClusterText
         EntryJson.WriteTexts(json, "warnings", state.Warnings);
     });
 
-    private static void Write(Utf8JsonWriter json, PartitionState partition)
+    private static void Write(Utf8JsonWriter json, MastersState masters)
     {
-        json.WriteStartObject();
-        json.WriteNumber("number", partition.Number);
-        json.WriteNumber("epoch", partition.Epoch);
-        json.WriteString("primary", partition.Primary);
-        json.WriteString("secondary", partition.Secondary);
-        json.WriteString("learner", partition.Learner);
-        EntryJson.WriteTexts(json, "inSync", partition.InSync);
-        json.WriteBoolean("writable", partition.IsWritable);
+        json.WriteStartObject("masters");
+        json.WriteNumber("number", masters.Number);
+        json.WriteNumber("epoch", masters.Epoch);
+        json.WriteString("primary", masters.Primary);
+        json.WriteString("secondary", masters.Secondary);
+        json.WriteString("learner", masters.Learner);
+        EntryJson.WriteTexts(json, "inSync", masters.InSync);
+        json.WriteBoolean("writable", masters.IsWritable);
         json.WriteStartArray("missing");
-        foreach (MissingNode missing in partition.Missing)
+        foreach (MissingNode missing in masters.Missing)
         {
             json.WriteStartObject();
             json.WriteString("name", missing.Name);
@@ -150,14 +152,14 @@ internal static class ClusterText
 
     private static IEnumerable<Text> Heading(ClusterState state)
     {
-        string epoch = state.Partitions is [var partition, ..] ? $", epoch {partition.Epoch}" : "";
+        string epoch = state.Masters is { } masters ? $", epoch {masters.Epoch}" : "";
         yield return state switch
         {
             { WritesRefusedBecause: { } because } => new Text($"Writes are refused{epoch}: {because}.", new Style(Color.Red)),
-            { Partitions: [] } => new Text("There are no masters yet. The first request elects them.", new Style(Color.Yellow)),
+            { Masters: null } => new Text("There are no masters yet. The first request elects them.", new Style(Color.Yellow)),
             _ => new Text($"Writes are taken{epoch}."),
         };
-        if (state is { NoFailoverBecause: { } reason, Partitions: not [] } && reason != state.WritesRefusedBecause)
+        if (state is { NoFailoverBecause: { } reason, Masters: not null } && reason != state.WritesRefusedBecause)
         {
             yield return new Text($"No failover is possible: {reason}.", new Style(Color.Yellow));
         }

@@ -41,7 +41,7 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
 
     private static IEnumerable<string> FindErrors(ClusterState state)
     {
-        if (state.Partitions.Count == 0 && !IsNew(state))
+        if (state.Masters is null && !IsNew(state))
         {
             yield return "there are no masters";
         }
@@ -58,27 +58,27 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
     private static IEnumerable<string> FindWarnings(ClusterState state, int masters)
     {
         // A lone node has no failover. Without the registry it could not even restart.
-        bool isFailoverMissed = state.NoFailoverBecause is not null && (!state.IsRegistryReachable || (masters > 1 && state.Partitions.Count > 0));
+        bool isFailoverMissed = state.NoFailoverBecause is not null && (!state.IsRegistryReachable || (masters > 1 && state.Masters is not null));
         if (isFailoverMissed && state.WritesRefusedBecause?.Contains(state.NoFailoverBecause!, StringComparison.Ordinal) != true)
         {
             yield return $"no failover is possible: {state.NoFailoverBecause}";
         }
 
-        foreach (PartitionState partition in state.Partitions)
+        if (state.Masters is { } elected)
         {
-            foreach (MissingNode missing in partition.Missing)
+            foreach (MissingNode missing in elected.Missing)
             {
                 yield return $"{missing.Name} is {missing.StateText()}";
             }
 
-            if (partition.Learner is { } learner)
+            if (elected.Learner is { } learner)
             {
                 yield return $"{learner} is still syncing";
             }
 
-            if (!isFailoverMissed && partition.InSync.Count < masters)
+            if (!isFailoverMissed && elected.InSync.Count < masters)
             {
-                yield return $"{(partition.InSync is [var master] ? $"only {master}" : "no master")} is in sync";
+                yield return $"{(elected.InSync is [var master] ? $"only {master}" : "no master")} is in sync";
             }
         }
 
@@ -103,7 +103,7 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
     }
 
     private static bool IsMissing(ClusterState state, string name) =>
-        state.Partitions.Any(partition => partition.Missing.Any(node => node.Name == name));
+        state.Masters?.Missing.Any(node => node.Name == name) == true;
 
     private static bool IsInWarnings(ClusterState state, string name) =>
         state.Warnings.Any(warning => warning.StartsWith($"{name}: ", StringComparison.Ordinal));

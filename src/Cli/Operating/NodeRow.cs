@@ -37,7 +37,7 @@ internal sealed record NodeRow(string Name, string Role)
     {
         // Without a primary, show every log. An old one may be the only copy left.
         NodeState? primary = state.Nodes.FirstOrDefault(static node => node is { Role: "primary", IsReachable: true });
-        MissingNode[] missing = [.. state.Partitions.SelectMany(static partition => partition.Missing)];
+        IReadOnlyList<MissingNode> missing = state.Masters?.Missing ?? [];
         return
         [
             .. state.Nodes.Select(node => new NodeRow(node.Name, node.Role)
@@ -53,17 +53,19 @@ internal sealed record NodeRow(string Name, string Role)
                     : null,
             }),
             .. missing.Where(one => state.Nodes.All(node => node.Name != one.Name))
-                .Select(one => new NodeRow(one.Name, RoleIn(state, one.Name) ?? "none") { Missing = one }),
+                .Select(one => new NodeRow(one.Name, RoleIn(state.Masters!, one.Name)) { Missing = one }),
         ];
 
         bool HasLog(NodeState node) => node.IsReachable && (primary is null || node.Role != "copies");
     }
 
-    private static string? RoleIn(ClusterState state, string name) => state.Partitions.Select(partition =>
-        partition.Primary == name ? "primary"
-        : partition.Secondary == name ? "secondary"
-        : partition.Learner == name ? "learner"
-        : null).FirstOrDefault();
+    private static string RoleIn(MastersState masters, string name) => masters switch
+    {
+        _ when masters.Primary == name => "primary",
+        _ when masters.Secondary == name => "secondary",
+        _ when masters.Learner == name => "learner",
+        _ => "none",
+    };
 
     // A log position is EPOCH-SEQUENCE. Sequences continue across epochs.
     private static long? Sequence(string? position) =>

@@ -105,7 +105,9 @@ public sealed class ClusterOperations
 
             using JsonDocument json = await response.ReadJsonAsync(token).ConfigureAwait(false);
             JsonElement root = json.RootElement;
-            return new(new ClusterState([.. root.RequiredArray("partitions").Select(Partition)], [.. root.RequiredArray("nodes").Select(Node)])
+            bool hasMasters = root.TryGetProperty("masters", out JsonElement masters)
+                && masters.ValueKind != JsonValueKind.Null;
+            return new(new ClusterState(hasMasters ? Masters(masters) : null, [.. root.RequiredArray("nodes").Select(Node)])
             {
                 WritesRefused = root.Text("writesRefused"),
                 WritesRefusedBecause = root.Text("writesRefusedBecause"),
@@ -115,7 +117,7 @@ public sealed class ClusterOperations
             });
         }, cancellation);
 
-    private static PartitionState Partition(JsonElement json) => new()
+    private static MastersState Masters(JsonElement json) => new()
     {
         Number = json.RequiredNumber("number"),
         Epoch = json.RequiredNumber("epoch"),

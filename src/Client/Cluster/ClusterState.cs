@@ -1,9 +1,9 @@
 namespace Diststore.Client;
 
 /// <summary>The masters and all live nodes, as known to the node that responded.</summary>
-/// <param name="Partitions">The masters. Empty until the first request triggers their election.</param>
+/// <param name="Masters">The masters. Null until the first request triggers their election.</param>
 /// <param name="Nodes">The live nodes.</param>
-public sealed record ClusterState(IReadOnlyList<PartitionState> Partitions, IReadOnlyList<NodeState> Nodes)
+public sealed record ClusterState(MastersState? Masters, IReadOnlyList<NodeState> Nodes)
 {
     /// <summary>The reason code if writes are refused, such as <c>quota-reached</c>.</summary>
     public string? WritesRefused { get; init; }
@@ -21,10 +21,10 @@ public sealed record ClusterState(IReadOnlyList<PartitionState> Partitions, IRea
     public IReadOnlyList<string> Warnings { get; init; } = [];
 }
 
-/// <summary>The masters of a partition.</summary>
-public sealed record PartitionState
+/// <summary>The state of the masters.</summary>
+public sealed record MastersState
 {
-    /// <summary>The partition's number.</summary>
+    /// <summary>Always 0.</summary>
     public required long Number { get; init; }
 
     /// <summary>The epoch of the view of the masters. It grows with each view.</summary>

@@ -88,7 +88,7 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
     }
 
     /// <summary>Updates the availability from the replies of all masters in sync. Returns their status.</summary>
-    public PartitionStatus? Update(IReadOnlyCollection<PingReply> replies)
+    public MastersStatus? Update(IReadOnlyCollection<PingReply> replies)
     {
         string? conflict = null;
         if (_isViewMissing)
@@ -133,7 +133,7 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
             PrimaryVoter = _primary?.Voters?.Own,
         });
         _missing = FindMissing(view, stores);
-        return view is null ? null : new PartitionStatus(0, view, [.. _missing.Values]);
+        return view is null ? null : new MastersStatus(view, [.. _missing.Values]);
     }
 
     private FrozenDictionary<Guid, MissingMaster> FindMissing(MasterView? view, HashSet<Guid> stores)

@@ -264,7 +264,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     /// <inheritdoc/>
     public ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellation = default) =>
-        new(_requests.ServeAsync(_status.CollectAsync, new ClusterStatus([], [], Name, Availability), cancellation));
+        new(_requests.ServeAsync(_status.CollectAsync, new ClusterStatus(null, [], Name, Availability), cancellation));
 
     /// <inheritdoc/>
     public async ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellation = default)

@@ -23,7 +23,7 @@ internal sealed class StatusReporter(
             : new NodeStatus(
                 name, RoleOf(ping), true, ping.Keys, ping.Applied, ping.Last, ping.HighestEpoch, ping.Url, ping.Version, ping.RequiresToken))];
         PingReply[] replies = [.. pings.OfType<PingReply>()];
-        PartitionStatus? masters = observer.Update(replies);
+        MastersStatus? masters = observer.Update(replies);
         VoterStatus[] voters = VoterReport.Merge([.. replies.Select(static reply => reply.Voters).OfType<VoterReport>()]).Voters;
         DownNode[] down = [.. context.Settings.Down().ExceptBy(members, static node => node.Name)];
 
@@ -38,7 +38,7 @@ internal sealed class StatusReporter(
                 + (voters.Any(voter => voter.Name == node.Name) ? "replace it as a voter" : $"run 'diststore forget {node.Name}'")),
             .. voters.Where(voter => !voter.Answers && !absent.Contains(voter.Name)).Select(static voter => $"{voter}: this voter does not answer"),
         ];
-        return new ClusterStatus(masters is null ? [] : [masters], nodes, Name, observer.Now, warnings, voters, down);
+        return new ClusterStatus(masters, nodes, Name, observer.Now, warnings, voters, down);
     }
 
     /// <summary>Pings a node, but calls this one directly. Otherwise a busy process would seem unreachable.</summary>

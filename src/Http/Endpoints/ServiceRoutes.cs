@@ -67,17 +67,17 @@ internal sealed class ServiceRoutes(INodeAccess nodes, RequestDelegate metrics, 
     // openapi.json describes these fields.
     private static byte[] Json(ClusterStatus status) => JsonText.Of(new
     {
-        Partitions = status.Partitions.Select(partition => new
+        Masters = status.Masters is not { } masters ? null : new
         {
-            partition.Number,
-            partition.View.Epoch,
-            Primary = partition.View.Primary.Name,
-            Secondary = partition.View.OtherInSync ? partition.View.Other?.Name : null,
-            Learner = partition.View.OtherInSync ? null : partition.View.Other?.Name,
+            Number = 0,
+            masters.View.Epoch,
+            Primary = masters.View.Primary.Name,
+            Secondary = masters.View.OtherInSync ? masters.View.Other?.Name : null,
+            Learner = masters.View.OtherInSync ? null : masters.View.Other?.Name,
             status.Availability.InSync,
             Writable = status.Availability.IsWritable,
-            Missing = partition.Missing.Select(static master => new { master.Name, master.Since, Maintenance = master.IsInMaintenance }),
-        }),
+            Missing = masters.Missing.Select(static master => new { master.Name, master.Since, Maintenance = master.IsInMaintenance }),
+        },
         Nodes = status.Nodes.Select(static node => new
         {
             node.Name,

@@ -11,9 +11,9 @@ export function HotKeys({ cluster, limit }) {
   const { value: hot, error } = useFeed(`/v1/hot?limit=${limit}`, 5_000);
   if (!hot) return html`<p class="soft">${error ? error.message : 'Reading …'}</p>`;
   if (hot.keys.length === 0) return html`<p class="soft">No key was read in the last minute.</p>`;
-  const [partition] = cluster.partitions;
-  const masters = [partition?.primary, partition?.secondary].filter(Boolean);
-  const nodes = [...masters, ...cluster.nodes.map(node => node.name).filter(name => !masters.includes(name))];
+  const { masters } = cluster;
+  const first = [masters?.primary, masters?.secondary].filter(Boolean);
+  const nodes = [...first, ...cluster.nodes.map(node => node.name).filter(name => !first.includes(name))];
   const highest = hot.keys[0].readsPerSecond;
   return html`
     <table class="hot">
@@ -24,7 +24,7 @@ export function HotKeys({ cluster, limit }) {
           <tr key=${key}>
             <td class="key"><a href=${`#/keys?key=${encodeURIComponent(key)}`} title=${key}>${key}</a></td>
             <td class="rate"><meter min="0" max=${highest} value=${readsPerSecond} aria-hidden="true"></meter>${rate(readsPerSecond)}/s</td>
-            <td><${Holders} nodes=${nodes} holders=${holders} partition=${partition} /></td>
+            <td><${Holders} nodes=${nodes} holders=${holders} masters=${masters} /></td>
           </tr>`,
         )}
       </tbody>
@@ -32,7 +32,7 @@ export function HotKeys({ cluster, limit }) {
     <p class="legend"><i class="primary"></i>primary <i class="secondary"></i>secondary <i class="copy"></i>copy</p>`;
 }
 
-function Holders({ nodes, holders, partition }) {
+function Holders({ nodes, holders, masters }) {
   const text = `${holders.length} of ${nodes.length} nodes: ${holders.join(', ')}`;
   if (nodes.length > maxColumns) {
     return html`
@@ -41,7 +41,7 @@ function Holders({ nodes, holders, partition }) {
       </div>`;
   }
   const kind = name =>
-    !holders.includes(name) ? '' : name === partition?.primary ? 'primary' : name === partition?.secondary ? 'secondary' : 'copy';
+    !holders.includes(name) ? '' : name === masters?.primary ? 'primary' : name === masters?.secondary ? 'secondary' : 'copy';
   return html`<div class="cells" role="img" aria-label=${text}>${nodes.map(name => html`<i key=${name} class=${kind(name)} title=${name}></i>`)}</div>`;
 }
 
@@ -50,7 +50,7 @@ function Ranks({ cluster }) {
   const { value: hot } = useFeed('/v1/hot?limit=50', 5_000);
   if (!hot?.ranks.length) return null;
   const highest = Math.max(2, cluster.nodes.length);
-  const masters = cluster.partitions[0]?.inSync.length ?? 0;
+  const masters = cluster.masters?.inSync.length ?? 0;
   const label = ({ from, to }, index) => (from === to ? count(from) : index === hot.ranks.length - 1 ? 'all others' : `${count(from)}–${count(to)}`);
   return html`
     <section class="card">

@@ -10,29 +10,29 @@ const labelRoom = 74; // pixels on the ring that a node with its name needs
 /** One circle for each node, also for those that are missing or down. */
 export function ClusterMap({ cluster, activity }) {
   const [box, width] = useWidth();
-  const [partition] = cluster.partitions;
+  const { masters } = cluster;
   const processes = processesOf(activity);
-  const masters = partition ? [partition.primary, partition.secondary ?? partition.missing[0]?.name].filter(Boolean) : [];
+  const middle = masters ? [masters.primary, masters.secondary ?? masters.missing[0]?.name].filter(Boolean) : [];
   const ring = [
-    ...[...cluster.nodes, ...cluster.down].map(node => node.name).filter(name => !masters.includes(name)),
+    ...[...cluster.nodes, ...cluster.down].map(node => node.name).filter(name => !middle.includes(name)),
     ...[...processes.keys()].filter(name => processes.get(name).kind === 'gateway'),
   ];
   const isNarrow = width < 560; // then the masters stand one above the other
   const height = isNarrow ? 440 : ring.length <= 2 ? 170 : 330; // two nodes stand left and right of the masters
-  const places = new Map([...placeMasters(masters, width, height, isNarrow), ...placeRing(ring, width, height, isNarrow)]);
+  const places = new Map([...placeMasters(middle, width, height, isNarrow), ...placeRing(ring, width, height, isNarrow)]);
   const loudest = Math.max(1, ...ring.map(name => processes.get(name)?.hitsPerSecond ?? 0));
   const isCrowded = places.get(ring[0])?.room < labelRoom;
 
   const dots = [...places].map(([name, place]) => {
     const load = Math.sqrt((processes.get(name)?.hitsPerSecond ?? 0) / loudest);
     const largest = Math.min(23, place.room * 0.4);
-    const radius = masters.includes(name) ? masterRadius : Math.max(3, largest * (0.45 + 0.55 * load));
+    const radius = middle.includes(name) ? masterRadius : Math.max(3, largest * (0.45 + 0.55 * load));
     const node = { name: processes.get(name)?.name ?? name, ...describe(name, cluster, processes.get(name)) };
-    const isNamed = masters.includes(name) || !isCrowded;
+    const isNamed = middle.includes(name) || !isCrowded;
     return html`<${Dot} key=${name} name=${node.name} place=${place} radius=${radius} node=${node} isNamed=${isNamed} />`;
   });
-  const from = places.get(masters[0]);
-  const to = places.get(masters[1]);
+  const from = places.get(middle[0]);
+  const to = places.get(middle[1]);
   return html`
     <div ref=${box}>
       ${
@@ -41,7 +41,7 @@ export function ClusterMap({ cluster, activity }) {
         <svg width=${width} height=${height} role="img" aria-label=${summary(cluster)}>
           ${ring.map(name => html`<path key=${name} class="link" d=${curve(places.get(name), nearest(places.get(name), [from, to]))} />`)}
           ${
-            partition?.inSync.length > 1 &&
+            masters?.inSync.length > 1 &&
             html`
             <path class="pair" d=${
               isNarrow
@@ -77,9 +77,9 @@ function Dot({ name, place, radius, node, isNamed }) {
 }
 
 function describe(name, cluster, process) {
-  const [partition] = cluster.partitions;
+  const { masters } = cluster;
   const node = cluster.nodes.find(node => node.name === name);
-  const missing = partition?.missing.find(missing => missing.name === name);
+  const missing = masters?.missing.find(missing => missing.name === name);
   const reads = `${rate(process?.readsPerSecond ?? 0)} reads a second`;
   if (missing) {
     const label = `${missing.maintenance ? 'maintenance' : 'away'} for ${since(missing.since)}`;
@@ -97,13 +97,13 @@ function describe(name, cluster, process) {
   return { kind: node.role, label, text: `${label ?? 'keeps copies'}, ${reads}` };
 }
 
-function summary({ partitions: [partition], nodes }) {
-  if (!partition) return `${nodes.length} nodes without masters`;
-  const masters = partition.secondary
-    ? `${partition.primary} is the primary, ${partition.secondary} the secondary`
-    : `${partition.primary} is the only master in sync`;
-  const missing = partition.missing.map(node => node.name);
-  return `${masters}. ${nodes.length} ${nodes.length === 1 ? 'node' : 'nodes'} in all${missing.length ? `; ${names(missing)} missing` : ''}.`;
+function summary({ masters, nodes }) {
+  if (!masters) return `${nodes.length} nodes without masters`;
+  const roles = masters.secondary
+    ? `${masters.primary} is the primary, ${masters.secondary} the secondary`
+    : `${masters.primary} is the only master in sync`;
+  const missing = masters.missing.map(node => node.name);
+  return `${roles}. ${nodes.length} ${nodes.length === 1 ? 'node' : 'nodes'} in all${missing.length ? `; ${names(missing)} missing` : ''}.`;
 }
 
 function placeMasters(masters, width, height, isNarrow) {

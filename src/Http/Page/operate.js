@@ -11,18 +11,18 @@ const patienceMs = 30_000; // a step-down answers after the other master has tak
 
 /** Backup, maintenance and step-down. */
 export function OperatePage({ cluster, isAdmin }) {
-  const [partition] = cluster.partitions;
+  const { masters } = cluster;
   return html`
     <h1>Operate</h1>
     <p class="lead">${isAdmin ? 'Each step says first what it does to the cluster.' : 'These need a token with the role admin.'}</p>
     ${
-      !partition
+      !masters
         ? html`<section class="card"><p class="soft">There are no masters yet.</p></section>`
         : html`
       <div class="cards">
-        <${Backup} partition=${partition} isAdmin=${isAdmin} />
-        <${Maintenance} partition=${partition} isAdmin=${isAdmin} />
-        <${StepDown} partition=${partition} isAdmin=${isAdmin} />
+        <${Backup} masters=${masters} isAdmin=${isAdmin} />
+        <${Maintenance} masters=${masters} isAdmin=${isAdmin} />
+        <${StepDown} masters=${masters} isAdmin=${isAdmin} />
       </div>`
     }`;
 }
@@ -56,9 +56,9 @@ function useTask() {
   ];
 }
 
-function Backup({ partition, isAdmin }) {
+function Backup({ masters, isAdmin }) {
   const [state, run] = useTask();
-  const source = partition.secondary ?? partition.primary;
+  const source = masters.secondary ?? masters.primary;
   const download = () =>
     run(null, async () => {
       const response = await send('/v1/cluster/backup', { method: 'POST', once: true, timeout: patienceMs });
@@ -78,13 +78,13 @@ function Backup({ partition, isAdmin }) {
     <//>`;
 }
 
-function Maintenance({ partition, isAdmin }) {
+function Maintenance({ masters, isAdmin }) {
   const [state, run] = useTask();
-  const masters = [partition.secondary, partition.primary].filter(Boolean);
+  const choices = [masters.secondary, masters.primary].filter(Boolean);
   const [chosen, setChosen] = useState(null);
-  const node = masters.includes(chosen) ? chosen : masters[0];
+  const node = choices.includes(chosen) ? chosen : choices[0];
   const [minutes, setMinutes] = useState(10);
-  const other = masters.find(name => name !== node);
+  const other = choices.find(name => name !== node);
   const time = duration(minutes * 60);
   const start = () =>
     run(
@@ -109,7 +109,7 @@ function Maintenance({ partition, isAdmin }) {
       text="Keeps the place of a master that stops for a while, so that it copies only what it missed. Otherwise another node becomes a master and copies all.">
       <div class="fields">
         <label>Node <select value=${node} onChange=${event => setChosen(event.target.value)}>
-          ${masters.map(name => html`<option key=${name}>${name}</option>`)}
+          ${choices.map(name => html`<option key=${name}>${name}</option>`)}
         </select></label>
         <label>For <select value=${minutes} onChange=${event => setMinutes(Number(event.target.value))}>
           ${maintenanceMinutes.map(value => html`<option key=${value} value=${value}>${duration(value * 60)}</option>`)}
@@ -119,7 +119,7 @@ function Maintenance({ partition, isAdmin }) {
     <//>`;
 }
 
-function StepDown({ partition: { primary, secondary }, isAdmin }) {
+function StepDown({ masters: { primary, secondary }, isAdmin }) {
   const [state, run] = useTask();
   const start = () =>
     run(
@@ -130,7 +130,7 @@ function StepDown({ partition: { primary, secondary }, isAdmin }) {
       },
       async () => {
         // The question may have been open for long.
-        const [now] = (await getJson('/v1/cluster')).partitions;
+        const now = (await getJson('/v1/cluster')).masters;
         if (now?.primary !== primary || now.secondary !== secondary) {
           throw new ApiError(409, 'conflict', 'the masters have changed meanwhile, so nothing was done');
         }

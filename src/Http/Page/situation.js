@@ -15,19 +15,19 @@ export const isSlow = process => process?.disk?.fsyncP99Ms > slowFsyncMs;
  * @returns {{level: 'good' | 'warning' | 'bad' | 'info', title: string, why: string}}
  */
 export function situationOf(cluster, activity, events = []) {
-  const [partition] = cluster.partitions;
-  if (cluster.writesRefused && partition) {
+  const { masters } = cluster;
+  if (cluster.writesRefused && masters) {
     return { level: 'bad', title: 'Writes are refused', why: sentence(cluster.writesRefusedBecause) };
   }
 
-  if (!partition) {
+  if (!masters) {
     return cluster.writesRefused
       ? { level: 'bad', title: 'There are no masters', why: sentence(cluster.writesRefusedBecause) }
       : { level: 'info', title: 'Ready for the first key', why: 'The first write elects the masters.' };
   }
 
-  const { primary, secondary, learner } = partition;
-  const maintained = partition.missing.find(missing => missing.maintenance);
+  const { primary, secondary, learner } = masters;
+  const maintained = masters.missing.find(missing => missing.maintenance);
   const takeover = events.find(event => event.kind === 'took-over' && secondsSince(event.time) < recentSeconds);
   const alone = `Until then, new writes are on ${primary} alone.`;
   const news = takeover ? `${takeover.text} ${since(takeover.time)} ago. ` : '';
@@ -53,7 +53,7 @@ export function situationOf(cluster, activity, events = []) {
     };
   }
 
-  if (partition.inSync.length > 1) {
+  if (masters.inSync.length > 1) {
     return { level: 'warning', title: twice, why: `${news}But no failover is possible: ${cluster.noFailoverBecause}.` };
   }
 
@@ -70,11 +70,11 @@ export function situationOf(cluster, activity, events = []) {
     };
   }
 
-  if (cluster.nodes.length === 1 && partition.missing.length === 0) {
+  if (cluster.nodes.length === 1 && masters.missing.length === 0) {
     return { level: 'info', title: 'Writes are on one node', why: 'Start a second node, and it becomes the other master.' };
   }
 
-  const missing = partition.missing.map(node => node.name);
+  const missing = masters.missing.map(node => node.name);
   const because = missing.length ? `${names(missing)} ${missing.length > 1 ? 'are' : 'is'} missing` : cluster.noFailoverBecause;
   return { level: 'warning', title: title ?? 'Writes go on, but no failover is possible', why: lost + sentence(because) };
 }

@@ -45,7 +45,7 @@ public sealed class HealthCheckTests : IAsyncLifetime
                 Content = JsonContent.Create(new
                 {
                     node = "a",
-                    partitions = Array.Empty<object>(),
+                    masters = (object?)null,
                     nodes = Array.Empty<object>(),
                     writesRefused = "quota-reached",
                     writesRefusedBecause = "the quota of 1 GiB is reached",

@@ -30,13 +30,12 @@ internal sealed record ClusterView(
         Dictionary<string, string> roles = json.GetProperty("nodes").EnumerateArray().ToDictionary(
             static node => node.GetProperty("name").GetString()!,
             static node => node.GetProperty("role").GetString()!);
-        JsonElement partitions = json.GetProperty("partitions");
-        if (partitions.GetArrayLength() == 0)
+        JsonElement view = json.GetProperty("masters");
+        if (view.ValueKind == JsonValueKind.Null)
         {
             return new ClusterView(0, null, null, nodes, roles);
         }
 
-        JsonElement view = partitions[0];
         return new ClusterView(view.GetProperty("epoch").GetInt64(), Name(view, "primary"), Name(view, "secondary"), nodes, roles);
     }
 

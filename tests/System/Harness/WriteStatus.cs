@@ -26,7 +26,7 @@ internal sealed record WriteStatus(string? Refused, bool IsRegistryReachable, in
         var status = new WriteStatus(
             root.GetProperty("writesRefused").GetString(),
             root.GetProperty("registryReachable").GetBoolean(),
-            root.GetProperty("partitions")[0].GetProperty("inSync").GetArrayLength());
+            root.GetProperty("masters").GetProperty("inSync").GetArrayLength());
 
         Answer ready = await http.FetchAsync("/health/ready");
         string metrics = $"{await Metrics.SumAsync(http, "diststore_writable")} {await Metrics.SumAsync(http, "diststore_registry_reachable")} "
