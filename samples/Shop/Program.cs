@@ -1,69 +1,79 @@
-// A shop that runs in any number of instances. All that they share is in the store: sessions, cached pages and prices,
-// settings that change while it runs, a limit of orders, and a job that one of them does.
+// A shop that runs in any number of instances. All that they share is in one cluster. Sessions, data protection keys,
+// cached prices and a rate limit use the standard packages for Redis. Flags and a lease use the Diststore client.
 using System.Globalization;
 using Diststore.Client;
-using Diststore.Extensions.RateLimiting;
 using Microsoft.AspNetCore.DataProtection;
-using Microsoft.AspNetCore.OutputCaching;
-using Microsoft.Extensions.Caching.Hybrid;
-using OpenTelemetry;
-using OpenTelemetry.Trace;
+using RedisRateLimiting;
 using Shop;
 using StackExchange.Redis;
+using ZiggyCreatures.Caching.Fusion;
 
 WebApplicationBuilder builder = WebApplication.CreateBuilder(args);
+
 builder.Configuration.AddDiststore("shop/settings/");
 builder.Services.AddDiststoreClient().Bind(builder.Configuration.GetSection("Diststore"));
-builder.Services.AddDiststoreCache(); // for sessions
-builder.Services.AddDiststoreOutputCache();
-builder.Services.AddDiststoreHybridCache();
-builder.Services.AddDiststoreFixedWindow("orders", static options => (options.PermitLimit, options.Window) = (10, TimeSpan.FromMinutes(1)));
-await using var redis = await ConnectionMultiplexer.ConnectAsync(builder.Configuration.GetConnectionString("Redis")!); // the same nodes
-builder.Services.AddDataProtection().SetApplicationName("shop").PersistKeysToStackExchangeRedis(redis, "shop/data-protection");
 builder.Services.AddHealthChecks().AddDiststore();
-builder.Services.AddOpenTelemetry()
-    .WithTracing(static tracing => tracing.AddAspNetCoreInstrumentation().AddSource("Diststore.Client"))
-    .WithMetrics(static metrics => metrics.AddMeter("Diststore.Client"))
-    .UseOtlpExporter();
-
-builder.Services.AddSession();
-builder.Services.AddOutputCache();
-builder.Services.AddRateLimiter(static limits =>
-{
-    limits.RejectionStatusCode = StatusCodes.Status429TooManyRequests;
-    limits.AddPolicy("orders", static context =>
-        context.RequestServices.GetRequiredKeyedService<DiststoreRateLimit>("orders").GetPartition($"{context.Connection.RemoteIpAddress}"));
-});
 builder.Services.AddHostedService<OfferJob>();
 
+string nodes = builder.Configuration.GetConnectionString("Redis")!;
+await using IConnectionMultiplexer redis = await ConnectionMultiplexer.ConnectAsync(nodes);
+builder.Services.AddStackExchangeRedisCache(options =>
+{
+    options.ConnectionMultiplexerFactory = () => Task.FromResult(redis);
+    options.InstanceName = "shop/cache/";
+});
+builder.Services.AddSession();
+builder.Services.AddDataProtection()
+    .SetApplicationName("shop")
+    .PersistKeysToStackExchangeRedis(redis, "shop/data-protection");
+builder.Services.AddFusionCache()
+    .WithDefaultEntryOptions(options => options.Duration = TimeSpan.FromMinutes(5))
+    .WithSystemTextJsonSerializer()
+    .WithRegisteredDistributedCache()
+    .WithStackExchangeRedisBackplane(options => options.ConnectionMultiplexerFactory = () => Task.FromResult(redis));
+builder.Services.AddRateLimiter(options =>
+{
+    options.RejectionStatusCode = StatusCodes.Status429TooManyRequests;
+    options.AddPolicy("orders", context => RedisRateLimitPartition.GetFixedWindowRateLimiter(
+        $"orders/{context.Connection.RemoteIpAddress}",
+        _ => new RedisFixedWindowRateLimiterOptions
+        {
+            ConnectionMultiplexerFactory = () => redis,
+            PermitLimit = 10,
+            Window = TimeSpan.FromHours(1),
+        }));
+});
+builder.Services.AddProblemDetails();
+
 WebApplication app = builder.Build();
+app.UseExceptionHandler();
 app.UseSession();
 app.UseRateLimiter();
-app.UseOutputCache();
 app.MapHealthChecks("/health");
 
-app.MapGet("/", async (HttpContext context, IConfiguration settings, HybridCache cache, DiststoreClient store) =>
+// A disconnected instance has missed the messages of the backplane, so it expires its own entries.
+IFusionCache cache = app.Services.GetRequiredService<IFusionCache>();
+FusionCacheEntryOptions onlyHere = cache.CreateEntryOptions(duration: TimeSpan.FromDays(10))
+    .SetSkipBackplaneNotifications(true)
+    .SetSkipDistributedCacheWrite(true, true);
+redis.ConnectionRestored += (_, _) => cache.Clear(allowFailSafe: true, onlyHere);
+
+app.MapGet("/", async (HttpContext context, IConfiguration settings, DiststoreClient store) =>
 {
-    ISession? cart = await LoadCartAsync(context.Session);
+    ISession? cart = await TryLoadAsync(context.Session);
     DiststoreEntry? offer = await store.GetAsync(OfferJob.Key, new ReadOptions { MaxStale = TimeSpan.FromMinutes(1) });
-    string[] prices = await Task.WhenAll(Products.All.Select(product => PriceAsync(product, cache, store)));
+    string[] prices = await Task.WhenAll(Products.All.Select(product => GetPriceAsync(product, store)));
     string page = Page.Render(app.Urls.First(), settings["Banner"], offer?.GetText().Split(' ')[0], prices, cart);
     return Results.Content(page, "text/html; charset=utf-8");
 });
 
-// Both an order and the number of pieces in the cart are lost if the session cannot be stored. So the request fails then.
+// The middleware only logs it if a session cannot be read or stored. LoadAsync and CommitAsync fail the request.
 app.MapPost("/cart/{product}", async (string product, HttpContext context) =>
 {
     await context.Session.LoadAsync();
     context.Session.SetInt32(product, (context.Session.GetInt32(product) ?? 0) + 1);
     await context.Session.CommitAsync();
     return Results.Redirect("/");
-});
-
-app.MapGet("/cart/{product}", async (string product, HttpContext context) =>
-{
-    await context.Session.LoadAsync();
-    return context.Session.GetInt32(product) ?? 0;
 });
 
 app.MapPost("/orders", async (HttpContext context) =>
@@ -74,37 +84,33 @@ app.MapPost("/orders", async (HttpContext context) =>
     return Results.Redirect("/");
 }).RequireRateLimiting("orders");
 
-// The same list for everybody, made once for all instances until a price changes.
-app.MapGet("/products", async (HybridCache cache, DiststoreClient store) =>
-{
-    string[] prices = await Task.WhenAll(Products.All.Select(product => PriceAsync(product, cache, store)));
-    return Results.Text(string.Concat(Products.All.Zip(prices, static (product, price) => $"{product} {price}\n")));
-}).CacheOutput(static policy => policy.Tag("products"));
-
-app.MapPost("/products/{product}", async (string product, decimal price, HybridCache cache, IOutputCacheStore pages, DiststoreClient store) =>
+app.MapPost("/products/{product}", async (string product, decimal price, DiststoreClient store) =>
 {
     await store.PutAsync($"shop/prices/{product}", price.ToString(CultureInfo.InvariantCulture));
     await cache.RemoveAsync($"price/{product}");
-    await pages.EvictByTagAsync("products", default);
     return Results.NoContent();
 });
 
-app.Run();
+await app.RunAsync();
 
-// If the cart cannot be read, the page shows "?" for it. It needs the offer and the prices: it waits up to 30 seconds for each, and then fails.
-static async Task<ISession?> LoadCartAsync(ISession session)
+// If the cart cannot be read, the page shows "?" for it.
+static async Task<ISession?> TryLoadAsync(ISession session)
 {
     try
     {
         await session.LoadAsync();
         return session;
     }
-    catch (DiststoreException)
+    catch (Exception e) when (e is RedisException or RedisTimeoutException)
     {
         return null;
     }
 }
 
-// Real prices depend on stock, customers and contracts, and take long to find out.
-static async Task<string> PriceAsync(string product, HybridCache cache, DiststoreClient store) => await cache.GetOrCreateAsync(
-    $"price/{product}", async cancellation => (await store.GetAsync($"shop/prices/{product}", ReadOptions.Strong, cancellation))?.GetText() ?? "10.00");
+// Real prices depend on stock, customers and contracts, and take long to compute.
+async Task<string> GetPriceAsync(string product, DiststoreClient store) =>
+    await cache.GetOrSetAsync($"price/{product}", async cancellation =>
+    {
+        DiststoreEntry? price = await store.GetAsync($"shop/prices/{product}", ReadOptions.Strong, cancellation);
+        return price?.GetText() ?? "10.00";
+    });

@@ -90,15 +90,6 @@ public sealed class DiststoreClientOptions
         return this;
     }
 
-    /// <summary>Adds addresses that are separated by commas. <see cref="ValidationErrors"/> reports those that are invalid.</summary>
-    internal void AddConnectionString(string? addresses)
-    {
-        foreach (string address in (addresses ?? "").Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries))
-        {
-            Addresses.Add(Uri.TryCreate(address, UriKind.Absolute, out Uri? valid) ? valid : new Uri(Uri.EscapeDataString(address), UriKind.Relative));
-        }
-    }
-
     /// <summary>Throws if the timeout of a call is out of range.</summary>
     internal static void CheckTimeout(TimeSpan timeout)
     {

@@ -38,27 +38,6 @@ public sealed class HostingTests
         Assert.Contains("Timeout must be above zero and at most 00:05:00, but is 01:00:00", error.Message, StringComparison.Ordinal);
     }
 
-    [Fact]
-    public void A_connection_string_has_the_addresses()
-    {
-        Assert.Equal([new Uri("http://a:1"), new Uri("http://b:2")], OptionsFor("http://a:1, http://b:2").Addresses);
-
-        Assert.Contains("ConnectionStrings:store is missing", ErrorFor(null), StringComparison.Ordinal);
-        Assert.Contains("'node:1' must look like http://host:port", ErrorFor("http://a:1,node:1"), StringComparison.Ordinal);
-        Assert.Contains("'http%3A%2F%2Fa%3A99999' must look like", ErrorFor("http://a:99999"), StringComparison.Ordinal);
-
-        static string ErrorFor(string? connection) => Assert.Throws<OptionsValidationException>(() => OptionsFor(connection)).Message;
-
-        static DiststoreClientOptions OptionsFor(string? connection)
-        {
-            HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(null);
-            builder.Configuration["ConnectionStrings:store"] = connection;
-            builder.Services.AddDiststoreClient("store");
-            using IHost host = builder.Build();
-            return host.Services.GetRequiredService<IOptions<DiststoreClientOptions>>().Value;
-        }
-    }
-
     public static TheoryData<string, Action<DiststoreClientOptions>> Wrong => new()
     {
         { "Addresses", static options => options.Addresses.Clear() },

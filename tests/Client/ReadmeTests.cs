@@ -3,8 +3,10 @@ using System.Text;
 using System.Text.Json.Serialization;
 using System.Text.RegularExpressions;
 using Diststore.Http.Tests;
+using Diststore.Testing;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
 
 namespace Diststore.Client.Tests;
@@ -244,17 +246,22 @@ public sealed partial class ReadmeTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Copies()
+    public async Task Configuration()
     {
-        DiststoreClient client = _client;
-        await client.PutAsync("flags/checkout", "on");
+        await using DiststoreTestNode node = await DiststoreTestNode.StartAsync();
+        using DiststoreClient client = node.CreateClient();
+        await client.PutAsync("config/app/Mail/Sender", "a@example.org");
+        HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(null);
+        using ConfigurationManager configuration = builder.Configuration;
+        configuration["Diststore:Addresses:0"] = node.Address.ToString();
 
-        #region near
-        await using NearCache near = client.CreateNearCache(new NearCacheOptions { MaxStaleness = TimeSpan.FromSeconds(1), MaxBytes = 64 << 20 });
-        DiststoreEntry? flag = await near.GetAsync("flags/checkout");
+        #region configuration
+        builder.Configuration.AddDiststore("config/app/");
+        builder.Services.AddOptions<MailOptions>().BindConfiguration("Mail");
         #endregion
 
-        Assert.Equal("on", flag!.GetText());
+        using IHost host = builder.Build();
+        Assert.Equal("a@example.org", host.Services.GetRequiredService<IOptions<MailOptions>>().Value.Sender);
     }
 
     [Fact]
@@ -305,4 +312,9 @@ public sealed partial class ReadmeTests : IAsyncLifetime
 
     [GeneratedRegex(@"^ *#region \w+\n(.*?)^ *#endregion$", RegexOptions.Multiline | RegexOptions.Singleline)]
     private static partial Regex Region();
+
+    private sealed class MailOptions
+    {
+        public string? Sender { get; set; }
+    }
 }

@@ -19,8 +19,6 @@ public sealed partial class HouseRulesTests
         ["Contracts"] = ["Core"],
         ["Http"] = ["Core"],
         ["Client"] = [],
-        ["Extensions"] = ["Client"],
-        ["AspNetCore"] = ["Extensions"],
         ["Testing"] = ["Client", "Core", "Http"],
         ["Cli"] = ["Client"],
         ["Redis"] = ["Core", "Http"],

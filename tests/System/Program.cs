@@ -10,9 +10,6 @@ internal static class Program
             case [NearReader.Argument, .. var rest]:
                 await NearReader.RunAsync(rest);
                 return 0;
-            case [CacheReader.Argument, .. var rest]:
-                await CacheReader.RunAsync(rest);
-                return 0;
             case [SeparateVoter.Argument, .. var rest]:
                 await SeparateVoter.RunProgramAsync(rest);
                 return 0;

@@ -2,21 +2,21 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Globalization;
 using System.Net;
+using System.Text.RegularExpressions;
 using Diststore.Client;
-using Diststore.Testing;
 using Microsoft.Playwright;
 using Xunit.Abstractions;
 
 namespace Diststore.SystemTests;
 
-/// <summary>
-/// Two instances of <c>samples/Shop</c> while the primary is killed. <c>DISTSTORE_SHOP_SECONDS</c> sets a longer run.
-/// </summary>
+/// <summary>Two instances of <c>samples/Shop</c> while the primary is killed.</summary>
 [Trait("Category", "nightly")]
-public sealed class ShopTests(ITestOutputHelper output)
+public sealed partial class ShopTests(ITestOutputHelper output)
 {
     private const string Product = "cup";
-    private const int Shoppers = 8;
+    private const int HttpShoppers = 4;
+    private const int PiecesPerPhase = 10; // for each shopper, before and after the kill
+    private const int OrderLimit = 10; // as in the shop
 
     [SkippableFact]
     public async Task Two_instances_share_a_cart_and_lose_nothing_silently_when_the_primary_is_killed()
@@ -28,10 +28,14 @@ public sealed class ShopTests(ITestOutputHelper output)
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
         using var folder = new TempDirectory();
         Uri[] shops = [.. Ports.Free(2, [IPAddress.Loopback]).Select(static port => new Uri($"http://127.0.0.1:{port}"))];
-        using ChildProcess first = Start(folder, cluster, redisPort, shops[0]);
-        using ChildProcess second = Start(folder, cluster, redisPort, shops[1]);
+
+        // The first instance names the primary first, so it loses its connection too.
+        SiloProcess primary = cluster[view.Primary!];
+        SiloProcess[] nodes = [.. cluster.Nodes.OrderBy(node => node != primary)];
+        using ChildProcess first = Start(folder, nodes, redisPort, shops[0]);
+        using ChildProcess second = Start(folder, [.. nodes.Reverse()], redisPort, shops[1]);
         string Tails() => $"{first.Tail()}\n{second.Tail()}\n{cluster.Tails()}";
-        using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false });
+        using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false, AllowAutoRedirect = false });
         foreach (Uri shop in shops)
         {
             await Eventually.TrueAsync(
@@ -41,7 +45,14 @@ public sealed class ShopTests(ITestOutputHelper output)
                 Tails);
         }
 
-        await UseBrowserAsync(shops);
+        await using Browser browser = await Browser.StartAsync();
+        IPage page = await browser.OpenAsync(shops[0].ToString());
+        await page.ClickAsync("form[action='/cart/teapot'] button");
+        await page.GotoAsync(shops[1].ToString());
+        Assert.Equal("1", await page.TextContentAsync("#teapot"));
+        Assert.Equal("Free delivery", await page.TextContentAsync(".banner"));
+        await ChangePriceAsync(http, shops, "11.25", Tails);
+        await OrderAsync(http, shops, OrderLimit - 1, HttpStatusCode.Redirect);
 
         // Instances on one machine would also share keys in a directory, so the shared cart does not show this.
         using var client = new DiststoreClient([.. cluster.Nodes.Select(static node => node.Http.Url)]);
@@ -51,26 +62,27 @@ public sealed class ShopTests(ITestOutputHelper output)
         using var watching = new CancellationTokenSource();
         var tokens = new ConcurrentQueue<string>();
         Task offers = CheckOffersAsync(client, tokens, watching.Token);
-        Shopper[] shoppers = [.. Enumerable.Range(0, Shoppers).Select(_ => new Shopper(shops))];
-        Task load = Task.WhenAll(shoppers.Select(shopper => shopper.RunAsync(stop.Token)));
-        TimeSpan time = TimeSpan.FromSeconds(LongRun.Number("DISTSTORE_SHOP_SECONDS", 12));
-        await Task.Delay(time / 3); // polls: the load runs meanwhile
-        cluster[view.Primary!].Kill();
-        await Task.Delay(time * 2 / 3); // polls: the load runs meanwhile
+        Shopper[] shoppers =
+        [
+            new BrowserShopper(page),
+            .. Enumerable.Range(0, HttpShoppers).Select(static _ => new HttpShopper()),
+        ];
+        Task[] shopping = [.. shoppers.Select(shopper => shopper.RunAsync(shops, stop.Token))];
+        await WaitForPiecesAsync(shoppers, shopping, Tails);
+        primary.Kill();
+        await WaitForPiecesAsync(shoppers, shopping, Tails);
         await stop.CancelAsync();
-        await load;
+        await Task.WhenAll(shopping);
+        output.WriteLine(
+            $"requests succeeded again within {shoppers.Max(static shopper => shopper.LongestGap).TotalMilliseconds:0} ms "
+            + $"({shoppers[0].LongestGap.TotalMilliseconds:0} ms in the browser); "
+            + $"{shoppers.Sum(static shopper => shopper.Added)} pieces added, none lost, "
+            + $"{shoppers.Sum(static shopper => shopper.Failed)} requests failed visibly");
 
-        int added = 0, failed = 0;
-        foreach (Shopper shopper in shoppers)
-        {
-            int pieces = await shopper.CountAsync();
-            Assert.True(
-                pieces >= shopper.Added && pieces <= shopper.Added + shopper.Failed,
-                $"the cart has {pieces} pieces; {shopper.Added} were added, {shopper.Failed} requests failed\n{Tails()}");
-            (added, failed) = (added + shopper.Added, failed + shopper.Failed);
-        }
-
-        Assert.True(added > 0, Tails());
+        // The limit counts the orders of both instances, before and after the failover.
+        await OrderAsync(http, shops, 1, HttpStatusCode.Redirect);
+        await OrderAsync(http, shops, shops.Length, HttpStatusCode.TooManyRequests);
+        await ChangePriceAsync(http, shops, "12.75", Tails);
 
         // The other instance takes over the job when the lease has expired.
         ChildProcess holder = await Eventually.GetAsync<ChildProcess>(
@@ -85,33 +97,49 @@ public sealed class ShopTests(ITestOutputHelper output)
             () => Task.FromResult(tokens.Count > holders || offers.IsCompleted ? null : "no other instance has the job"), Eventually.Timeout, Tails);
         await watching.CancelAsync();
         await offers;
-        output.WriteLine(string.Create(
-            CultureInfo.InvariantCulture,
-            $"{added} pieces added, {failed} requests failed visibly, the longest took {Longest(static shopper => shopper.LongestWrite):0} ms; "
-            + $"{shoppers.Sum(static shopper => shopper.Pages)} pages, the slowest {Longest(static shopper => shopper.LongestPage):0} ms; "
-            + $"the job moved {tokens.Count - 1} times"));
-
-        double Longest(Func<Shopper, TimeSpan> time) => shoppers.Max(time).TotalMilliseconds;
     }
 
-    private static ChildProcess Start(TempDirectory folder, TestCluster cluster, int redisPort, Uri address) => ChildProcess.Start(
+    private static ChildProcess Start(TempDirectory folder, SiloProcess[] nodes, int redisPort, Uri address) => ChildProcess.Start(
         folder.Path,
         $"shop-{address.Port}",
         [
             "dotnet", Programs.Built("samples/Shop", "Shop"), "--urls", address.ToString(),
-            .. cluster.Nodes.Select(static (node, i) => $"--Diststore:Addresses:{i}={node.Http.Url}"),
-            $"--ConnectionStrings:Redis={string.Join(',', cluster.Nodes.Select(node => $"{node.Address}:{redisPort}"))}",
+            .. nodes.Select(static (node, i) => $"--Diststore:Addresses:{i}={node.Http.Url}"),
+            $"--ConnectionStrings:Redis={string.Join(',', nodes.Select(node => $"{node.Address}:{redisPort}"))}",
         ]);
 
-    private static async Task UseBrowserAsync(Uri[] shops)
+    // The second instance has cached the old price for minutes, so only the backplane can make it show the new one.
+    private static async Task ChangePriceAsync(HttpClient http, Uri[] shops, string price, Func<string> tails)
     {
-        await using Browser browser = await Browser.StartAsync();
-        IPage page = await browser.OpenAsync(shops[0].ToString());
-        await page.ClickAsync("form[action='/cart/teapot'] button");
-        await page.GotoAsync(shops[1].ToString());
-        Assert.Equal("1", await page.TextContentAsync("#teapot"));
-        Assert.Equal("Free delivery", await page.TextContentAsync(".banner"));
-        await page.CloseAsync();
+        await http.GetStringAsync(shops[1]);
+        using HttpResponseMessage changed = await http.PostAsync(new Uri(shops[0], $"/products/cup?price={price}"), null);
+        Assert.Equal(HttpStatusCode.NoContent, changed.StatusCode);
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                string page = await http.GetStringAsync(shops[1]);
+                return page.Contains(price, StringComparison.Ordinal) ? null : $"the price {price} is not shown";
+            },
+            Eventually.Timeout,
+            tails);
+    }
+
+    private static async Task OrderAsync(HttpClient http, Uri[] shops, int orders, HttpStatusCode expected)
+    {
+        for (int i = 0; i < orders; i++)
+        {
+            using HttpResponseMessage response = await http.PostAsync(new Uri(shops[i % shops.Length], "/orders"), null);
+            Assert.Equal(expected, response.StatusCode);
+        }
+    }
+
+    private static async Task WaitForPiecesAsync(Shopper[] shoppers, Task[] shopping, Func<string> tails)
+    {
+        int[] targets = [.. shoppers.Select(static shopper => shopper.Added + PiecesPerPhase)];
+        foreach ((int i, Shopper shopper) in shoppers.Index())
+        {
+            await Eventually.TrueAsync(() => shopper.Added >= targets[i] || shopping[i].IsCompleted, tails);
+        }
     }
 
     // Each offer has the fencing token of the instance that chose it. Two instances at a time would mix their tokens.
@@ -135,41 +163,103 @@ public sealed class ShopTests(ITestOutputHelper output)
         }
     }
 
-    // Puts pieces into a cart, in turn at all instances, and looks at the page.
-    private sealed class Shopper(Uri[] shops)
+    [GeneratedRegex($"id=\"{Product}\">([^<]*)<")]
+    private static partial Regex Pieces();
+
+    /// <summary>Adds pieces to one cart, at each instance in turn, and checks the cart that each page shows.</summary>
+    private abstract class Shopper
     {
-        private readonly HttpClient _http = new(new SocketsHttpHandler { UseProxy = false, AllowAutoRedirect = false });
+        private int _minPieces; // the last number shown, plus the acknowledged pieces since then
 
         public int Added { get; private set; }
 
         public int Failed { get; private set; }
 
-        public int Pages { get; private set; }
+        /// <summary>The longest time between two acknowledged pieces at the same instance.</summary>
+        public TimeSpan LongestGap { get; private set; }
 
-        public TimeSpan LongestWrite { get; private set; }
-
-        public TimeSpan LongestPage { get; private set; }
-
-        public async Task RunAsync(CancellationToken stop)
+        public async Task RunAsync(Uri[] shops, CancellationToken stop)
         {
-            for (int i = 0; !stop.IsCancellationRequested; i++)
+            var lastAdded = new Dictionary<Uri, long>();
+            for (int i = 0; ; i++)
             {
                 Uri shop = shops[i % shops.Length];
-                long began = Stopwatch.GetTimestamp();
-                using HttpResponseMessage added = await _http.PostAsync(new Uri(shop, $"/cart/{Product}"), null, CancellationToken.None);
-                TimeSpan took = Stopwatch.GetElapsedTime(began);
-                LongestWrite = took > LongestWrite ? took : LongestWrite;
-                (Added, Failed) = added.StatusCode == HttpStatusCode.Redirect ? (Added + 1, Failed) : (Added, Failed + 1);
+                bool isChecked = Check(await ReadPiecesAsync(shop));
+                if (isChecked && stop.IsCancellationRequested)
+                {
+                    return;
+                }
 
-                began = Stopwatch.GetTimestamp();
-                using HttpResponseMessage page = await _http.GetAsync(shop, CancellationToken.None);
-                took = Stopwatch.GetElapsedTime(began);
-                Assert.Equal(HttpStatusCode.OK, page.StatusCode);
-                (Pages, LongestPage) = (Pages + 1, took > LongestPage ? took : LongestPage);
+                if (!await AddAsync(shop))
+                {
+                    Failed++;
+                    continue;
+                }
+
+                long now = Stopwatch.GetTimestamp();
+                TimeSpan gap = Stopwatch.GetElapsedTime(lastAdded.GetValueOrDefault(shop, now), now);
+                if (gap > LongestGap)
+                {
+                    LongestGap = gap;
+                }
+
+                lastAdded[shop] = now;
+                _minPieces++;
+                Added++;
             }
         }
 
-        public async Task<int> CountAsync() =>
-            int.Parse(await _http.GetStringAsync(new Uri(shops[0], $"/cart/{Product}")), CultureInfo.InvariantCulture);
+        /// <summary>Opens the page and returns the number of pieces, or "?" if the session could not be read.</summary>
+        protected abstract Task<string> ReadPiecesAsync(Uri shop);
+
+        /// <summary>Adds a piece. Returns true if the shop acknowledged it.</summary>
+        protected abstract Task<bool> AddAsync(Uri shop);
+
+        private bool Check(string shown)
+        {
+            if (shown == "?")
+            {
+                return false;
+            }
+
+            // A request that failed may have added its piece.
+            int pieces = int.Parse(shown, CultureInfo.InvariantCulture);
+            Assert.InRange(pieces, _minPieces, Added + Failed);
+            _minPieces = pieces;
+            return true;
+        }
+    }
+
+    private sealed class BrowserShopper(IPage page) : Shopper
+    {
+        protected override async Task<string> ReadPiecesAsync(Uri shop)
+        {
+            await page.GotoAsync(shop.ToString());
+            return await page.InnerTextAsync($"#{Product}");
+        }
+
+        protected override async Task<bool> AddAsync(Uri shop)
+        {
+            IResponse response = await page.RunAndWaitForResponseAsync(
+                () => page.ClickAsync($"form[action='/cart/{Product}'] button"),
+                static response => response.Request.Method == "POST");
+            await page.WaitForLoadStateAsync();
+            return response.Status == (int)HttpStatusCode.Redirect;
+        }
+    }
+
+    // Sends far more requests than a browser, so that some are under way when the primary is killed.
+    private sealed class HttpShopper : Shopper
+    {
+        private readonly HttpClient _http = new(new SocketsHttpHandler { UseProxy = false, AllowAutoRedirect = false });
+
+        protected override async Task<string> ReadPiecesAsync(Uri shop) =>
+            Pieces().Match(await _http.GetStringAsync(shop)).Groups[1].Value;
+
+        protected override async Task<bool> AddAsync(Uri shop)
+        {
+            using HttpResponseMessage response = await _http.PostAsync(new Uri(shop, $"/cart/{Product}"), null);
+            return response.StatusCode == HttpStatusCode.Redirect;
+        }
     }
 }

@@ -1,7 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Diagnostics.Metrics;
 using Diststore.Client;
-using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
@@ -19,23 +18,6 @@ public static class DiststoreClientServiceCollectionExtensions
         ArgumentNullException.ThrowIfNull(services);
         services.TryAddSingleton(static provider => Make(provider, Options.Options.DefaultName));
         return Configured(services, Options.Options.DefaultName, configure);
-    }
-
-    /// <summary>
-    /// Adds a singleton client for the addresses in a connection string, separated by commas. Aspire sets it for projects that
-    /// reference a cluster.
-    /// </summary>
-    /// <param name="services">The services.</param>
-    /// <param name="connectionName">The name in the section <c>ConnectionStrings</c> of the configuration.</param>
-    /// <param name="configure">Sets other options.</param>
-    /// <returns>A builder to configure the options further.</returns>
-    public static OptionsBuilder<DiststoreClientOptions> AddDiststoreClient(
-        this IServiceCollection services, string connectionName, Action<DiststoreClientOptions>? configure = null)
-    {
-        ArgumentException.ThrowIfNullOrEmpty(connectionName);
-        return services.AddDiststoreClient(configure)
-            .Configure<IConfiguration>((options, configuration) => options.AddConnectionString(configuration.GetConnectionString(connectionName)))
-            .Validate(static options => options.Addresses.Count > 0, $"Diststore client: ConnectionStrings:{connectionName} is missing or empty.");
     }
 
     /// <summary>Adds a keyed singleton client. The key is also the name of its options.</summary>

@@ -1,7 +1,6 @@
-using Diststore.Client;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
-namespace Diststore.Extensions.Health;
+namespace Diststore.Client;
 
 /// <summary>Checks whether the cluster can serve strong reads and acknowledge writes now.</summary>
 internal sealed class DiststoreHealthCheck(DiststoreClient client, string key, TimeProvider time) : IHealthCheck

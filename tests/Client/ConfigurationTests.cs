@@ -1,14 +1,13 @@
 using System.Collections.Concurrent;
 using System.Text;
 using System.Text.Json;
-using Diststore.Client;
 using Diststore.Testing;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Microsoft.Extensions.Primitives;
 
-namespace Diststore.Extensions.Tests;
+namespace Diststore.Client.Tests;
 
 public sealed class ConfigurationTests : IDisposable
 {

@@ -1,5 +1,4 @@
 using Diststore.Client;
-using Diststore.Extensions.Configuration;
 
 namespace Microsoft.Extensions.Configuration;
 

@@ -1,5 +1,4 @@
-using Diststore.Extensions;
-using Diststore.Extensions.Health;
+using Diststore.Client;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace Microsoft.Extensions.DependencyInjection;
@@ -28,10 +27,12 @@ public static class DiststoreHealthChecksBuilderExtensions
         string key = "health-check")
     {
         ArgumentNullException.ThrowIfNull(builder);
-        RequiredClient.Validate(builder.Services);
         return builder.Add(new HealthCheckRegistration(
             name,
-            provider => new DiststoreHealthCheck(RequiredClient.Get(provider), key, provider.GetService<TimeProvider>() ?? TimeProvider.System),
+            provider => new DiststoreHealthCheck(
+                provider.GetRequiredService<DiststoreClient>(),
+                key,
+                provider.GetService<TimeProvider>() ?? TimeProvider.System),
             failureStatus,
             tags,
             timeout ?? DefaultTimeout));

@@ -1,27 +1,31 @@
 using System.Net;
 using System.Net.Http.Json;
-using Diststore.Extensions.Tests.Caching;
 using Diststore.Testing;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
-namespace Diststore.Extensions.Tests.Health;
+namespace Diststore.Client.Tests;
 
 /// <summary>The health check tells reads from writes.</summary>
 public sealed class HealthCheckTests : IAsyncLifetime
 {
+    private readonly Network _network = new();
     private DiststoreTestNode _node = null!;
-    private CacheHost _host = null!;
+    private ServiceProvider _services = null!;
 
     public async Task InitializeAsync()
     {
         _node = await DiststoreTestNode.StartAsync();
-        _host = new CacheHost(_node, static services => services.AddHealthChecks().AddDiststore(timeout: TimeSpan.FromSeconds(30)));
+        var services = new ServiceCollection();
+        services.AddLogging();
+        services.AddDiststoreClient(options => options.AddAddresses($"{_node.Address}").CreateHandler = _network.Connect);
+        services.AddHealthChecks().AddDiststore(timeout: TimeSpan.FromSeconds(30));
+        _services = services.BuildServiceProvider();
     }
 
     public async Task DisposeAsync()
     {
-        await _host.DisposeAsync();
+        await _services.DisposeAsync();
         await _node.DisposeAsync();
     }
 
@@ -31,13 +35,13 @@ public sealed class HealthCheckTests : IAsyncLifetime
         HealthReportEntry result = await CheckAsync();
 
         Assert.Equal(HealthStatus.Healthy, result.Status);
-        Assert.Equal(0, _host.Network.Writes);
+        Assert.Equal([HttpMethod.Get], _network.Methods.Distinct());
     }
 
     [Fact]
     public async Task A_cluster_that_refuses_writes_is_degraded()
     {
-        _host.Network.BeforeSending = static request =>
+        _network.BeforeSending = static request =>
         {
             HttpResponseMessage? response = request.RequestUri!.AbsolutePath != "/v1/cluster" ? null : new HttpResponseMessage(HttpStatusCode.OK)
             {
@@ -51,7 +55,7 @@ public sealed class HealthCheckTests : IAsyncLifetime
                     writesRefusedBecause = "the quota of 1 GiB is reached",
                 }),
             };
-            return Task.FromResult(response);
+            return response;
         };
 
         HealthReportEntry result = await CheckAsync();
@@ -63,8 +67,8 @@ public sealed class HealthCheckTests : IAsyncLifetime
     [Fact]
     public async Task If_only_the_state_of_the_cluster_cannot_be_read_the_reason_says_so()
     {
-        _host.Network.BeforeSending = static request => Task.FromResult(
-            request.RequestUri!.AbsolutePath == "/v1/cluster" ? new HttpResponseMessage(HttpStatusCode.Forbidden) : null);
+        _network.BeforeSending = static request =>
+            request.RequestUri!.AbsolutePath == "/v1/cluster" ? new HttpResponseMessage(HttpStatusCode.Forbidden) : null;
 
         HealthReportEntry result = await CheckAsync();
 
@@ -75,7 +79,7 @@ public sealed class HealthCheckTests : IAsyncLifetime
     [Fact]
     public async Task A_cluster_that_is_away_is_unhealthy()
     {
-        _host.Network.IsDown = true;
+        _network.IsDown = true;
 
         HealthReportEntry result = await CheckAsync();
 
@@ -84,5 +88,5 @@ public sealed class HealthCheckTests : IAsyncLifetime
     }
 
     private async Task<HealthReportEntry> CheckAsync() =>
-        Assert.Single((await _host.Get<HealthCheckService>().CheckHealthAsync()).Entries).Value;
+        Assert.Single((await _services.GetRequiredService<HealthCheckService>().CheckHealthAsync()).Entries).Value;
 }

@@ -1,6 +1,4 @@
-using Diststore.Client;
-
-namespace Diststore.Extensions.Configuration;
+namespace Diststore.Client;
 
 /// <summary>Options of <c>AddDiststore</c> for a configuration.</summary>
 public sealed class DiststoreConfigurationOptions

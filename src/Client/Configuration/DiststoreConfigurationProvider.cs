@@ -1,8 +1,7 @@
 using System.Text.Json;
-using Diststore.Client;
 using Microsoft.Extensions.Configuration;
 
-namespace Diststore.Extensions.Configuration;
+namespace Diststore.Client;
 
 /// <summary>Follows the keys with a prefix. Readers always see a whole state: each change replaces all values at once.</summary>
 internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, IDisposable

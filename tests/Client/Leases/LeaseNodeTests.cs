@@ -1,10 +1,9 @@
-using Diststore.Client;
 using Diststore.Testing;
 
-namespace Diststore.Extensions.Tests;
+namespace Diststore.Client.Tests;
 
-/// <summary>Leases on a real node. <c>tests/Client</c> proves their rules with simulated clocks.</summary>
-public sealed class LeaseTests
+/// <summary>Leases on a real node. <see cref="LeaseSimulationTests"/> proves their rules with simulated clocks.</summary>
+public sealed class LeaseNodeTests
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromMinutes(2);
 

@@ -1,10 +1,9 @@
 using System.Net.Http.Headers;
 using System.Text;
 using System.Text.Json;
-using Diststore.Client;
 using Microsoft.Extensions.Configuration;
 
-namespace Diststore.Extensions.Configuration;
+namespace Diststore.Client;
 
 /// <summary>Converts entries to the keys and values of a configuration.</summary>
 internal static class ConfigurationValues

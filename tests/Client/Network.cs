@@ -1,9 +1,9 @@
 using System.Collections.Concurrent;
 using System.Net.Sockets;
 
-namespace Diststore.Extensions.Tests;
+namespace Diststore.Client.Tests;
 
-/// <summary>The connections of clients to a test node. A test can watch requests, delay them, and take the network down.</summary>
+/// <summary>The connections of clients to a test node. A test can watch requests, answer them, and take the network down.</summary>
 internal sealed class Network
 {
     private readonly ConcurrentQueue<Socket> _sockets = new();
@@ -23,17 +23,11 @@ internal sealed class Network
         }
     }
 
-    /// <summary>
-    /// The requests, also those that failed: the method, the path, and the value of <c>Cache-Control</c>. Leaves out the
-    /// polls of a near cache, and requests that only fetch a position.
-    /// </summary>
-    public ConcurrentQueue<string> Requests { get; } = new();
+    /// <summary>The methods of all requests.</summary>
+    public ConcurrentQueue<HttpMethod> Methods { get; } = new();
 
     /// <summary>Runs before a request is sent. A result is the response, and the request is not sent.</summary>
-    public Func<HttpRequestMessage, Task<HttpResponseMessage?>>? BeforeSending { get; set; }
-
-    public int Writes => Requests.Count(static request => !request.StartsWith("GET", StringComparison.Ordinal)
-        && !request.StartsWith("HEAD", StringComparison.Ordinal) && !request.Contains("/v1/read", StringComparison.Ordinal));
+    public Func<HttpRequestMessage, HttpResponseMessage?>? BeforeSending { get; set; }
 
     public HttpMessageHandler Connect() => new Handler(this, new SocketsHttpHandler
     {
@@ -51,22 +45,14 @@ internal sealed class Network
     {
         protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
         {
-            bool fetchesPosition = request.Headers.TryGetValues("Idempotency-Position", out IEnumerable<string>? position)
-                && position.Contains("none");
-            if (request.RequestUri!.AbsolutePath != "/v1/invalidations" && (network.IsDown || !fetchesPosition))
-            {
-                network.Requests.Enqueue($"{request.Method} {request.RequestUri.AbsolutePath} {request.Headers.CacheControl}".TrimEnd());
-            }
-
+            network.Methods.Enqueue(request.Method);
             if (network.IsDown)
             {
                 throw new HttpRequestException(HttpRequestError.ConnectionError, "The network is down.");
             }
 
-            return !fetchesPosition && network.BeforeSending is { } before
-                && await before(request).WaitAsync(cancellationToken) is { } response
-                ? response
-                : await base.SendAsync(request, cancellationToken);
+            HttpResponseMessage? response = network.BeforeSending?.Invoke(request);
+            return response ?? await base.SendAsync(request, cancellationToken);
         }
     }
 }

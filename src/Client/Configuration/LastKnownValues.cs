@@ -1,7 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
 
-namespace Diststore.Extensions.Configuration;
+namespace Diststore.Client;
 
 /// <summary>A file with the last values, for a start without the cluster.</summary>
 internal static partial class LastKnownValues

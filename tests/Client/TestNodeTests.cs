@@ -1,7 +1,6 @@
-using Diststore.Client;
 using Diststore.Testing;
 
-namespace Diststore.Extensions.Tests;
+namespace Diststore.Client.Tests;
 
 public sealed class TestNodeTests
 {
