@@ -71,10 +71,6 @@ public sealed class DiststoreClient : IDisposable
         return new DiststoreClient(this, new Session(sequence));
     }
 
-    /// <summary>Creates copies of entries in this process, for reads without a call. Dispose of it before the client.</summary>
-    /// <exception cref="ArgumentException">An option is out of range.</exception>
-    public NearCache CreateNearCache(NearCacheOptions? options = null) => new(_runner, _reads, options ?? new NearCacheOptions());
-
     /// <summary>Operations on a single node, including its local-only entries.</summary>
     /// <param name="name">The node's name, or null for the node at the client's only address.</param>
     public NodeOperations Node(string? name = null) => new(_runner, _reads, _options.Timeout, name);

@@ -35,7 +35,7 @@ public interface IDiststore
     ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellation = default);
 
     /// <summary>
-    /// Returns changed keys to a process that keeps copies. Waits a while for the first change. Returns
+    /// Returns changed keys to a gateway or to <c>CLIENT TRACKING</c>. Waits a while for the first change. Returns
     /// <see langword="null"/> if no node serves data now.
     /// </summary>
     ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellation = default);

@@ -68,9 +68,7 @@ public sealed partial class HouseRulesTests
     [Fact]
     public void A_project_compiles_only_its_own_sources() =>
         None(Projects().SelectMany(project => Includes(project, "Compile")
-            // The client cannot reference Core, but its near cache must follow the same rules.
-            .Where(path => path.StartsWith("..", StringComparison.Ordinal) && !(Short(project).EndsWith("Diststore.Client.csproj", StringComparison.Ordinal)
-                && path.Split(';').All(static file => file.StartsWith("../Core/Caching/", StringComparison.Ordinal))))
+            .Where(static path => path.StartsWith("..", StringComparison.Ordinal))
             // The command line does not ship the store's engine.
             .Where(static path => path != "../Storage/Files/FileStatus.cs")
             .Select(path => $"{Short(project)}: {path}")));

@@ -73,8 +73,6 @@ public sealed class ConsistencyHeadersTests : IAsyncLifetime
     [InlineData("Diststore-Min-Sequence: 0", "")]
     [InlineData("Diststore-Min-Sequence: 7\r\nCache-Control: max-stale=2", "stale+2 min=7")]
     [InlineData("Diststore-Min-Sequence: 7\r\nPragma: no-cache", "strong min=7")]
-    [InlineData("Diststore-Copy: 3000", "age<=3 origin")]
-    [InlineData("Diststore-Copy: 3000\r\nCache-Control: max-age=2", "age<=2 origin")]
     public async Task Headers_become_read_options(string headers, string expected)
     {
         foreach (string read in Reads)
@@ -200,11 +198,6 @@ public sealed class ConsistencyHeadersTests : IAsyncLifetime
         if (asked.MinSequence != 0)
         {
             yield return $"min={asked.MinSequence}";
-        }
-
-        if (asked.IncludesOrigin)
-        {
-            yield return "origin";
         }
     }
 

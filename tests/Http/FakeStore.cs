@@ -210,11 +210,8 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
         Interlocked.Exchange(ref _changed!, new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
     }
 
-    public Func<GatewayInvalidationRequest, GatewayInvalidationReply?>? Invalidations { get; set; }
-
-    public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellation = default) =>
-        new(Invalidations is not null ? Invalidations(request) : new GatewayInvalidationReply(
-            new(Guid.Empty, [.. _changes.Values.Select(static entry => new ChangedKey(entry.Key, entry.Version))], default, true, false, default), default));
+    public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(
+        GatewayInvalidationRequest request, CancellationToken cancellation = default) => default;
 
     public async ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellation = default)
     {

@@ -77,7 +77,6 @@ internal static class AccessMatrix
         new("GET /v1/changes", "read", "/v1/changes?live=false&prefix=min&values=false", Shows: Inside),
         new("GET /v1/changes", "read", "/v1/changes?live=false&prefix={k}"),
         new("GET /v1/changes", "read", "/v1/changes?live=false&key={k}"),
-        new("GET /v1/invalidations", "read", "/v1/invalidations"),
         new("GET /v1/cluster", "read", "/v1/cluster"),
         new("GET /v1/access", "read", "/v1/access"),
         new("GET /v1/events", "read", "/v1/events", TakesPrefixes: false),

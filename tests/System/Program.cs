@@ -7,9 +7,6 @@ internal static class Program
     {
         switch (args)
         {
-            case [NearReader.Argument, .. var rest]:
-                await NearReader.RunAsync(rest);
-                return 0;
             case [SeparateVoter.Argument, .. var rest]:
                 await SeparateVoter.RunProgramAsync(rest);
                 return 0;

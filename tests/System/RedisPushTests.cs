@@ -93,9 +93,8 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
         int[] checkedReads = new int[readers.Length];
         var writes = new List<(string Key, int Number, long AcknowledgedAt)>();
 
-        // The readers print the key in the place of the node.
         long? OutdatedByWrite(NearRead read) =>
-            writes.Where(write => write.Key == read.Node && write.Number > read.Number).Min(static write => (long?)write.AcknowledgedAt);
+            writes.Where(write => write.Key == read.Key && write.Number > read.Number).Min(static write => (long?)write.AcknowledgedAt);
 
         // Lets each reader read all keys after the bound, and checks its reads since the last check.
         async Task CheckAsync(string what, Func<NearRead, long?> outdatedAt)
@@ -106,7 +105,7 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
                 NearRead[] reads = [];
                 bool IsLate(NearRead read) => Stopwatch.GetElapsedTime(now, read.BegunAt) > Bound;
                 await Eventually.TrueAsync(
-                    () => (reads = NearReader.ReadsOf(reader)[checkedReads[i]..]).Count(IsLate) > 3 * Keys.Length,
+                    () => (reads = NearRead.AllOf(reader)[checkedReads[i]..]).Count(IsLate) > 3 * Keys.Length,
                     () => $"{reader.Tail()}\n{Cluster.Tails()}");
                 checkedReads[i] += reads.Length;
                 TimeSpan AgeOf(NearRead read) => Stopwatch.GetElapsedTime(Math.Min(outdatedAt(read) ?? long.MaxValue, read.BegunAt), read.BegunAt);
@@ -141,7 +140,7 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
 
         try
         {
-            await Eventually.TrueAsync(() => readers.All(static reader => NearReader.ReadsOf(reader).Any(static read => read.IsHit)), () => readers[0].Tail());
+            await Eventually.TrueAsync(() => readers.All(static reader => NearRead.AllOf(reader).Any(static read => read.IsHit)), () => readers[0].Tail());
             await WriteAndHarmAsync("the primary was paused", primary, kills: false);
             await WriteAndHarmAsync("the primary was killed", (await RolesAsync()).Primary, kills: true);
             await RolesAsync();

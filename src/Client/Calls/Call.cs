@@ -47,16 +47,7 @@ internal sealed record Call(string Operation, HttpMethod Method, string Target, 
 
     public TimeSpan? Timeout { get; init; }
 
-    /// <summary>The keys that the call can change. Near caches drop their copies.</summary>
-    public IReadOnlyCollection<string> WrittenKeys { get; private init; } = [];
-
-    /// <summary>The prefix of all keys that the call can change, or null.</summary>
-    public string? WrittenPrefix { get; init; }
-
     public Call WithCondition(WriteCondition? condition) => condition is null ? this : WithHeader(condition.Header, condition.Value);
-
-    /// <summary>Sets <see cref="WrittenKeys"/>.</summary>
-    public Call Writing(IReadOnlyCollection<string> keys) => this with { WrittenKeys = keys };
 
     public Call WithHeader(string name, string? value)
     {

@@ -1,4 +1,3 @@
-using System.Collections.Immutable;
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Net;
@@ -39,7 +38,6 @@ internal sealed partial class CallRunner : IDisposable
     private readonly ClientInstruments _instruments;
     private readonly ILogger _logger;
     private readonly RecentPosition _position;
-    private ImmutableArray<NearCache> _nearCaches = [];
     private volatile bool _isDisposed;
 
     public CallRunner(DiststoreClientOptions options, HttpMessageHandler handler, ClientInstruments instruments, ILogger logger)
@@ -54,12 +52,6 @@ internal sealed partial class CallRunner : IDisposable
     }
 
     public TimeProvider Time => _options.TimeProvider;
-
-    /// <summary>Reports the writes of this client to a near cache from now on.</summary>
-    public void Add(NearCache cache) => ImmutableInterlocked.Update(ref _nearCaches, static (caches, added) => caches.Add(added), cache);
-
-    /// <summary>Ends what <see cref="Add"/> began.</summary>
-    public void Remove(NearCache cache) => ImmutableInterlocked.Update(ref _nearCaches, static (caches, removed) => caches.Remove(removed), cache);
 
     public Backoff Backoff => _backoff;
 
@@ -144,14 +136,6 @@ internal sealed partial class CallRunner : IDisposable
             operation.Ended(_endpoints[address], null, e is OperationCanceledException ? "cancelled" : e.GetType().FullName, e.Message);
             throw;
         }
-        finally
-        {
-            // Also after a failure: the write may have been applied.
-            foreach (NearCache cache in _nearCaches)
-            {
-                cache.OnWritten(call);
-            }
-        }
     }
 
     /// <summary>Sends a call once, to one address. Once the response has begun, <c>bodyTime</c> is added to the limit.</summary>
@@ -221,7 +205,7 @@ internal sealed partial class CallRunner : IDisposable
     }
 
     // Indicates whether another address may succeed.
-    public static bool IsTransient(FailureKind kind) => kind is FailureKind.NotSent or FailureKind.NothingDone or FailureKind.Unknown;
+    private static bool IsTransient(FailureKind kind) => kind is FailureKind.NotSent or FailureKind.NothingDone or FailureKind.Unknown;
 
     // A body that can be sent only once cannot be sent again with a new position. The server then sets the position.
     private Call WithPosition(Call call) =>

@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Net;
 using System.Runtime.CompilerServices;
 using System.Text.Json;
@@ -21,23 +20,6 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
             200 => new(await ReadAsync(response, key, token).ConfigureAwait(false)),
             404 when problem?.Code == DiststoreProblem.NoSuchKey => new(null),
             _ => ParsedResponse<DiststoreEntry?>.None,
-        }, cancellation);
-    }
-
-    /// <summary>Reads a key for the near cache.</summary>
-    /// <param name="key">The key.</param>
-    /// <param name="maxAge">The maximum age of the data.</param>
-    /// <param name="cancellation">Cancels the call.</param>
-    public Task<ReadCopy> GetCopyAsync(string key, TimeSpan maxAge, CancellationToken cancellation)
-    {
-        Call call = new Call("get", HttpMethod.Get, KeyPath + Keys.ToSegment(key), RetryCondition.Always)
-            .WithConsistency(null, session).WithHeader(CopyOrigin.Header, ((int)maxAge.TotalMilliseconds).ToString(CultureInfo.InvariantCulture));
-        return runner.RunAsync<ReadCopy>(call, async (response, problem, token) =>
-        {
-            DiststoreEntry? entry = response.Status == 200 ? await ReadAsync(response, key, token).ConfigureAwait(false) : null;
-            return entry is not null ? new(CopyOrigin.Read(entry, response.Header(CopyOrigin.Header), maxAge))
-                : response.Status == 404 && problem?.Code == DiststoreProblem.NoSuchKey ? new(new ReadCopy(null, maxAge, null))
-                : ParsedResponse<ReadCopy>.None;
         }, cancellation);
     }
 

@@ -1,3 +1,5 @@
+using System.Globalization;
+
 namespace Diststore.Client;
 
 /// <summary>An opaque version of an entry. Versions can only be compared for equality.</summary>
@@ -11,7 +13,20 @@ public readonly record struct EntryVersion
     private EntryVersion(string text) => _text = text;
 
     // The version of a node is a log position. A later release may have others.
-    internal LogPosition? Position => LogPosition.TryParse(_text, out LogPosition position) ? position : null;
+    internal (long Epoch, long Sequence)? Position
+    {
+        get
+        {
+            if (_text?.Split('-') is [string first, string second]
+                && long.TryParse(first, NumberStyles.None, CultureInfo.InvariantCulture, out long epoch)
+                && long.TryParse(second, NumberStyles.None, CultureInfo.InvariantCulture, out long sequence))
+            {
+                return (epoch, sequence);
+            }
+
+            return null;
+        }
+    }
 
     /// <summary>Parses the result of <see cref="ToString"/>.</summary>
     /// <exception cref="FormatException">The text is not a version.</exception>

@@ -93,9 +93,6 @@ public sealed class DiststoreTransaction
         WriteExpiry(json, expiry);
     });
 
-    /// <summary>The keys that the operations change.</summary>
-    internal IReadOnlyCollection<string> OperationKeys => _operationKeys;
-
     // Deterministic: the server compares the bodies of requests with the same idempotency key.
     internal byte[] ToJson()
     {

@@ -14,7 +14,7 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
         string query = expiry.Seconds is { } seconds ? $"?ttl={seconds}" : expiry.Timestamp is { } time ? $"?expiresAt={Keys.Escape(time)}" : "";
         string target = EntryReads.KeyPath + Keys.ToSegment(key) + query;
         Call call = CreateCall("put", HttpMethod.Put, target, options, content, hasSingleUseBody, isLongRunning)
-            .WithCondition(options?.Condition).Writing([key]);
+            .WithCondition(options?.Condition);
         return RunAsync(call, static response => response.Status switch
         {
             201 => WriteStatus.Created,
@@ -26,7 +26,7 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
     public Task<WriteResult> DeleteAsync(string key, WriteOptions? options, CancellationToken cancellation)
     {
         Call call = CreateCall("delete", HttpMethod.Delete, EntryReads.KeyPath + Keys.ToSegment(key), options)
-            .WithCondition(options?.Condition).Writing([key]);
+            .WithCondition(options?.Condition);
         return RunAsync(call, static response => response.Status == 204 ? WriteStatus.Deleted : null, cancellation);
     }
 
@@ -34,7 +34,7 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
     {
         string query = expiry.Timestamp is { } time ? $"?expiresAt={Keys.Escape(time)}" : $"?ttl={expiry.Seconds ?? "none"}";
         Call call = CreateCall("touch", HttpMethod.Patch, EntryReads.KeyPath + Keys.ToSegment(key) + query, options)
-            .WithCondition(options?.Condition).Writing([key]);
+            .WithCondition(options?.Condition);
         return RunAsync(call, static response => response.Status == 204 ? WriteStatus.Touched : null, cancellation);
     }
 
@@ -42,7 +42,7 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
     {
         string timeToLive = options?.ExpiryIfCreated is { } given ? $"&ttl={Expiry.After(given).Seconds}" : "";
         string target = string.Create(CultureInfo.InvariantCulture, $"{EntryReads.KeyPath}{Keys.ToSegment(key)}?add={by}{timeToLive}");
-        Call call = CreateCall("add", HttpMethod.Post, target, options).WithCondition(options?.Condition).Writing([key]);
+        Call call = CreateCall("add", HttpMethod.Post, target, options).WithCondition(options?.Condition);
         return runner.RunAsync<IncrementResult>(call, async (response, problem, token) =>
         {
             switch (response.Status)
@@ -72,7 +72,7 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
     public Task<TransactionResult> TransactAsync(DiststoreTransaction transaction, TransactionOptions? options, CancellationToken cancellation)
     {
         byte[] body = transaction.ToJson();
-        Call call = CreateCall("transaction", HttpMethod.Post, "/v1/transaction", options, () => JsonBodies.Content(body)).Writing(transaction.OperationKeys);
+        Call call = CreateCall("transaction", HttpMethod.Post, "/v1/transaction", options, () => JsonBodies.Content(body));
         return runner.RunAsync<TransactionResult>(call, async (response, problem, token) =>
         {
             switch (response.Status)
@@ -107,7 +107,7 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
     public async Task<long> DeletePrefixAsync(string? prefix, CancellationToken cancellation)
     {
         string target = prefix is null ? "/v1/kv?all=yes" : $"/v1/kv?prefix={Keys.Escape(prefix)}";
-        var call = new Call("delete_prefix", HttpMethod.Delete, target, RetryCondition.IfNothingDone) { WrittenPrefix = prefix ?? "" };
+        var call = new Call("delete_prefix", HttpMethod.Delete, target, RetryCondition.IfNothingDone);
         for (long deleted = 0; ;)
         {
             (long count, bool more) = await runner.RunAsync<(long, bool)>(call, async (response, _, token) =>

@@ -7,9 +7,8 @@ namespace Diststore.Core.Caching;
 /// A reader takes the freshness first and the value after it. A writer removes changed copies before it raises the
 /// freshness. Therefore a value is never older than reported.
 /// </para>
-/// <para>The client compiles this file too, for its near cache. <c>CopyCache.Results.cs</c> has what only nodes and gateways need.</para>
 /// </summary>
-internal sealed partial class CopyCache
+internal sealed class CopyCache
 {
     private const int MaxKeysPerSlice = 10_000; // keys that OnDeletedAsync checks before it yields
 
@@ -42,12 +41,13 @@ internal sealed partial class CopyCache
     /// <summary>The keys of all copies, in no order.</summary>
     public IEnumerable<string> Keys => _table.Keys;
 
-    /// <summary>Finds a copy. Returns the state from before the look-up, so the copy is at least that fresh.</summary>
-    public CopyState Find(string key, out Entry? copy, out TimeSpan? timeToLive)
+    /// <summary>Finds a copy. The result reports its freshness.</summary>
+    public LookupResult Find(string key)
     {
+        // The state is from before the look-up, so the copy is at least that fresh.
         CopyState state = _state;
-        _table.TryGet(key, out copy, out timeToLive);
-        return state;
+        _table.TryGet(key, out Entry? copy, out TimeSpan? timeToLive);
+        return new LookupResult(copy, state.CurrentAsOf.Age(_time), state.CompleteThrough ?? LogPosition.Zero, state.History, timeToLive);
     }
 
     /// <inheritdoc cref="CopyTable.Contains"/>
@@ -138,14 +138,48 @@ internal sealed partial class CopyCache
         }
     }
 
-    /// <summary>Removes the copy of a key, whatever its version.</summary>
-    public void Drop(string key)
+    /// <summary>Replaces copies after a transaction of this process was acknowledged.</summary>
+    /// <param name="transaction">The transaction.</param>
+    /// <param name="result">Its result.</param>
+    /// <param name="elapsed">The time since it was sent. It reduces the remaining time to live.</param>
+    public void OnWritten(Transaction transaction, in WriteResult result, TimeSpan elapsed)
     {
-        lock (_lock)
+        if (!result.IsAcknowledged)
         {
-            _table.DropOlderThan(key, new LogPosition(long.MaxValue, long.MaxValue));
+            return;
+        }
+
+        foreach (KeyVersion newest in result.Run?.Versions ?? [])
+        {
+            OnChanged(new ChangedKey(newest.Key, newest.Version));
+        }
+
+        for (int i = 0; i < transaction.Operations.Length; i++)
+        {
+            LogPosition version = result.Results is { } results ? results[i].Version : result.Version;
+            Write write = transaction.Operations[i];
+
+            // Only the masters know the result of a touch or an addition. Only the primary's clock is compared with ExpiresAt.
+            // A replayed write may be old, and its time to live has begun then.
+            bool isKnown = !result.IsReplay && write is { Kind: WriteKind.PutOrDelete, Value: not null, ExpiresAt: null };
+            if (version != LogPosition.Zero
+                && !(isKnown && TryAdd(new Entry(write.Key, write.Value, write.ContentType, version), result.History, version, write.TimeToLive - elapsed)))
+            {
+                OnChanged(new ChangedKey(write.Key, version));
+            }
         }
     }
+
+    /// <summary>
+    /// Returns the maximum age to request if a fetched entry cannot be served, else <see langword="null"/>. The node's
+    /// own bound can be wider than <paramref name="bound"/>. A node that lags behind can return a key that was deleted
+    /// from here.
+    /// </summary>
+    public TimeSpan? NeedsFresher(in ReadResult result, TimeSpan bound) =>
+        result is not { Outcome: ReadOutcome.Found, Entry: { } entry } ? null
+        : IsOutdated(entry) ? TimeSpan.Zero
+        : result.Age > bound ? bound
+        : null;
 
     /// <inheritdoc cref="CopyTable.DropExpired"/>
     public void DropExpired()

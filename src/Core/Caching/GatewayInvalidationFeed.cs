@@ -1,8 +1,8 @@
 namespace Diststore.Core.Caching;
 
 /// <summary>
-/// Answers the polls of gateways and clients that keep copies: lists the latest changes of this node's data, and reports how fresh
-/// the data is. A poll can wait for the next change. Node scheduler only.
+/// Answers the polls of gateways and of <c>CLIENT TRACKING</c>: lists the latest changes of this node's data, and reports
+/// how fresh the data is. A poll can wait for the next change. Node scheduler only.
 /// </summary>
 internal sealed class GatewayInvalidationFeed(NodeContext context, Partition partition, InvalidationPoller poller)
 {

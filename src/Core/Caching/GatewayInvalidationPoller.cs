@@ -9,11 +9,8 @@ namespace Diststore.Core.Caching;
 /// <param name="bound">The maximum age of a copy.</param>
 /// <param name="time">The clock.</param>
 /// <param name="poll">Polls a node, with a timeout. Returns <see langword="null"/> if the node fails.</param>
-/// <param name="pauseAfterOtherChanges">
-/// The pause after changes of keys without a copy. With many pollers, a short one would cause as many polls for each write.
-/// </param>
 internal sealed class GatewayInvalidationPoller(CopyCache copies, TimeSpan bound, TimeProvider time,
-    Func<GatewayInvalidationRequest, TimeSpan, Task<GatewayInvalidationReply?>> poll, TimeSpan pauseAfterOtherChanges = default)
+    Func<GatewayInvalidationRequest, TimeSpan, Task<GatewayInvalidationReply?>> poll)
 {
     // Copies are at most 1/4 + 1/3 + 1/4 = 0.83 of the bound old: the wait of one poll, the age of the node's data, and
     // the wait of the next poll. The rest is for the network.
@@ -30,7 +27,6 @@ internal sealed class GatewayInvalidationPoller(CopyCache copies, TimeSpan bound
     private static readonly TimeSpan MaxReplyTimeout = TimeSpan.FromSeconds(1);
 
     private InvalidationNumber _lastInvalidation;
-    private bool _hasOnlyOtherChanges; // the last response
 
     private TimeSpan Wait => bound / WaitDivisor < GatewayInvalidationRequest.MaxWait ? bound / WaitDivisor : GatewayInvalidationRequest.MaxWait;
 
@@ -56,7 +52,6 @@ internal sealed class GatewayInvalidationPoller(CopyCache copies, TimeSpan bound
             TimeSpan pause = reply switch
             {
                 { IsBusy: true } => Wait,
-                { Page: { Changes.IsEmpty: false, IsComplete: true } } when _hasOnlyOtherChanges => pauseAfterOtherChanges,
                 { Page.Changes.IsEmpty: false } => PauseAfterChanges,
                 _ => PauseWithoutChanges,
             };
@@ -82,7 +77,6 @@ internal sealed class GatewayInvalidationPoller(CopyCache copies, TimeSpan bound
         }
 
         _lastInvalidation = reply.LastInvalidation;
-        _hasOnlyOtherChanges = pauseAfterOtherChanges > TimeSpan.Zero && !reply.Page.Changes.Any(change => copies.Contains(change.Key));
         copies.Advance(state, reply.Page, sent);
         return reply;
     }

@@ -18,7 +18,7 @@ public enum ReadScope
 /// <param name="OnlyIfCached">Do not call other nodes; return <see cref="ReadOutcome.NotCached"/> instead.</param>
 /// <param name="NoStore">Do not keep fetched entries as copies.</param>
 /// <param name="MinSequence">The sequence of a write that the data must include, such as the client's last one.</param>
-/// <param name="IncludesOrigin">Whether the result has an <see cref="Origin"/>, for a process that keeps copies.</param>
+/// <param name="IncludesOrigin">Whether the result has an <see cref="Origin"/>, for a gateway that keeps copies.</param>
 [GenerateSerializer, Immutable, Alias("diststore.readoptions")]
 public readonly record struct ReadOptions(
     [property: Id(0)] ReadScope Scope = ReadScope.Replicated,

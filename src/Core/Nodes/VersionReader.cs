@@ -36,7 +36,7 @@ internal sealed class VersionReader(NodeContext context, CopyCache copies)
             return applied;
         }
 
-        copies.Find(wanted.Key, out Entry? copy, out _);
+        Entry? copy = copies.Find(wanted.Key).Entry;
         return wanted.Matches(copy) ? copy
             : context.Store.State.Pending.SelectMany(static batch => batch.Entries).FirstOrDefault(entry => wanted.Matches(entry))
             ?? (context.KeptStores is { } kept ? await kept.ReadVersionAsync(wanted) : null);

@@ -66,7 +66,7 @@ public sealed record InvalidationReply(
     [property: Id(2)] PrimaryTimestamp Timestamp = default,
     [property: Id(3)] DateTimeOffset? PrimaryClock = null);
 
-/// <summary>Polls any node for changes. Gateways and clients that keep copies send it repeatedly.</summary>
+/// <summary>Polls any node for changes. Gateways and <c>CLIENT TRACKING</c> send it repeatedly.</summary>
 /// <param name="History">The history of the position.</param>
 /// <param name="Since">The position through which the gateway has all changes; <see langword="null"/> at first.</param>
 /// <param name="Wait">How long the node may wait for the next change, at most <see cref="MaxWait"/>.</param>

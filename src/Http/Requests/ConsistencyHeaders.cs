@@ -8,7 +8,7 @@ namespace Diststore.Http.Requests;
 
 /// <summary>
 /// Parses the required freshness of a read: <c>Cache-Control</c> (RFC 9111, section 5.2.1), <c>Pragma</c> (section
-/// 5.4), the parameter <c>consistency</c>, <see cref="MinSequence"/> and <see cref="KnownHeaders.Copy"/>.
+/// 5.4), the parameter <c>consistency</c> and <see cref="MinSequence"/>.
 /// </summary>
 internal static class ConsistencyHeaders
 {
@@ -39,8 +39,7 @@ internal static class ConsistencyHeaders
 
         // Most requests have none of these headers.
         bool hasMinSequence = headers.TryGetValue(MinSequence, out StringValues minSequence);
-        bool isForCopy = headers.TryGetValue(KnownHeaders.Copy, out StringValues copyMaxAge);
-        if (consistency is null && !hasMinSequence && !isForCopy && headers.CacheControl.Count == 0 && headers.Pragma.Count == 0)
+        if (consistency is null && !hasMinSequence && headers.CacheControl.Count == 0 && headers.Pragma.Count == 0)
         {
             return true;
         }
@@ -58,15 +57,7 @@ internal static class ConsistencyHeaders
             return false;
         }
 
-        int milliseconds = 0;
-        if (isForCopy && !int.TryParse(copyMaxAge.ToString(), NumberStyles.None, CultureInfo.InvariantCulture, out milliseconds))
-        {
-            problem = $"{KnownHeaders.Copy} must be the maximum age of the copy in milliseconds, from 0 to {int.MaxValue}";
-            return false;
-        }
-
-        options = CacheControl(headers, options) with { MinSequence = sequence, IncludesOrigin = isForCopy };
-        options = isForCopy ? options with { MaxAge = Min(options.MaxAge, TimeSpan.FromMilliseconds(milliseconds)) } : options;
+        options = CacheControl(headers, options) with { MinSequence = sequence };
         options = options with { IsStrong = options.IsStrong || consistency == "strong" };
         return true;
     }

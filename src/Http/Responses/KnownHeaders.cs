@@ -12,13 +12,6 @@ internal static class KnownHeaders
     /// <summary>The remaining time to live of a value in whole seconds, rounded up.</summary>
     public const string ExpiresIn = "Diststore-Expires-In";
 
-    /// <summary>
-    /// In a request, the maximum age of the data in milliseconds. In its response, what a client needs to keep a copy:
-    /// the history id, the log position at which the entry was current, its age and, if it expires, its remaining time
-    /// to live, both in milliseconds, separated by spaces.
-    /// </summary>
-    public const string Copy = "Diststore-Copy";
-
     /// <summary>The <see cref="ProblemType"/> of an error on a route with plain-text responses.</summary>
     public const string Problem = "Diststore-Problem";
 

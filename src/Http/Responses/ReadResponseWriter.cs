@@ -1,4 +1,3 @@
-using System.Globalization;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Primitives;
 using Microsoft.Net.Http.Headers;
@@ -96,18 +95,6 @@ internal sealed class ReadResponseWriter(DiststoreHttpOptions options)
 
         headers.CacheControl = _cacheControl;
         NodeHeaders.Set(headers, result);
-        if (result.Origin is not null && context.Request.Headers.ContainsKey(KnownHeaders.Copy))
-        {
-            headers[KnownHeaders.Copy] = CopyText(result, result.Origin);
-        }
-    }
-
-    // The age is rounded up and the remaining time down, so that a copy is never used for too long.
-    private static string CopyText(in ReadResult result, Origin origin)
-    {
-        double age = Math.Ceiling(result.Age.TotalMilliseconds);
-        string life = result.RemainingTimeToLive is { } timeToLive ? $" {Math.Max(0, (long)timeToLive.TotalMilliseconds)}" : "";
-        return string.Create(CultureInfo.InvariantCulture, $"{origin.History:N} {origin.CompleteThrough} {age:F0}{life}");
     }
 
     private Task WriteMiss(HttpContext context, in ReadResult result) => result.Outcome switch

@@ -87,7 +87,6 @@ internal sealed class RouteTable
             new("POST", "/v1/read", multiGets.InvokeAsync, Read) { Keys = KeySource.Route, Kind = RequestKind.Read },
             new("POST", "/v1/transaction", transactions.InvokeAsync, Write) { TakesIdempotencyKey = true, Keys = KeySource.Route },
             new(Get, "/v1/changes", changes.InvokeAsync, Read) { Keys = KeySource.Route },
-            new(Get, "/v1/invalidations", new InvalidationRoutes(diststore, options).InvokeAsync, Read) { Keys = KeySource.Route },
             new(Get, "/v1/cluster", service.ClusterAsync, Read) { Keys = KeySource.None },
             new(Get, "/v1/activity", activity.ShowProcessesAsync, Read),
             new(Get, "/v1/hot", activity.ShowHotKeysAsync, Read),
