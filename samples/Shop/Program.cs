@@ -1,6 +1,7 @@
 // A shop that runs in any number of instances. All that they share is in one cluster. Sessions, data protection keys,
 // cached prices and a rate limit use the standard packages for Redis. Flags and a lease use the Diststore client.
 using System.Globalization;
+using System.Text.Json;
 using Diststore.Client;
 using Microsoft.AspNetCore.DataProtection;
 using RedisRateLimiting;
@@ -15,7 +16,9 @@ builder.Services.AddDiststoreClient().Bind(builder.Configuration.GetSection("Dis
 builder.Services.AddHealthChecks().AddDiststore();
 builder.Services.AddHostedService<OfferJob>();
 
-string nodes = builder.Configuration.GetConnectionString("Redis")!;
+// Without FailFast, a command for a node that has just failed would wait 5 s for that node.
+var nodes = ConfigurationOptions.Parse(builder.Configuration.GetConnectionString("Redis")!);
+nodes.BacklogPolicy = BacklogPolicy.FailFast;
 await using IConnectionMultiplexer redis = await ConnectionMultiplexer.ConnectAsync(nodes);
 builder.Services.AddStackExchangeRedisCache(options =>
 {
@@ -28,7 +31,7 @@ builder.Services.AddDataProtection()
     .PersistKeysToStackExchangeRedis(redis, "shop/data-protection");
 builder.Services.AddFusionCache()
     .WithDefaultEntryOptions(options => options.Duration = TimeSpan.FromMinutes(5))
-    .WithSystemTextJsonSerializer()
+    .WithSystemTextJsonSerializer(new JsonSerializerOptions { IncludeFields = true })
     .WithRegisteredDistributedCache()
     .WithStackExchangeRedisBackplane(options => options.ConnectionMultiplexerFactory = () => Task.FromResult(redis));
 builder.Services.AddRateLimiter(options =>

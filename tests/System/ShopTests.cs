@@ -104,6 +104,7 @@ public sealed partial class ShopTests(ITestOutputHelper output)
         $"shop-{address.Port}",
         [
             "dotnet", Programs.Built("samples/Shop", "Shop"), "--urls", address.ToString(),
+            "--contentRoot", Path.Combine(Programs.Root(), "samples", "Shop"),
             .. nodes.Select(static (node, i) => $"--Diststore:Addresses:{i}={node.Http.Url}"),
             $"--ConnectionStrings:Redis={string.Join(',', nodes.Select(node => $"{node.Address}:{redisPort}"))}",
         ]);

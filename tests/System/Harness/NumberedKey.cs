@@ -6,7 +6,7 @@ namespace Diststore.SystemTests;
 /// <summary>A key that one writer sets to ascending numbers, so that the age of each read is known.</summary>
 internal sealed class NumberedKey
 {
-    public const string Name = "rewritten";
+    private const string Name = "rewritten";
     public const string Path = "/v1/kv/" + Name;
     public const int ReadsPerSecond = 300;
 
