@@ -21,7 +21,7 @@ public interface IActivityGrain : IGrainWithStringKey
 /// <param name="Role">This node's role.</param>
 /// <param name="Keys">The number of keys that it holds.</param>
 /// <param name="Sync">Its progress if it is a learner.</param>
-/// <param name="Disk">Its disk; <see langword="null"/> if it keeps its data in memory.</param>
+/// <param name="Disk">Its disk.</param>
 [GenerateSerializer, Immutable, Alias("diststore.nodeactivity")]
 public sealed record NodeActivity(
     [property: Id(0)] ProcessActivity Activity,
@@ -29,7 +29,7 @@ public sealed record NodeActivity(
     [property: Id(2)] NodeRole Role,
     [property: Id(3)] long Keys,
     [property: Id(4)] SyncEstimate? Sync,
-    [property: Id(5)] DiskActivity? Disk);
+    [property: Id(5)] DiskActivity Disk);
 
 /// <summary>The last report of a gateway.</summary>
 /// <param name="Id">Identifies the process of the gateway.</param>

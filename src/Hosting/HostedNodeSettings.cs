@@ -14,8 +14,8 @@ internal sealed record HostedNodeSettings
     /// <summary>The name of the cluster. Data of another one is refused.</summary>
     public required string ClusterId { get; init; }
 
-    /// <summary>The data directory; <see langword="null"/> if the data is only in memory.</summary>
-    public required string? DataPath { get; init; }
+    /// <summary>The data directory.</summary>
+    public required string DataPath { get; init; }
 
     /// <summary>Memory for caches of the data directory, in bytes.</summary>
     public required long DataCacheBytes { get; init; }

@@ -23,12 +23,6 @@ internal sealed partial class NodeStore : IAsyncDisposable
     {
         (_settings, _time) = (settings, time);
         (_storeLogger, _logger) = (loggers.CreateLogger<RocksStore>(), loggers.CreateLogger<NodeStore>());
-        if (settings.DataPath is null)
-        {
-            Current = new MemoryStore(Guid.NewGuid(), time);
-            return;
-        }
-
         try
         {
             Current = Open();
@@ -40,7 +34,7 @@ internal sealed partial class NodeStore : IAsyncDisposable
     }
 
     /// <summary>The store for the next start of the host; <see langword="null"/> if it was never opened.</summary>
-    public IStore? Current { get; private set; }
+    public RocksStore? Current { get; private set; }
 
     /// <summary>The reason why the first attempt did not open the store, if the disk was full.</summary>
     public string? DiskFullReason { get; }
@@ -53,7 +47,7 @@ internal sealed partial class NodeStore : IAsyncDisposable
     {
         var options = new RocksStoreOptions
         {
-            Path = settings.DataPath!,
+            Path = settings.DataPath,
             ClusterId = settings.ClusterId,
             TimeProvider = time,
             NodeName = settings.Name,
@@ -67,7 +61,7 @@ internal sealed partial class NodeStore : IAsyncDisposable
     /// <exception cref="StoreOpenException">The store cannot be opened now. Try again later.</exception>
     public async Task ReopenAsync(Exception? failure)
     {
-        if (Current is RocksStore store && (failure is StoreFailedException || _isClosed || store.Failure is not null || store.IsMarkedToBeKept))
+        if (Current is { } store && (failure is StoreFailedException || _isClosed || store.Failure is not null || store.IsMarkedToBeKept))
         {
             _isClosed = true;
             await store.DisposeAsync().AsTask().WaitAsync(s_closeTimeout, _time);

@@ -11,7 +11,6 @@ internal static class StartupBanner
         IReadOnlyList<SiloSettings> nodes = options.Nodes;
         SiloSettings first = nodes[0];
         int width = nodes.Max(static node => node.NodeName.Length);
-        bool onDisk = first.Durability == DataDurability.Fsync;
         var text = new StringBuilder();
         foreach (string warning in new[] { options.Warning, first.OpenPortsWarning }.OfType<string>())
         {
@@ -19,12 +18,12 @@ internal static class StartupBanner
         }
 
         string count = nodes.Count == 1 ? "this is a node" : $"{nodes.Count} nodes";
-        text.AppendLine($"Diststore {ProductVersion.Text}: {count} of cluster '{first.ClusterId}'{(onDisk ? "" : ", data in memory")}");
+        text.AppendLine($"Diststore {ProductVersion.Text}: {count} of cluster '{first.ClusterId}'");
         foreach (SiloSettings node in nodes)
         {
             text.Append($"  {node.NodeName.PadRight(width)}  {node.Url}  silo {node.Address}:{node.SiloPort}");
             text.Append(node.RedisPortsText);
-            text.AppendLine($"  for gateways {node.Address}:{node.GatewayPort}{(onDisk ? $"  data {node.DataPath}" : "")}");
+            text.AppendLine($"  for gateways {node.Address}:{node.GatewayPort}  data {node.DataPath}");
         }
 
         string curl = $"curl{(first.HttpEnabled ? "" : " --cacert \"$CA_FILE\"")}{(first.HasTokens ? " -H \"Authorization: Bearer $TOKEN\"" : "")}";

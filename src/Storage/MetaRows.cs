@@ -9,7 +9,7 @@ namespace Diststore.Storage;
 internal static class MetaRows
 {
     /// <summary>Increase this if a row changes. A store of another format does not open.</summary>
-    public const int Format = 4;
+    public const int Format = 5;
 
     public static ReadOnlySpan<byte> Identity => "identity"u8;
 
@@ -272,7 +272,7 @@ internal static class MetaRows
     {
         if (master is not null)
         {
-            row.Text(master.Name).Id(master.StoreId).Id(master.IncarnationId).Flag(master.Durable);
+            row.Text(master.Name).Id(master.StoreId).Id(master.IncarnationId);
         }
     }
 
@@ -281,6 +281,6 @@ internal static class MetaRows
         string name = reader.Text()!;
         Guid store = reader.Id();
         Guid incarnation = reader.Id();
-        return new MasterId(name, store, incarnation, reader.Flag());
+        return new MasterId(name, store, incarnation);
     }
 }

@@ -7,7 +7,7 @@ namespace Diststore.Storage;
 /// run on the caller's thread if the data is in memory, otherwise on <see cref="ReadThreads"/>. After a failed write or
 /// detected damage, the store accepts no more writes until it is reopened.
 /// </summary>
-public sealed partial class RocksStore : IStore, IBackupSource, IDiskMonitor, IKeptStores
+public sealed partial class RocksStore : IStore, IKeptStores
 {
     // Scans for replication (sync pages, changes) and all others (listings, expiry, backups) have separate threads.
     private const int ReplicationScanThreads = 2;
@@ -56,9 +56,6 @@ public sealed partial class RocksStore : IStore, IBackupSource, IDiskMonitor, IK
     public Guid Id { get; }
 
     /// <inheritdoc/>
-    public bool IsDurable => true;
-
-    /// <inheritdoc/>
     public StoreState State => _committer.State;
 
     /// <summary>The reason why this store accepts no more writes, or <see langword="null"/>. Thread-safe.</summary>
@@ -66,6 +63,9 @@ public sealed partial class RocksStore : IStore, IBackupSource, IDiskMonitor, IK
 
     /// <summary>Whether this store is set aside when it is opened the next time.</summary>
     public bool IsMarkedToBeKept => _kept.IsMarked;
+
+    /// <inheritdoc/>
+    IKeptStores IStore.KeptStores => this;
 
     /// <inheritdoc/>
     IReadOnlyList<KeptStore> IKeptStores.All => _kept.All;
@@ -430,7 +430,7 @@ public sealed partial class RocksStore : IStore, IBackupSource, IDiskMonitor, IK
     }
 
     /// <inheritdoc/>
-    Task IBackupSource.WriteBackupAsync(Stream destination, CancellationToken cancellation) =>
+    Task IStore.WriteBackupAsync(Stream destination, CancellationToken cancellation) =>
         Task.Run(() => BackupAsync(destination, cancellation), cancellation); // not on the caller's scheduler
 
     /// <summary>

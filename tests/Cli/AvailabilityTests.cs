@@ -9,8 +9,8 @@ namespace Diststore.Cli.Tests;
 /// <summary>The health check, the status, the metrics and both commands agree on the state of a cluster.</summary>
 public sealed class AvailabilityTests
 {
-    private static readonly MasterId s_a = new("a", Guid.NewGuid(), Guid.NewGuid(), Durable: true);
-    private static readonly MasterId s_b = new("b", Guid.NewGuid(), Guid.NewGuid(), Durable: true);
+    private static readonly MasterId s_a = new("a", Guid.NewGuid(), Guid.NewGuid());
+    private static readonly MasterId s_b = new("b", Guid.NewGuid(), Guid.NewGuid());
 
     private static readonly ClusterObservation s_healthy = new()
     {
@@ -36,7 +36,6 @@ public sealed class AvailabilityTests
         (With(PrimaryProblems.SecondaryLost), WriteRefusal.SecondaryLost, ["a"]), // this node may reach the secondary, the primary does not
         (With(PrimaryProblems.SecondaryLost) with { Registry = RegistryState.ReadOnly }, WriteRefusal.SecondaryLost, ["a"]),
         (s_healthy with { InSync = [s_a], Primary = PrimaryProblems.TooFewInSync }, WriteRefusal.TooFewInSync, ["a"]),
-        (s_healthy with { InSync = [s_a], Primary = PrimaryProblems.RegistryNeeded, Registry = RegistryState.Silent }, WriteRefusal.RegistryNeeded, ["a"]),
         (With(PrimaryProblems.Stalled), WriteRefusal.Stalled, ["a", "b"]),
         (With(PrimaryProblems.QuotaReached), WriteRefusal.QuotaReached, ["a", "b"]),
         (With(PrimaryProblems.RedisQuotaReached), WriteRefusal.RedisQuotaReached, ["a", "b"]),

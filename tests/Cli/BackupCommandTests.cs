@@ -131,8 +131,6 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.Equal(2, (await BackUpAsync("", "--keep", "0")).Code);
         Assert.Equal(2, (await BackUpAsync("a.backup", "--verify", "--keep", "2")).Code);
         Assert.Equal(6, (await BackUpAsync("none/a.backup")).Code);
-        _server.Store.BackupParts = null;
-        Assert.Equal(5, (await BackUpAsync("a.backup")).Code); // data is in memory
         await _server.StopAsync();
         Assert.Equal(3, (await BackUpAsync("a.backup", "--timeout", "0.3")).Code);
         Assert.Empty(Files());

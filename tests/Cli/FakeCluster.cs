@@ -47,5 +47,5 @@ internal static class FakeCluster
         Primary = PrimaryProblems.None,
     };
 
-    private static MasterId Master(string name) => new(name, Guid.Empty, Guid.Empty, Durable: true);
+    private static MasterId Master(string name) => new(name, Guid.Empty, Guid.Empty);
 }

@@ -315,8 +315,6 @@ public sealed partial class ServerTests : IAsyncLifetime
     [Fact]
     public async Task A_backup_comes_as_a_stream()
     {
-        Assert.Equal(
-            DiststoreProblem.NotImplemented, (await Assert.ThrowsAsync<DiststoreRequestException>(() => _client.Cluster.OpenBackupAsync())).Problem);
         _server.Store.BackupParts = new Queue<byte[]>([[1, 2], [3]]);
         await using Stream backup = await _client.Cluster.OpenBackupAsync();
         var all = new MemoryStream();

@@ -9,8 +9,8 @@ namespace Diststore.Cluster.Tests;
 /// <summary>The sentences that operators read, from the lines that the nodes log.</summary>
 public sealed class EventLinesTests : IDisposable
 {
-    private static readonly MasterId s_a = new("a", Guid.NewGuid(), Guid.NewGuid(), Durable: true);
-    private static readonly MasterId s_b = new("b", Guid.NewGuid(), Guid.NewGuid(), Durable: true);
+    private static readonly MasterId s_a = new("a", Guid.NewGuid(), Guid.NewGuid());
+    private static readonly MasterId s_b = new("b", Guid.NewGuid(), Guid.NewGuid());
     private static readonly MasterView s_both = new(3, Guid.NewGuid(), s_a, s_b, OtherInSync: true);
 
     private readonly EventLog _log = new("a", TimeProvider.System);

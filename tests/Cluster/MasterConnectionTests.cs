@@ -16,8 +16,8 @@ namespace Diststore.Cluster.Tests;
 public sealed class MasterConnectionTests : IDisposable
 {
     private static readonly TimeSpan s_deadline = TimeSpan.FromSeconds(30);
-    private static readonly MasterId s_other = new("b", Guid.NewGuid(), Guid.NewGuid(), true);
-    private static readonly MasterId s_self = new("a", Guid.NewGuid(), Guid.NewGuid(), true);
+    private static readonly MasterId s_other = new("b", Guid.NewGuid(), Guid.NewGuid());
+    private static readonly MasterId s_self = new("a", Guid.NewGuid(), Guid.NewGuid());
     private static readonly ConfirmRequest s_confirm = new(new MasterView(1, Guid.NewGuid(), s_self, s_other, true), s_other);
 
     private readonly ServiceProvider _services = new ServiceCollection().AddSerializer().BuildServiceProvider();

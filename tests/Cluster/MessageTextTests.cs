@@ -11,7 +11,7 @@ namespace Diststore.Cluster.Tests;
 /// </summary>
 public sealed class MessageTextTests : IDisposable
 {
-    private static readonly MasterId s_id = new("n", Guid.NewGuid(), Guid.NewGuid(), Durable: true);
+    private static readonly MasterId s_id = new("n", Guid.NewGuid(), Guid.NewGuid());
     private static readonly MasterView s_view = new(3, Guid.NewGuid(), s_id, null, false);
 
     private readonly ServiceProvider _services = new ServiceCollection().AddSerializer().BuildServiceProvider();

@@ -57,7 +57,7 @@ public sealed class SettingsFileTests : IDisposable
                 "Http": { "Port": 9181, "AllowedHosts": "store.example,10.0.0.11" },
                 "Silo": { "Port": 9111, "GatewayPort": 9300 },
                 "Cluster": { "Join": "10.0.0.11,10.0.0.12,10.0.0.13", "Id": "shop" },
-                "Data": { "Path": "/var/lib/shop", "Durability": "Memory", "MaxBytes": "20 GiB", "LocalMaxBytes": "32 MiB", "CacheBytes": "1 GiB" },
+                "Data": { "Path": "/var/lib/shop", "Durability": "Fsync", "MaxBytes": "20 GiB", "LocalMaxBytes": "32 MiB", "CacheBytes": "1 GiB" },
                 "Multicast": { "Enabled": false, "Group": "239.1.2.3", "Port": 9983, "TimeoutMilliseconds": 50 },
                 "Masters": {
                   "MinInSync": 2,
@@ -87,7 +87,6 @@ public sealed class SettingsFileTests : IDisposable
             ClusterId = "shop",
             Join = node.Join,
             DataPath = "/var/lib/shop",
-            Durability = DataDurability.Memory,
             DataMaxBytes = 20L << 30,
             LocalMaxBytes = 32 << 20,
             DataCacheBytes = 1 << 30,

@@ -29,8 +29,8 @@ public sealed class SettingsTests
     public void Data_has_a_directory_and_a_quota()
     {
         SiloSettings node = Assert.Single(
-            Read(("Data:Path", "/var/x"), ("Data:MaxBytes", "2 GiB"), ("Data:CacheBytes", "8MiB"), ("Data:Durability", "memory")));
-        Assert.Equal(("/var/x", 2L << 30, 8L << 20, DataDurability.Memory), (node.DataPath, node.DataMaxBytes, node.DataCacheBytes, node.Durability));
+            Read(("Data:Path", "/var/x"), ("Data:MaxBytes", "2 GiB"), ("Data:CacheBytes", "8MiB"), ("Data:Durability", "fsync")));
+        Assert.Equal(("/var/x", 2L << 30, 8L << 20, DataDurability.Fsync), (node.DataPath, node.DataMaxBytes, node.DataCacheBytes, node.Durability));
         Assert.Equal(2L << 30, node.ToNodeSettings().DataMaxBytes);
     }
 
@@ -64,7 +64,6 @@ public sealed class SettingsTests
 
     [Theory]
     [InlineData("--restore", "f", "--nodes", "2")]
-    [InlineData("--restore", "f", "--Diststore:Data:Durability=Memory")]
     [InlineData("--source", "a", "--nodes", "2")]
     [InlineData("--empty", "--nodes", "2")]
     [InlineData("--restore", "f", "--empty")]
@@ -95,10 +94,10 @@ public sealed class SettingsTests
     public void Names_are_case_insensitive()
     {
         SiloSettings node = Assert.Single(Read(
-            ("NODE:name", "a"), ("limits:maxvaluebytes", "1 MiB"), ("data:durability", "memory"),
+            ("NODE:name", "a"), ("limits:maxvaluebytes", "1 MiB"), ("data:durability", "fsync"),
             ("Copies:MaxStaleness", "00:00:00.5"), ("Security:ClusterKey", "0123456789abcdef"),
             ("Security:Tokens:0", "x"), ("Security:Tokens:1", "y")));
-        Assert.Equal(("a", 1 << 20, DataDurability.Memory), (node.NodeName, node.MaxValueBytes, node.Durability));
+        Assert.Equal(("a", 1 << 20, DataDurability.Fsync), (node.NodeName, node.MaxValueBytes, node.Durability));
         Assert.Equal(["x", "y"], node.Tokens);
         Assert.Equal(TimeSpan.FromSeconds(0.5), node.ToNodeSettings().MaxStaleness);
         Assert.Equal("0123456789abcdef"u8, Assert.Single(node.ToNodeSettings().ClusterKeys).Span);
@@ -128,8 +127,8 @@ public sealed class SettingsTests
     [InlineData("Cluster:Join", "a,b", "1, 3 or 5 nodes")]
     [InlineData("Cluster:Join", "a,b,A", "1, 3 or 5 nodes")]
     [InlineData("Cluster:Join", "a,b,c d", "1, 3 or 5 nodes")]
-    [InlineData("Data:Durability", "None", "Fsync (writes are on disk before they are acknowledged) or Memory, not 'None'")]
-    [InlineData("Data:Durability", "1", "or Memory")]
+    [InlineData("Data:Durability", "None", "Fsync, not 'None'")]
+    [InlineData("Data:Durability", "1", "Fsync")]
     [InlineData("Data:Path", "", "a directory")]
     [InlineData("Data:MaxBytes", "-1", "0 for no limit")]
     [InlineData("Data:CacheBytes", "1 KiB", "from 1 MiB to 1024 GiB")]

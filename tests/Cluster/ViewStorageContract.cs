@@ -114,7 +114,7 @@ public abstract class ViewStorageContract
     private static MasterView View(long epoch) =>
         new(epoch, Guid.NewGuid(), Master("a"), Master("b"), OtherInSync: true);
 
-    private static MasterId Master(string name) => new(name, Guid.NewGuid(), Guid.NewGuid(), Durable: true);
+    private static MasterId Master(string name) => new(name, Guid.NewGuid(), Guid.NewGuid());
 }
 
 public sealed class LoneVoterViewStorageTests : ViewStorageContract

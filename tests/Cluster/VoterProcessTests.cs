@@ -187,7 +187,7 @@ public sealed class VoterProcessTests
         SiloSettings settings = voters.SettingsOf(0);
         Clustering clustering = voters.ClusteringOf(0);
         var views = new RegisterViewStorage(voters.Register(), TimeProvider.System);
-        var restored = new MasterId(settings.NodeName, Guid.NewGuid(), Guid.NewGuid(), Durable: true);
+        var restored = new MasterId(settings.NodeName, Guid.NewGuid(), Guid.NewGuid());
         var view = new MasterView(7, Guid.NewGuid(), restored, Other: null, OtherInSync: false, ClusterIdentity: Guid.NewGuid());
 
         VotersCluster.BeginWith(view, settings);
@@ -215,7 +215,7 @@ public sealed class VoterProcessTests
         SiloSettings settings = voters.SettingsOf(0);
         var views = new RegisterViewStorage(voters.Register(1), TimeProvider.System);
         static MasterView ViewOf(string name) => new(
-            7, Guid.NewGuid(), new MasterId(name, Guid.NewGuid(), Guid.NewGuid(), Durable: true), Other: null, OtherInSync: false);
+            7, Guid.NewGuid(), new MasterId(name, Guid.NewGuid(), Guid.NewGuid()), Other: null, OtherInSync: false);
         async Task StoreAsync(MasterView view) => Assert.True(await views.TryReplaceAsync(
             await views.ReadAsync(), view, new CommittedLog(view.History, new LogPosition(7, 1), DateTimeOffset.UtcNow.AddHours(hours))));
         MasterView old = ViewOf("old");

@@ -19,7 +19,7 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEvaluator
     {
         var transport = new OneNode();
         var settings = new NodeSettings { Name = OneNode.Name, Commands = this };
-        var store = new MemoryStore(Guid.NewGuid(), _time, isDurable: true);
+        var store = new MemoryStore(Guid.NewGuid(), _time);
         _node = new Node(settings, store, transport, new NodeScheduler(), _time, new Random(1), NullLogger<Node>.Instance);
         transport.Node = _node;
         _node.Start();

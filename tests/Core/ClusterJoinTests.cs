@@ -14,7 +14,7 @@ public sealed class ClusterJoinTests
     [InlineData("a key that is pending", false)]
     public async Task A_node_joins_another_cluster_only_without_data(string holds, bool joins)
     {
-        var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System, isDurable: true);
+        var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System);
         await FillAsync(store, holds);
         (Node node, FakePair pair) = Make(store);
         pair.View = new MasterView(2, Guid.NewGuid(), pair.Primary, null, OtherInSync: false, ClusterIdentity: Joined);
@@ -39,22 +39,9 @@ public sealed class ClusterJoinTests
     }
 
     [Fact]
-    public async Task An_in_memory_store_drops_its_data_when_it_joins()
-    {
-        var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System);
-        await FillAsync(store, "a key");
-        (Node node, FakePair pair) = Make(store);
-        pair.View = new MasterView(2, Guid.NewGuid(), pair.Primary, null, OtherInSync: false, ClusterIdentity: Joined);
-
-        Assert.Null(await node.JoinAsync());
-        Assert.Equal(StoreState.Empty, store.State);
-        await node.StopAsync();
-    }
-
-    [Fact]
     public async Task A_single_node_keeps_its_data_in_a_cluster_without_a_view()
     {
-        var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System, isDurable: true);
+        var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System);
         await FillAsync(store, "a key");
         StoreState before = store.State;
         (Node node, _) = Make(store);
@@ -67,7 +54,7 @@ public sealed class ClusterJoinTests
     [Fact]
     public async Task A_running_node_stops_if_the_registry_belongs_to_another_cluster()
     {
-        var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System, isDurable: true);
+        var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System);
         (Node node, FakePair pair) = Make(store);
         pair.View = new MasterView(2, Guid.NewGuid(), pair.Primary, null, OtherInSync: false, ClusterIdentity: Joined);
         var ended = new TaskCompletionSource<Exception>(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -95,7 +82,7 @@ public sealed class ClusterJoinTests
 
     private static async Task FillAsync(MemoryStore store, string holds)
     {
-        var self = new MasterId(OneNode.Name, store.Id, Guid.NewGuid(), store.IsDurable);
+        var self = new MasterId(OneNode.Name, store.Id, Guid.NewGuid());
         await store.AdoptAsync(new MasterView(9, Guid.NewGuid(), self, null, OtherInSync: false, ClusterIdentity: Former), asPrimary: true);
         if (holds == "nothing")
         {

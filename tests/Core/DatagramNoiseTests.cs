@@ -84,7 +84,7 @@ public sealed class DatagramNoiseTests
     {
         byte[] clusterKey = hasKey ? ClusterKey : NoKey;
         var transport = new OneNode();
-        await using var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System, isDurable: true);
+        await using var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System);
         var settings = new NodeSettings { Name = OneNode.Name, ClusterKeys = [clusterKey] };
         var node = new Node(settings, store, transport, new NodeScheduler(), TimeProvider.System, new Random(1), NullLogger<Node>.Instance);
         node.Failed += static reason => throw new InvalidOperationException("the node has failed", reason);

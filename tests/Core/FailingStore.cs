@@ -3,7 +3,7 @@ using System.Collections.Concurrent;
 namespace Diststore.Core.Tests;
 
 /// <summary>A fake store whose operations complete asynchronously and can fail.</summary>
-internal sealed class FailingStore : IStore, IBackupSource
+internal sealed class FailingStore : IStore
 {
     public TaskCompletionSource BackupEnded { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
@@ -23,7 +23,7 @@ internal sealed class FailingStore : IStore, IBackupSource
         }
     }
 
-    private readonly MemoryStore _inner = new(Guid.NewGuid(), TimeProvider.System, isDurable: true);
+    private readonly MemoryStore _inner = new(Guid.NewGuid(), TimeProvider.System);
 
     private int _expiredReads;
     private int _headReads;
@@ -71,9 +71,13 @@ internal sealed class FailingStore : IStore, IBackupSource
 
     public Guid Id => _inner.Id;
 
-    public bool IsDurable => true;
-
     public StoreState State => _inner.State;
+
+    public IKeptStores KeptStores => _inner.KeptStores;
+
+    public long? RecentFreeBytes => _inner.RecentFreeBytes;
+
+    public DiskActivity ReadDiskActivity() => _inner.ReadDiskActivity();
 
     public ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary) => WriteAsync(() => _inner.AdoptAsync(view, asPrimary));
 

@@ -91,7 +91,7 @@ public sealed class FailingStoreTests : IAsyncLifetime
     public async Task After_a_write_failure_the_last_master_in_sync_takes_no_learner_and_serves_reads()
     {
         MasterView alone = _node.KnownView!;
-        var learner = new MasterId("l", Guid.NewGuid(), Guid.NewGuid(), Durable: true);
+        var learner = new MasterId("l", Guid.NewGuid(), Guid.NewGuid());
         MasterView view = alone with { Epoch = alone.Epoch + 1, Other = learner };
         await _node.AnnounceAsync(view);
         while (_store.State.View?.Epoch != view.Epoch)

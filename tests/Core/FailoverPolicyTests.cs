@@ -62,14 +62,9 @@ public sealed class FailoverPolicyTests
             Pair, [[Back(A, 5, 20), Back(B, 4, 90)]], "1013 a, learner b: the masters restarted", Committed: At(History, 5, 20)),
         ["the primary is lost, and the secondary lacks committed writes"] = new(
             Pair, [[Ping(A), Ping(B)], .. Rounds(9, Ping(B) with { Last = new LogPosition(5, 19) })], null, Committed: At(History, 5, 20)),
-        ["stores in memory are gone, with committed writes"] = new(
-            InMemory(Pair), [[Ping(C)]], "6 c of another history: all masters lost their data", Members: ["c"], Committed: At(History, 5, 20)),
         ["one is back under another name"] = new(
             Pair, [[Ping(Anew(A, "z")), Ping(Anew(B))]], "1013 b, learner z: the masters restarted", Members: ["b", "z"]),
         ["both are lost, a learner does not follow"] = new(Learning, [[Ping(A), Ping(B)], .. Rounds(5, Ping(B))], null),
-        ["stores in memory are gone, and no node is left"] = new(InMemory(Pair), [[]], null, Members: []),
-        ["stores in memory are gone"] = new(InMemory(Pair), [[Ping(C)]], "6 c of another history: all masters lost their data", Members: ["c"]),
-        ["a store in memory may yet be there"] = new(InMemory(Pair), [[Ping(InMemory(A)), Ping(C)], .. Rounds(4, Ping(C))], null),
         ["a second master is needed"] = new(Single, [[Ping(A), Ping(B)]], "6 a, learner b: a second master is needed"),
         ["the node with the most keys becomes the learner"] = new(
             Single, [[Ping(A), Ping(B) with { Keys = 3 }, Ping(C) with { Keys = 4 }]], "6 a, learner c: a second master is needed"),
@@ -83,7 +78,6 @@ public sealed class FailoverPolicyTests
         ["both are back, and the one that is no longer eligible has the longer log"] = new(
             Pair, [[Back(A, 5, 8), Back(B, 5, 9) with { IsEligible = false }]], "1013 b, learner a: the masters restarted"),
         ["the only master is back, and no longer eligible"] = new(Single, [[Small(Anew(A)), Ping(C)]], "1013 a, learner c: the masters restarted"),
-        ["stores in memory are gone, and no node is eligible"] = new(InMemory(Pair), [[Small(C)]], null, Members: ["c"]),
         ["a learner is lost"] = new(
             Learning, [[Ping(A), Ping(B), Ping(C)], .. Rounds(3, Ping(A), Ping(C))], "6 a, learner c: a second master is needed"),
         ["a learner makes progress"] = new(
@@ -141,13 +135,9 @@ public sealed class FailoverPolicyTests
             Keeping, [[Ping(A) with { CompactedThrough = 41 }, Ping(C)]], "6 a, learner c: a second master is needed"),
         ["a reservation, and the primary stops"] = new(
             Keeping, [[Ping(A) with { IsLeaving = true }, Ping(C)]], "6 a, learner c: a second master is needed"),
-        ["a reservation, and the primary's store is in memory"] = new(
-            Keeping with { Primary = InMemory(A) }, [[Ping(InMemory(A)), Ping(C)]], "6 a, learner c: a second master is needed"),
         ["a reservation, but two masters must be in sync"] = new(
             Keeping, [[Ping(A), Ping(C)]], "6 a, learner c: a second master is needed", Settings: new RegistrySettings(MinInSync: 2)),
         ["a reservation, and the primary has restarted"] = new(Keeping, [[Ping(Anew(A)), Ping(C)]], "1013 a, learner c: the masters restarted"),
-        ["stores in memory are gone, and the last node has seen no view"] = new(
-            InMemory(Pair), [[Ping(C) with { HighestEpoch = 0 }]], "6 c of another history: all masters lost their data", Members: ["c"]),
         ["a maintenance lasts"] = new(Maintained(B), Rounds(100, Ping(A), Ping(B)), null),
         ["a maintenance has ended"] = new(Maintained(B), Rounds(121, Ping(A), Ping(B)), "6 a + b: a maintenance has ended"),
         ["a maintenance of a former master"] = new(Maintained(C), [[Ping(A), Ping(B)]], "6 a + b: a maintenance has ended"),
@@ -273,15 +263,13 @@ public sealed class FailoverPolicyTests
     }
 
     [Fact]
-    public void Only_a_durable_master_in_sync_gets_a_reservation()
+    public void Only_a_master_in_sync_gets_a_reservation()
     {
         var settings = new RegistrySettings(RestartGrace: TimeSpan.FromSeconds(10));
-        MasterId lasting = B, passing = InMemory(B);
-        Assert.NotNull(PlaceOf(Pair, lasting, lasting, settings));
-        Assert.Null(PlaceOf(Learning, lasting, lasting, settings));
-        Assert.Null(PlaceOf(Pair with { Other = passing }, passing, passing, settings));
-        Assert.Null(PlaceOf(Pair, lasting, Anew(lasting), settings)); // it has restarted already
-        Assert.Null(PlaceOf(Pair, lasting, lasting, settings with { MinInSync = 2 }));
+        Assert.NotNull(PlaceOf(Pair, B, B, settings));
+        Assert.Null(PlaceOf(Learning, B, B, settings));
+        Assert.Null(PlaceOf(Pair, B, Anew(B), settings)); // it has restarted already
+        Assert.Null(PlaceOf(Pair, B, B, settings with { MinInSync = 2 }));
         Assert.Null(FailoverPolicy.TryReserve(Pair, B, Seen(FailureDetector.None, Pair, 1, Ping(Anew(A)), Ping(B)), settings));
 
         static RestartReservation? PlaceOf(MasterView view, MasterId master, MasterId answers, RegistrySettings settings) =>
@@ -312,13 +300,9 @@ public sealed class FailoverPolicyTests
 
     private static PingReply[][] Rounds(int times, params PingReply[] answers) => [.. Enumerable.Range(0, times).Select(_ => answers.ToArray())];
 
-    private static MasterId Id(string name) => new(name, Guid.NewGuid(), Guid.NewGuid(), Durable: true);
+    private static MasterId Id(string name) => new(name, Guid.NewGuid(), Guid.NewGuid());
 
     private static MasterId Anew(MasterId id, string? name = null) => id with { Name = name ?? id.Name, IncarnationId = Guid.NewGuid() };
-
-    private static MasterId InMemory(MasterId id) => id with { Durable = false };
-
-    private static MasterView InMemory(MasterView view) => view with { Primary = InMemory(view.Primary), Other = InMemory(view.Other!) };
 
     private static MasterView Maintained(MasterId master) => Pair with { Maintenance = new Maintenance(master.StoreId, TimeSpan.FromSeconds(60)) };
 

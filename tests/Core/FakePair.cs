@@ -14,7 +14,7 @@ internal sealed class FakePair : ITransport
 
     public MasterView? View { get; set; }
 
-    public MasterId Primary { get; } = new("p", Guid.NewGuid(), Guid.NewGuid(), Durable: true);
+    public MasterId Primary { get; } = new("p", Guid.NewGuid(), Guid.NewGuid());
 
     public List<SyncStartRequest> Starts { get; } = [];
 
@@ -97,6 +97,7 @@ internal sealed class FakePair : ITransport
             nameof(IPeer.DeletePrefixPageAsync) => Answer(args, Pair!.OnDelete),
             nameof(IPeer.FetchAsync) => Fetch((FetchRequest[])args![0]!),
             nameof(IPeer.PingAsync) => Answer(args, Pair!.OnPing),
+            nameof(IPeer.FindInLogAsync) => Task.FromResult(new LogReply(LogPresence.Contained, null)),
             nameof(IPeer.WriteOnPrimaryAsync) => Answer(args, Pair!.OnWrite),
             nameof(IPeer.ConfirmEpochAsync) => Pair!.OnConfirm!((ConfirmRequest)args![0]!),
             _ => throw new NotSupportedException(targetMethod.Name),

@@ -19,7 +19,7 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
 
     public Task InitializeAsync()
     {
-        _store = new MemoryStore(Guid.NewGuid(), _time, isDurable: true);
+        _store = new MemoryStore(Guid.NewGuid(), _time);
         Start();
         return Task.CompletedTask;
     }

@@ -8,7 +8,7 @@ namespace Diststore.Core.Tests;
 public sealed class InternalRowsTests : IAsyncLifetime
 {
     private readonly OneNode _transport = new();
-    private readonly MemoryStore _store = new(Guid.NewGuid(), TimeProvider.System, isDurable: true);
+    private readonly MemoryStore _store = new(Guid.NewGuid(), TimeProvider.System);
     private Node? _node;
 
     private Node Running => _node!;

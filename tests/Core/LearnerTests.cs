@@ -11,7 +11,7 @@ public sealed class LearnerTests
     public async Task A_restarted_sync_continues_after_the_last_page()
     {
         var time = new TestTime();
-        var store = new MemoryStore(Guid.NewGuid(), time, isDurable: true);
+        var store = new MemoryStore(Guid.NewGuid(), time);
         await store.StartSyncAsync(1, SyncKind.Full, History);
         await store.WritePageAsync(1, null, new KeyPage([At("a", 1)], HasMore: false, new LogPosition(1, 1), 0));
         await store.WriteChangesAsync(1, Changes(1, 1));
@@ -39,7 +39,7 @@ public sealed class LearnerTests
     public async Task A_learner_reports_how_far_its_sync_is()
     {
         var transport = new FakePair();
-        var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System, isDurable: true);
+        var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System);
         await store.StartSyncAsync(1, SyncKind.Full, History);
         await store.WritePageAsync(1, null, new KeyPage([At("a", 1)], HasMore: false, new LogPosition(1, 1), 0));
         await store.WriteChangesAsync(1, Changes(1, 1));

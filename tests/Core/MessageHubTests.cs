@@ -12,7 +12,7 @@ public sealed class MessageHubTests : IAsyncLifetime
     public MessageHubTests()
     {
         var transport = new SingleNodeTransport(OneNode.Name, _time, new Random(1));
-        var store = new MemoryStore(Guid.NewGuid(), _time, isDurable: true);
+        var store = new MemoryStore(Guid.NewGuid(), _time);
         _node = transport.Node = new Node(
             new NodeSettings { Name = OneNode.Name }, store, transport, new NodeScheduler(), _time, new Random(2), NullLogger<Node>.Instance);
     }

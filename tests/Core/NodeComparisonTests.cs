@@ -28,6 +28,6 @@ public sealed class NodeComparisonTests
     private static string Warnings(PingReply[] all) => string.Join('\n', NodeComparison.WarningsOf(all));
 
     private static PingReply Node(int number, int seconds = 0) => new(
-        new MasterId($"n{number}", Guid.NewGuid(), Guid.NewGuid(), Durable: true), null, 0, default, default, 0, false, null, NodeRole.Copies,
+        new MasterId($"n{number}", Guid.NewGuid(), Guid.NewGuid()), null, 0, default, default, 0, false, null, NodeRole.Copies,
         Clock: DateTimeOffset.UnixEpoch.AddSeconds(seconds), FreeBytes: Plenty);
 }

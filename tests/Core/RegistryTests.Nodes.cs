@@ -97,8 +97,8 @@ public sealed partial class RegistryTests
 
         public IEnumerable<FakeNode> All => _nodes.Values;
 
-        public FakeNode Add(string name, long keys = 0, Guid? store = null, bool isDurable = true) =>
-            _nodes[name] = new FakeNode { Id = new MasterId(name, store ?? Guid.NewGuid(), Guid.NewGuid(), isDurable), Keys = keys };
+        public FakeNode Add(string name, long keys = 0, Guid? store = null) =>
+            _nodes[name] = new FakeNode { Id = new MasterId(name, store ?? Guid.NewGuid(), Guid.NewGuid()), Keys = keys };
 
         public void Remove(string name) => _nodes.Remove(name);
 

@@ -103,12 +103,11 @@ public sealed partial class RegistryTests
     [InlineData("steps down")]
     [InlineData("min in sync")]
     [InlineData("other leaves")]
-    [InlineData("other in memory")]
     [InlineData("floor")]
     [InlineData("other store")]
     public async Task No_reservation_if_the_other_master_cannot_continue_alone(string why)
     {
-        MasterRegistry registry = Pair(Grace, minInSync: why == "min in sync" ? 2 : 1, durable: why != "other in memory");
+        MasterRegistry registry = Pair(Grace, minInSync: why == "min in sync" ? 2 : 1);
         FakeNode b = _nodes["b"];
         _nodes["a"].IsLeaving = why == "other leaves";
         await LeaveAsync(registry, b, stops: why != "steps down");
@@ -231,9 +230,9 @@ public sealed partial class RegistryTests
         Assert.Equal(RoleOutcome.Done, (await registry.StartMaintenanceAsync("b", TimeSpan.Zero)).Outcome);
     }
 
-    private MasterRegistry Pair(TimeSpan grace, int minInSync = 1, bool durable = true)
+    private MasterRegistry Pair(TimeSpan grace, int minInSync = 1)
     {
-        _nodes.Add("a", keys: 1, isDurable: durable);
+        _nodes.Add("a", keys: 1);
         _nodes.Add("b", keys: 1);
         _nodes.Add("c");
         _nodes.Store(_nodes["a"], _nodes["b"], inSync: true);

@@ -16,7 +16,7 @@ public sealed class SecondaryClockTests : IAsyncLifetime
     public async Task InitializeAsync()
     {
         var history = Guid.NewGuid();
-        var store = new MemoryStore(Guid.NewGuid(), _time, isDurable: true);
+        var store = new MemoryStore(Guid.NewGuid(), _time);
         await store.StartSyncAsync(1, SyncKind.Full, history);
         var entry = new Entry("key", [1], null, new LogPosition(1, 1), (_time.GetUtcNow() + Ahead).AddSeconds(Seconds));
         await store.WritePageAsync(1, null, new KeyPage([entry], HasMore: false, entry.Version, 0));

@@ -23,7 +23,7 @@ public sealed class ShortIdempotencyTests : IAsyncLifetime
 
     public Task InitializeAsync()
     {
-        _store = new MemoryStore(Guid.NewGuid(), _time, isDurable: true);
+        _store = new MemoryStore(Guid.NewGuid(), _time);
         Start();
         return Task.CompletedTask;
     }

@@ -15,7 +15,7 @@ public sealed class SnapshotPassTests : IAsyncLifetime
 
     public Task InitializeAsync()
     {
-        var store = new MemoryStore(Guid.NewGuid(), _time, isDurable: true);
+        var store = new MemoryStore(Guid.NewGuid(), _time);
         _node = new Node(Settings, store, _transport, new NodeScheduler(), _time, new Random(1), NullLogger<Node>.Instance);
         _transport.Node = _node;
         _node.Start();

@@ -111,7 +111,7 @@ public abstract partial class StoreContract : IAsyncLifetime
     }
 
     private protected static MasterId Master(string name, byte seed) =>
-        new(name, new Guid(seed, 0, 0, new byte[8]), new Guid(seed, 1, 0, new byte[8]), Durable: true);
+        new(name, new Guid(seed, 0, 0, new byte[8]), new Guid(seed, 1, 0, new byte[8]));
 
     private protected static MasterView View(long epoch, Guid? history = null) => new(epoch, history ?? History, A, B, OtherInSync: true);
 

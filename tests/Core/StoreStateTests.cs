@@ -6,7 +6,7 @@ namespace Diststore.Core.Tests;
 public sealed class StoreStateTests
 {
     private static readonly Guid History = Guid.NewGuid();
-    private static readonly MasterId A = new("a", Guid.NewGuid(), Guid.NewGuid(), true);
+    private static readonly MasterId A = new("a", Guid.NewGuid(), Guid.NewGuid());
     private static readonly Batch First = Of(3, 1, 2), Second = Of(3, 3, 3), Third = Of(4, 4, 5);
 
     // Up to 3-2 applied, 3-3 and 4-4..4-5 pending.
@@ -187,7 +187,7 @@ public sealed class StoreStateTests
     [Fact]
     public void A_history_that_starts_with_incomplete_data_expires_all_records_and_ends_all_watches()
     {
-        var view = new MasterView(9, Guid.NewGuid(), new MasterId("a", Guid.NewGuid(), Guid.NewGuid(), Durable: true), null, OtherInSync: false);
+        var view = new MasterView(9, Guid.NewGuid(), new MasterId("a", Guid.NewGuid(), Guid.NewGuid()), null, OtherInSync: false);
         var highest = new LogPosition(4, 77);
         StoreState started = Partly.StartHistory(view, highest);
         Assert.Equal((78, 78), ExpiredIn(started));

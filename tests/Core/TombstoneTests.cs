@@ -14,12 +14,12 @@ public sealed class TombstoneTests : IAsyncLifetime
 
     private readonly TestTime _time = new() { HasSystemTimers = true };
     private readonly OneNode _transport = new();
-    private readonly MasterId _learner = new("b", Guid.NewGuid(), Guid.NewGuid(), Durable: false);
+    private readonly MasterId _learner = new("b", Guid.NewGuid(), Guid.NewGuid());
     private Node _node = null!;
 
     public async Task InitializeAsync()
     {
-        var store = new MemoryStore(Guid.NewGuid(), _time, isDurable: true);
+        var store = new MemoryStore(Guid.NewGuid(), _time);
         _node = new Node(Settings, store, _transport, new NodeScheduler(), _time, new Random(1), NullLogger<Node>.Instance);
         _transport.Node = _node;
         _node.Start();

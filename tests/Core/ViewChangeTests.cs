@@ -99,7 +99,7 @@ public sealed class ViewChangeTests : IAsyncLifetime
         await earlier;
         await Eventually.TrueAsync(() => _store.Reads.Heads == reads + 2);
 
-        var successor = new MasterId("b", Guid.NewGuid(), Guid.NewGuid(), Durable: true);
+        var successor = new MasterId("b", Guid.NewGuid(), Guid.NewGuid());
         await _node.AnnounceAsync(view with { Epoch = view.Epoch + 1, Primary = successor });
         second.SetResult();
 

@@ -28,7 +28,7 @@ public sealed class AuditTests : IDisposable
         await SendAsync(server, "PUT", "/v1/kv/k", "token-one", "v");
         Assert.Equal(
             [
-                "token=ann address=127.0.0.1 method=POST route=/v1/cluster/backup key=- outcome=501/not-implemented",
+                "token=ann address=127.0.0.1 method=POST route=/v1/cluster/backup key=- outcome=200",
                 "token=ann address=127.0.0.1 method=POST route=/v1/cluster/force-election?node=n1&accept-data-loss=yes key=- outcome=200",
             ],
             await LinesAsync(server, Served, 2));

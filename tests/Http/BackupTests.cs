@@ -33,15 +33,6 @@ public sealed class BackupTests
     }
 
     [Fact]
-    public async Task Data_in_memory_cannot_be_backed_up()
-    {
-        await using var server = await TestServer.StartAsync();
-        Answer answer = await server.SendAsync("POST", "/v1/cluster/backup");
-        Assert.Equal(501, answer.Status);
-        Assert.Contains("in memory", answer.Body, StringComparison.Ordinal);
-    }
-
-    [Fact]
     public async Task A_backup_requires_POST()
     {
         await using var server = await TestServer.StartAsync();

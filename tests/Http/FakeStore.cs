@@ -93,8 +93,8 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
 
     public string? NotReadyBecause { get; set; }
 
-    /// <summary>The parts of the backup; null if the data is in memory.</summary>
-    public Queue<byte[]>? BackupParts { get; set; }
+    /// <summary>The parts of the backup.</summary>
+    public Queue<byte[]> BackupParts { get; set; } = new();
 
     /// <summary>Completes when the backup is ended.</summary>
     public TaskCompletionSource BackupEnded { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -285,7 +285,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
         : GetAsync(key, new ReadOptions(ReadScope.IncludingLocalOnly), cancellation);
 
     public ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellation = default) =>
-        ValueTask.FromResult(new BackupStart(BackupParts is null ? BackupOutcome.NotDurable : BackupOutcome.Started, Name, BeginBackup()));
+        ValueTask.FromResult(new BackupStart(BackupOutcome.Started, Name, BeginBackup()));
 
     public ValueTask<BackupPart> ReadBackupAsync(string node, Guid id, CancellationToken cancellation = default) =>
         ValueTask.FromResult(new BackupPart(_backups[id].TryDequeue(out byte[]? part) ? part : []));
@@ -294,7 +294,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
     private Guid BeginBackup()
     {
         var id = Guid.NewGuid();
-        _backups[id] = new Queue<byte[]>(BackupParts ?? []);
+        _backups[id] = new Queue<byte[]>(BackupParts);
         return id;
     }
 
@@ -383,7 +383,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
             return ValueTask.FromResult(status());
         }
 
-        var master = new MasterId(Name, Guid.Empty, Guid.Empty, Durable: false);
+        var master = new MasterId(Name, Guid.Empty, Guid.Empty);
         return ValueTask.FromResult(new ClusterStatus(
             new MastersStatus(new MasterView(3, Guid.Empty, master, null, false), [new MissingMaster("n2", DateTimeOffset.UnixEpoch)]),
             [new NodeStatus(

@@ -34,7 +34,7 @@ internal sealed class TestServer(WebApplication app, Node node, TestLog log) : I
         TimeProvider time = TimeProvider.System;
         var transport = new SingleNodeTransport(Name, time, new Random());
         var usual = new NodeSettings { Name = Name, Commands = CommandEvaluator.Instance };
-        var memory = new MemoryStore(Guid.NewGuid(), time, isDurable: true);
+        var memory = new MemoryStore(Guid.NewGuid(), time);
         Node node = transport.Node = new Node(
             settings?.Invoke(usual) ?? usual, memory, transport, new NodeScheduler(), time, new Random(), NullLogger<Node>.Instance);
         node.Start();

@@ -69,6 +69,7 @@ internal static class Planted
             "FloorReadAfterLog" => () => FloorScenarios.ElectDuringWrites(seed),
             "FloorFromLogEnds" => () => FloorScenarios.ElectWithoutPendingWrite(seed),
             "FloorWithoutEpochs" => () => FloorScenarios.RollBackToLongerLog(seed),
+            "HistoryIgnoredByKeep" => () => ForcedElectionScenario.DeliverValuesLate(seed),
             "LossNotCompared" or "LossComparedLate" => () => new SimCluster(seed).RunRollingBackDisks(rounds: 3),
             "ScrubTrustsUnverified" => () => new SimCluster(seed).RunCorruptingDisks(both: true),
             "ScrubKeepsWrongStore" => () => new SimCluster(seed).RunCorruptingDisks(both: false),
@@ -85,13 +86,9 @@ internal static class Planted
     // Most bugs need only the basic load. Other clients would slow down the search.
     private static void RunLoad(string name, int seed)
     {
-        // Only a cluster that loses all its in-memory stores has more than one history.
-        bool losesAllStores = name == "HistoryIgnoredByKeep";
         bool rollsBackDisk = name.StartsWith("Floor", StringComparison.Ordinal);
         var cluster = new SimCluster(seed, new SimOptions
         {
-            Durable = !losesAllStores,
-            LosesAllStores = losesAllStores,
             Restores = name == "RestoreKeepsEpochs",
             RollsBackDisk = rollsBackDisk,
         });

@@ -84,6 +84,12 @@ public sealed class ProtocolTests
     public void A_damaged_master_is_repaired_beside_a_rolled_back_one(int seed) => FloorScenarios.RepairBesideOlderStore(seed);
 
     [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    public void A_late_value_of_a_former_history_is_not_kept(int seed) => ForcedElectionScenario.DeliverValuesLate(seed);
+
+    [Theory]
     [MemberData(nameof(SeedRanges))]
     public void Writes_that_a_rolled_back_disk_loses_are_reported_and_kept(int from, int to)
     {
@@ -113,11 +119,7 @@ public sealed class ProtocolTests
 
     [Theory]
     [MemberData(nameof(SeedRanges))]
-    public void All_rules_hold_on_durable_stores(int from, int to) => RunSeeds(from, to, new SimOptions());
-
-    [Theory]
-    [MemberData(nameof(SeedRanges))]
-    public void All_rules_hold_on_in_memory_stores(int from, int to) => RunSeeds(from, to, new SimOptions { Durable = false });
+    public void All_rules_hold_under_random_faults(int from, int to) => RunSeeds(from, to, new SimOptions());
 
     [Theory]
     [MemberData(nameof(SeedRanges))]
@@ -230,7 +232,7 @@ public sealed class ProtocolTests
 
         // An idle simulation must not pass. Single seeds vary, so a full range must reach a higher mean.
         bool isFullRange = to - from == SeedsPerTest;
-        double histories = !isFullRange || (options.Durable && !options.Restores) ? 0 : options.Restores ? 1.5 : 1.1;
+        double histories = isFullRange && options.Restores ? 1.5 : 0;
         AssertMean(300, "acknowledged writes", static run => run.Writes);
         AssertMean(100, "strong reads", static run => run.StrongReads);
         AssertMean(isFullRange ? 300 : 100, "watched changes", static run => run.WatchedChanges);
@@ -244,11 +246,8 @@ public sealed class ProtocolTests
         AssertMean(3, "views", static run => run.Views);
         if (to - from >= SeedsForMeans)
         {
-            // There are about seven in twenty runs. In memory a new history makes repeats outdated, so there may be none.
-            if (options.Durable)
-            {
-                AssertMean(0, "replayed transfers", static run => run.ReplayedTransfers);
-            }
+            // There are about seven in twenty runs.
+            AssertMean(0, "replayed transfers", static run => run.ReplayedTransfers);
             AssertMean(2, "relayed writes", static run => run.RelayedWrites);
         }
 

@@ -109,15 +109,6 @@ internal sealed class SimClients(Pump pump, IReadOnlyList<SimNode> nodes, Applie
         }
     }
 
-    /// <summary>Sends strong reads of the recently written keys through a node, spread over the given time.</summary>
-    public void ReadStronglyWithin(int milliseconds, SimNode node)
-    {
-        foreach (string key in _recentKeys.Distinct())
-        {
-            ScheduleRequest(pump.Random.NextDouble() * milliseconds, node, clock => ReadStronglyAsync(node, key, clock));
-        }
-    }
-
     private void ScheduleRequest(double milliseconds, SimNode node, Func<TimeProvider, Task> request) =>
         pump.Schedule(TimeSpan.FromMilliseconds(milliseconds), () => _burstScheduler.Post(() =>
             !IsStopped && node.IsResponsive && _recentKeys.Count > 0

@@ -52,14 +52,14 @@ internal sealed partial class SimCluster
         _ineligible = options.Ineligible;
         _applied = new AppliedLog(versionsAreUnique: options.Restores);
         _pump = new Pump(seed);
-        ILoggerFactory logs = TraceLog.Open($"{(options.Durable ? "durable" : "memory")}-{seed}", () => _pump.Elapsed, options.OnLogged);
+        ILoggerFactory logs = TraceLog.Open($"cluster-{seed}", () => _pump.Elapsed, options.OnLogged);
         _log = logs.CreateLogger<SimCluster>();
         _network = new SimNetwork(_pump);
         Storage = options.UsesVoters ? new SimVoters(_pump, _network, logs) : new SimStorageServer(_pump);
-        _timeline = new SimTimeline(_pump, canLoseStores: !options.Durable || options.Restores);
+        _timeline = new SimTimeline(_pump, canLoseStores: options.Restores);
         Storage.ViewStored += view => _timeline.Add(view, SurvivorsOf);
         Nodes = [.. Enumerable.Range(0, options.Nodes).Select(
-            i => new SimNode(_pump, $"node-{i}", i, _network, _applied, _timeline, options.Durable, logs) { Failed = OnFailed })];
+            i => new SimNode(_pump, $"node-{i}", i, _network, _applied, _timeline, logs) { Failed = OnFailed })];
         _network.Members = [.. Nodes.Select(static node => node.Name)];
         Clients = new SimClients(_pump, Nodes, _applied, _history, _timeline);
         LocalClients = new SimLocalClients(_pump, Nodes);
@@ -334,7 +334,6 @@ internal sealed partial class SimCluster
         _network.Members = [.. Nodes.Where(n => n == node ? isMember : _network.Members.Contains(n.Name)).Select(static n => n.Name)];
     }
 
-    // An in-memory store is lost with its process.
     private IEnumerable<MasterId> SurvivorsOf(MasterView view) =>
         view.InSyncSet.Where(master => GetNode(master.Name) is { IsUp: true } node && node.Node!.Id == master);
 

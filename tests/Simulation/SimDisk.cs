@@ -4,7 +4,7 @@ namespace Diststore.Simulation;
 /// The disk of a node: a log of all operations that took effect. A crash drops a random number of the operations after
 /// the last sync; the others are replayed. Records every applied write for the whole cluster.
 /// </summary>
-internal sealed class SimDisk(Pump pump, Guid id, bool durable, AppliedLog applied, SimBackup? backup = null)
+internal sealed class SimDisk(Pump pump, Guid id, AppliedLog applied, SimBackup? backup = null)
 {
     private SimBackup? _start = backup;
     private readonly List<(DateTimeOffset At, Action<MemoryStore> Operation)> _log = [];
@@ -114,7 +114,7 @@ internal sealed class SimDisk(Pump pump, Guid id, bool durable, AppliedLog appli
     }
 
     private MemoryStore CreateStore() =>
-        _start is null ? new MemoryStore(id, _clock, durable) : new MemoryStore(id, _clock, _start.Restored, _start.Entries);
+        _start is null ? new MemoryStore(id, _clock) : new MemoryStore(id, _clock, _start.Restored, _start.Entries);
 
     private sealed class DiskClock : TimeProvider
     {

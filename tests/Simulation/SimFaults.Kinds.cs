@@ -5,16 +5,13 @@ internal sealed partial class SimFaults
 {
     private void SlowThenIsolate(SimNode node)
     {
-        if (options.Durable)
+        network.SlowHost = node.Name;
+        pump.Schedule(TimeSpan.FromMilliseconds(pump.Random.Next(500, 1500)), () =>
         {
-            network.SlowHost = node.Name;
-            pump.Schedule(TimeSpan.FromMilliseconds(pump.Random.Next(500, 1500)), () =>
-            {
-                network.SlowHost = null;
-                Isolate(node);
-                cluster.Clients.ReadRepeatedly(node);
-            });
-        }
+            network.SlowHost = null;
+            Isolate(node);
+            cluster.Clients.ReadRepeatedly(node);
+        });
     }
 
     // Leaves a master connected only to the other one, so that the registry replaces a primary that can still reach its
@@ -37,11 +34,8 @@ internal sealed partial class SimFaults
 
     private void Pause(SimScheduler scheduler)
     {
-        if (options.Durable || pump.Random.Next(2) == 0)
-        {
-            scheduler.Pause();
-            pump.Schedule(TimeSpan.FromMilliseconds(pump.Pick([100, 700, 3000])), scheduler.Resume);
-        }
+        scheduler.Pause();
+        pump.Schedule(TimeSpan.FromMilliseconds(pump.Pick([100, 700, 3000])), scheduler.Resume);
     }
 
     private void CutLinks(SimNode node)
@@ -67,7 +61,7 @@ internal sealed partial class SimFaults
 
     private void FailWrites(SimNode node)
     {
-        if (options.Durable && node.IsUp)
+        if (node.IsUp)
         {
             node.SetWriteErrorRate(0.2);
             pump.Schedule(TimeSpan.FromMilliseconds(300), () => node.SetWriteErrorRate(0));
@@ -92,8 +86,7 @@ internal sealed partial class SimFaults
 
     private void RestartGracefully(SimNode node)
     {
-        // The data of an in-memory store would be lost.
-        if (options.Durable && node.IsResponsive && node.Node is { } running)
+        if (node.IsResponsive && node.Node is { } running)
         {
             node.Scheduler.Post(async () =>
             {
@@ -114,23 +107,13 @@ internal sealed partial class SimFaults
 
     private void LoseDiskOrView(SimNode node)
     {
-        if (!options.Durable)
-        {
-            if (_losesAllStores)
-            {
-                LoseAllStoresWhenStable();
-            }
-
-            return;
-        }
-
         if (!_losesDisks)
         {
             storage.Wipe();
         }
         else
         {
-            CrashWhenStable(node, losesDisk: true);
+            LoseDiskWhenStable(node);
         }
     }
 

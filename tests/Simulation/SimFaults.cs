@@ -8,9 +8,6 @@ internal sealed partial class SimFaults(Pump pump, SimNetwork network, SimViewSt
     // A run loses either disks or the registry's view. The cluster may not recover from both at once.
     private readonly bool _losesDisks = pump.Random.Next(2) == 0;
 
-    // Runs that keep at least one store check that no acknowledged write is lost.
-    private readonly bool _losesAllStores = options.LosesAllStores ?? (!options.Durable && pump.Random.Next(2) == 0);
-
     private TimeSpan _until;
     private TimeSpan _quietUntil;
 
@@ -20,20 +17,13 @@ internal sealed partial class SimFaults(Pump pump, SimNetwork network, SimViewSt
     public void Start(TimeSpan until)
     {
         _until = until;
-
-        // A timeout can remove a master from the in-sync set. With in-memory stores the other one may be lost next.
-        network.SlowRate = options.Durable ? 0.002 : 0;
+        network.SlowRate = 0.002;
         storage.LostReplyRate = 0.02;
         storage.ViewStored += OnView;
         cluster.Clients.WriteAcknowledged = OnAcknowledged;
         pump.Schedule(TimeSpan.FromSeconds(1), InjectNext);
         pump.Schedule(TimeSpan.FromSeconds(1), InjectNextAtGateway);
         (storage as SimVoters)?.Disturb(until);
-        if (_losesAllStores)
-        {
-            pump.Schedule(TimeSpan.FromSeconds(pump.Random.Next(2, 12)), LoseAllStoresWhenStable);
-        }
-
         if (options.Restores)
         {
             pump.Schedule(TimeSpan.FromSeconds(pump.Random.Next(1, 8)), TakeBackup);
@@ -84,7 +74,7 @@ internal sealed partial class SimFaults(Pump pump, SimNetwork network, SimViewSt
         }
 
         double x = pump.Random.NextDouble();
-        if (x < 0.08 && options.Durable)
+        if (x < 0.08)
         {
             // The primary does not know the new view yet.
             Isolate(cluster.GetNode(view.Primary.Name));
@@ -103,7 +93,7 @@ internal sealed partial class SimFaults(Pump pump, SimNetwork network, SimViewSt
     // Kills the primary when the other master has persisted the write, but does not know yet that it is committed.
     private void OnAcknowledged()
     {
-        bool injects = options.Durable && pump.Elapsed < _until && pump.Elapsed >= _quietUntil && pump.Random.NextDouble() < 0.005;
+        bool injects = pump.Elapsed < _until && pump.Elapsed >= _quietUntil && pump.Random.NextDouble() < 0.005;
         if (injects && storage.View is { } view && cluster.GetNode(view.Primary.Name) is { IsUp: true } primary)
         {
             cluster.Kill(primary, TimeSpan.FromMilliseconds(pump.Pick([700, 4000])));
@@ -192,12 +182,6 @@ internal sealed partial class SimFaults(Pump pump, SimNetwork network, SimViewSt
             return;
         }
 
-        if (!options.Durable)
-        {
-            CrashWhenStable(node, losesDisk: false);
-            return;
-        }
-
         cluster.Kill(node, TimeSpan.FromMilliseconds(pump.Pick([100, 700, 4000])));
         if (pump.Random.NextDouble() < 0.25 && storage.View is { Other: { } other } && cluster.GetNode(other.Name) is { IsUp: true } second)
         {
@@ -205,8 +189,8 @@ internal sealed partial class SimFaults(Pump pump, SimNetwork network, SimViewSt
         }
     }
 
-    // Removes network faults and pauses, and suspends fault injection for a while. In-memory stores survive only single
-    // failures, and only while both masters are in sync and use the current view.
+    // Removes network faults and pauses, and suspends fault injection for a while. The data survives the loss of a
+    // disk only while both masters are in sync and use the current view.
     private void Quiesce()
     {
         _quietUntil = pump.Elapsed + TimeSpan.FromSeconds(5);
@@ -222,7 +206,7 @@ internal sealed partial class SimFaults(Pump pump, SimNetwork network, SimViewSt
         }
     }
 
-    private void CrashWhenStable(SimNode node, bool losesDisk)
+    private void LoseDiskWhenStable(SimNode node)
     {
         Quiesce();
         pump.Schedule(TimeSpan.FromSeconds(3), () =>
@@ -234,57 +218,9 @@ internal sealed partial class SimFaults(Pump pump, SimNetwork network, SimViewSt
 
             // The primary may be removing the other master. Keep it down until the registry has decided.
             bool leads = storage.View!.Primary.Name == node.Name;
-            cluster.Kill(node, TimeSpan.FromMilliseconds(losesDisk && leads ? 4000 : pump.Pick([100, 700, 4000])));
-            if (losesDisk)
-            {
-                pump.Schedule(TimeSpan.FromMilliseconds(leads ? 3900 : 0), () => LoseDiskIfOthersHoldAll(node));
-            }
+            cluster.Kill(node, TimeSpan.FromMilliseconds(leads ? 4000 : pump.Pick([100, 700, 4000])));
+            pump.Schedule(TimeSpan.FromMilliseconds(leads ? 3900 : 0), () => LoseDiskIfOthersHoldAll(node));
         });
-    }
-
-    // Kills the whole in-sync set, sometimes all nodes. The cluster must be stable before, so that no surviving store
-    // could still lead. Afterwards all faults are allowed again.
-    private void LoseAllStoresWhenStable()
-    {
-        Quiesce();
-        pump.Schedule(TimeSpan.FromSeconds(3), () =>
-        {
-            if (pump.Elapsed >= _until || !IsStable())
-            {
-                return;
-            }
-
-            // Delay messages to one surviving node, so that it receives old replies after the new history has begun.
-            SimNode[] inSync = cluster.Masters;
-            SimNode late = pump.Pick([.. cluster.Nodes.Except(inSync)]);
-            (network.SlowHost, network.SlowdownMilliseconds) = (late.Name, (300, 950));
-            cluster.Clients.ReadStronglyWithin(milliseconds: 40, late);
-            pump.Schedule(TimeSpan.FromMilliseconds(60), () =>
-            {
-                (network.SlowHost, network.SlowdownMilliseconds) = (null, SimNetwork.DefaultSlowdown);
-                if (pump.Elapsed < _until)
-                {
-                    // A link that is cut after Heal() would remain cut.
-                    LoseAllStores(inSync);
-                }
-            });
-        });
-    }
-
-    private void LoseAllStores(SimNode[] inSync)
-    {
-        _quietUntil = pump.Elapsed;
-        TimeSpan backAfter = TimeSpan.FromMilliseconds(pump.Pick([100, 100, 700, 4000]));
-        SimNode[] killed = pump.Random.Next(4) == 0 ? [.. cluster.Nodes] : inSync;
-        foreach (SimNode node in killed)
-        {
-            cluster.Kill(node, backAfter);
-        }
-
-        if (cluster.Nodes.Except(killed).ToList() is { Count: > 0 } left && pump.Random.Next(2) == 0)
-        {
-            network.Separate(pump.Pick(left).Name, [.. SimCluster.RegistryNames, .. inSync.Select(static node => node.Name)]);
-        }
     }
 
     private void TakeBackup()
@@ -350,7 +286,7 @@ internal sealed partial class SimFaults(Pump pump, SimNetwork network, SimViewSt
     // returns later with writes that no other node has.
     private void CrashPrimaryBehindOther(TimeSpan until)
     {
-        if (!options.Durable || pump.Elapsed > until || storage.View is not { OtherInSync: true, Other: { } other } view)
+        if (pump.Elapsed > until || storage.View is not { OtherInSync: true, Other: { } other } view)
         {
             return;
         }

@@ -2,9 +2,9 @@ using Microsoft.Extensions.Logging;
 
 namespace Diststore.Simulation;
 
-/// <summary>The machine of a node. Processes come and go; a durable disk remains.</summary>
+/// <summary>The machine of a node. Processes come and go; the disk remains.</summary>
 internal sealed class SimNode(
-    Pump pump, string name, int number, SimNetwork network, AppliedLog applied, SimTimeline timeline, bool durable, ILoggerFactory logs)
+    Pump pump, string name, int number, SimNetwork network, AppliedLog applied, SimTimeline timeline, ILoggerFactory logs)
     : SimHost(pump, name, number)
 {
     private SimDisk? _disk;
@@ -56,9 +56,9 @@ internal sealed class SimNode(
             StoreGeneration++;
         }
 
-        if (_disk is null || !durable)
+        if (_disk is null)
         {
-            _disk = new SimDisk(Pump, RandomIds.Create(Pump.Random), durable, applied);
+            _disk = new SimDisk(Pump, RandomIds.Create(Pump.Random), applied);
             StoreGeneration++;
         }
 
@@ -144,7 +144,7 @@ internal sealed class SimNode(
     /// <summary>Replaces the disk with a restored backup. The next process starts with it.</summary>
     public void Restore(SimBackup backup)
     {
-        _disk = new SimDisk(Pump, RandomIds.Create(Pump.Random), durable, applied, backup);
+        _disk = new SimDisk(Pump, RandomIds.Create(Pump.Random), applied, backup);
         StoreGeneration++;
     }
 

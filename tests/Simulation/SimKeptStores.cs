@@ -61,7 +61,7 @@ internal sealed class SimKeptStores(Pump pump, AppliedLog applied)
             content.Id, RandomIds.Create(pump.Random), CountOf(entries), isLogWhole: true, isIndexWhole: missing.Count == 0);
         var attempt = new RepairAttempt(repaired.IsComplete, missing.Count, [.. missing.Take(RepairAttempt.MaxNamed)], [.. source.Nodes]);
         Describe(damaged with { Repair = attempt });
-        Repaired = new SimDisk(pump, repaired.Id, durable: true, applied, new SimBackup(repaired.State, entries));
+        Repaired = new SimDisk(pump, repaired.Id, applied, new SimBackup(repaired.State, entries));
         return (attempt, IsUsed: true);
     }
 

@@ -11,8 +11,6 @@ internal sealed class SimNetwork(Pump pump)
     private readonly HashSet<(string From, string To)> _losesNext = [];
     private readonly Dictionary<string, string> _machines = new(StringComparer.Ordinal); // by the name of a guest
 
-    public static readonly (int Min, int Max) DefaultSlowdown = (150, 300);
-
     /// <summary>Raised for each datagram with its receiver, even if the datagram is lost.</summary>
     public event Action<string, byte[]>? Sent;
 
@@ -29,7 +27,7 @@ internal sealed class SimNetwork(Pump pump)
     public string? SlowHost { get; set; }
 
     /// <summary>The range of that additional delay, in milliseconds.</summary>
-    public (int Min, int Max) SlowdownMilliseconds { get; set; } = DefaultSlowdown;
+    public (int Min, int Max) SlowdownMilliseconds { get; set; } = (150, 300);
 
     /// <summary>The names of all nodes in the membership.</summary>
     public IReadOnlyList<string> Members { get; set; } = [];

@@ -3,9 +3,6 @@ namespace Diststore.Simulation;
 /// <summary>Selects the kind of a simulated cluster, and the special faults of <see cref="SimCluster.Run"/>.</summary>
 internal sealed record SimOptions
 {
-    /// <summary>True if stores survive a restart, so that all nodes may crash at once. False if they are in memory.</summary>
-    public bool Durable { get; init; } = true;
-
     /// <summary>The number of nodes.</summary>
     public int Nodes { get; init; } = 4;
 
@@ -17,9 +14,6 @@ internal sealed record SimOptions
 
     /// <summary>The names of the nodes that may not become masters.</summary>
     public IReadOnlyCollection<string> Ineligible { get; init; } = [];
-
-    /// <summary>True to lose all in-memory stores at once now and then; null to decide at random.</summary>
-    public bool? LosesAllStores { get; init; }
 
     /// <summary>True to restore a backup once.</summary>
     public bool Restores { get; init; }

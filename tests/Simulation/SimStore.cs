@@ -32,9 +32,16 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
 
     public Guid Id => disk.Content.Id;
 
-    public bool IsDurable => disk.Content.IsDurable;
-
     public StoreState State => disk.Content.State;
+
+    public IKeptStores KeptStores => this;
+
+    public long? RecentFreeBytes => disk.Content.RecentFreeBytes;
+
+    public DiskActivity ReadDiskActivity() => disk.Content.ReadDiskActivity();
+
+    public Task WriteBackupAsync(Stream destination, CancellationToken cancellation) =>
+        disk.Content.WriteBackupAsync(destination, cancellation);
 
     public ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary) => EnqueueAsync(store =>
     {
@@ -165,8 +172,8 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
         }
     }
 
-    // Operations of an in-memory store complete synchronously.
+    // Operations of a MemoryStore complete synchronously.
     private static T ResultOf<T>(ValueTask<T> operation) => operation.IsCompleted
         ? operation.GetAwaiter().GetResult()
-        : throw new InvalidOperationException("an operation of an in-memory store did not complete synchronously");
+        : throw new InvalidOperationException("an operation of a MemoryStore did not complete synchronously");
 }

@@ -21,7 +21,7 @@ public sealed class BackupTests : IDisposable
     {
         using var file = new MemoryStream();
         await using RocksStore store = _folder.Open();
-        var self = new MasterId("a", store.Id, Guid.NewGuid(), true);
+        var self = new MasterId("a", store.Id, Guid.NewGuid());
         var view = new MasterView(1, Guid.NewGuid(), self, null, OtherInSync: false, ClusterIdentity: Guid.NewGuid());
         await store.AdoptAsync(view, asPrimary: true);
         await store.FillAsync(20_000);
@@ -74,7 +74,7 @@ public sealed class BackupTests : IDisposable
         batch = batch with { Entries = batch.Entries.SetItem(0, batch.Entries[0] with { ExpiresAt = at }) };
         await store.AppendAsync(1, batch);
         await store.ApplyAsync(batch.Last);
-        await ((IBackupSource)store).WriteBackupAsync(file, CancellationToken.None);
+        await ((IStore)store).WriteBackupAsync(file, CancellationToken.None);
 
         file.Position = 0;
         RocksStore.Restore(file, _other.Options);

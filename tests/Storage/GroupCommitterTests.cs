@@ -66,7 +66,7 @@ public sealed class GroupCommitterTests : IDisposable
     public async Task Adopting_the_current_view_again_writes_it_again()
     {
         await using RocksStore store = _folder.Open();
-        var view = new MasterView(3, Guid.NewGuid(), new MasterId("a", store.Id, Guid.NewGuid(), true), null, false);
+        var view = new MasterView(3, Guid.NewGuid(), new MasterId("a", store.Id, Guid.NewGuid()), null, false);
         await store.AdoptAsync(view, asPrimary: true);
         long syncs = store.Instruments.Fsyncs;
         Assert.Equal(view, (await store.AdoptAsync(view, asPrimary: true)).View);

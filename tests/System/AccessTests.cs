@@ -18,7 +18,7 @@ public sealed class AccessTests : IDisposable
             [
                 .. Programs.Silo, $"--Diststore:Http:Port={_ports[0]}", $"--Diststore:Silo:Port={_ports[1]}", $"--Diststore:Silo:GatewayPort={_ports[2]}",
                 $"--Diststore:Multicast:Port={_ports[3]}",
-                "--Diststore:Data:Durability=Memory", "--Diststore:Node:Name=guarded", $"--Diststore:Security:TokensFile={TokensFile}",
+                "--Diststore:Node:Name=guarded", $"--Diststore:Security:TokensFile={TokensFile}",
                 "--Diststore:Copies:MaxStaleness=00:00:00.05", // a node's first local-only entry waits that long
             ]);
     }

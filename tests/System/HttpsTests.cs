@@ -19,7 +19,7 @@ public sealed class HttpsTests
         using ChildProcess first = ChildProcess.Start(directory.Path, "node",
         [
             .. Programs.Silo, .. Https("a", node, clear[0]), $"--Diststore:Silo:Port={silo}", $"--Diststore:Silo:GatewayPort={silosGateway}",
-            "--Diststore:Multicast:Enabled=false", "--Diststore:Data:Durability=Memory",
+            "--Diststore:Multicast:Enabled=false",
         ]);
         using ChildProcess second = ChildProcess.Start(directory.Path, "gateway",
         [

@@ -2,18 +2,13 @@ using Diststore.Testing;
 
 namespace Diststore.SystemTests;
 
-/// <summary>Runs each verb at every node and at a gateway, in memory and on disk.</summary>
+/// <summary>Runs each verb at every node and at a gateway.</summary>
 public sealed class VerbTests
 {
     [SkippableFact, Trait("Category", "nightly")]
-    public Task A_verb_does_the_same_wherever_it_is_asked_for() => RunAsync("Fsync");
-
-    [SkippableFact, Trait("Category", "nightly")]
-    public Task A_verb_does_the_same_in_memory() => RunAsync("Memory");
-
-    private static async Task RunAsync(string durability)
+    public async Task A_verb_does_the_same_wherever_it_is_asked_for()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, Settings = [$"Data:Durability={durability}"] });
+        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
         using GatewayProcess gateway = await cluster.StartGatewayAsync();

@@ -124,7 +124,7 @@ internal static class ActivityText
     /// <summary>Returns a number for programs; nothing for null.</summary>
     public static string Bare(double? number) => number?.ToString(CultureInfo.InvariantCulture) ?? "";
 
-    // Null for gateways, and for nodes that keep their data in memory.
+    // Null for gateways.
     private static JsonElement? DiskOf(JsonElement process) =>
         process.Member("disk") is { ValueKind: JsonValueKind.Object } disk ? disk : null;
 

@@ -23,11 +23,6 @@ internal sealed class BackupSessions(NodeContext context)
     /// <summary>Starts a backup.</summary>
     public BackupStart Start()
     {
-        if (context.BackupSource is not { } source)
-        {
-            return new BackupStart(BackupOutcome.NotDurable, context.Settings.Name, default);
-        }
-
         if (_open.Count >= MaxOpen)
         {
             return new BackupStart(BackupOutcome.Busy, context.Settings.Name, default);
@@ -36,7 +31,7 @@ internal sealed class BackupSessions(NodeContext context)
         var session = new Session(RandomIds.Create(context.Random), context.Time.GetTimestamp());
         _open[session.Id] = session;
         session.OnStop = context.Stopping.UnsafeRegister(_ => End(session), null); // a backup would keep the store open
-        context.RunInBackground(WriteAsync(source, session));
+        context.RunInBackground(WriteAsync(session));
         context.RunInBackground(EndWhenIdleAsync(session));
         return new BackupStart(BackupOutcome.Started, context.Settings.Name, session.Id);
     }
@@ -79,11 +74,11 @@ internal sealed class BackupSessions(NodeContext context)
         return bytes;
     }
 
-    private async Task WriteAsync(IBackupSource source, Session session)
+    private async Task WriteAsync(Session session)
     {
         try
         {
-            await source.WriteBackupAsync(session.Pipe.Writer.AsStream(leaveOpen: true), session.Ended.Token);
+            await context.Store.WriteBackupAsync(session.Pipe.Writer.AsStream(leaveOpen: true), session.Ended.Token);
             await session.Pipe.Writer.CompleteAsync();
         }
         catch (StoreFailedException e)

@@ -16,7 +16,7 @@ internal static class ClusterIdentity
 
     /// <summary>
     /// Finds the cluster that the nodes belong to while no view is stored. Running masters decide. Without masters, the
-    /// durable stores with replicated data decide; without those, all stores.
+    /// stores with replicated data decide; without those, all stores.
     /// </summary>
     /// <param name="replies">The replies of the live nodes.</param>
     /// <param name="conflict">The reason, if these nodes belong to several clusters.</param>
@@ -24,7 +24,7 @@ internal static class ClusterIdentity
     public static Guid Find(IReadOnlyCollection<PingReply> replies, out string? conflict)
     {
         PingReply[] masters = [.. replies.Where(static reply => reply.Role != NodeRole.Copies)];
-        PingReply[] holders = [.. replies.Where(static reply => reply.HasReplicatedData && reply.Id.Durable)];
+        PingReply[] holders = [.. replies.Where(static reply => reply.HasReplicatedData)];
         PingReply[][] clusters = [.. (masters.Length > 0 ? masters : holders.Length > 0 ? holders : replies)
             .Where(static reply => reply.ClusterIdentity != Guid.Empty)
             .GroupBy(static reply => reply.ClusterIdentity)

@@ -35,7 +35,7 @@ internal sealed class ClusterJoin(NodeContext context)
             return null;
         }
 
-        if (context.Self.Durable && (state.Entries > 0 || state.Pending.Count > 0))
+        if (state.Entries > 0 || state.Pending.Count > 0)
         {
             string former = state.View is { } remembered
                 ? $"last written under the primary {remembered.Primary.Name}"

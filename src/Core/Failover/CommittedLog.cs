@@ -22,7 +22,7 @@ public sealed record CommittedLog([property: Id(0)] Guid History, [property: Id(
         return newest == LogPosition.Zero ? known : Newest(history, known, new CommittedLog(history, newest, now));
     }
 
-    /// <summary>Returns whether a durable store lacks writes of this view's history that may have been acknowledged.</summary>
+    /// <summary>Returns whether a store lacks writes of this view's history that may have been acknowledged.</summary>
     internal bool IsMissingIn(PingReply store, MasterView view) =>
-        History == view.History && store.Id.Durable && (store.History != History || store.Last < Position);
+        History == view.History && (store.History != History || store.Last < Position);
 }

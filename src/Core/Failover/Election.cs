@@ -4,7 +4,7 @@ namespace Diststore.Core.Failover;
 internal static class Election
 {
     /// <summary>
-    /// Creates the first view of a cluster or of a new history. Returns <see langword="null"/> if several durable
+    /// Creates the first view of a cluster. Returns <see langword="null"/> if several
     /// stores hold replicated entries: their logs cannot be compared, so an operator has to force an election.
     /// Also returns <see langword="null"/> if no node is eligible, or if the node with the entries is not.
     /// </summary>
@@ -14,7 +14,7 @@ internal static class Election
     /// <param name="cluster">The cluster's identity.</param>
     public static MasterView? CreateFirstView(IReadOnlyCollection<PingReply> nodes, string? writer, Guid history, Guid cluster)
     {
-        if (nodes.Count(static node => node.HasReplicatedData && node.Id.Durable) > 1)
+        if (nodes.Count(static node => node.HasReplicatedData) > 1)
         {
             return null;
         }

@@ -8,7 +8,6 @@ namespace Diststore.Core.Failover;
 /// <item>Its log must reach the committed position: a disk may have lost writes, or may be restored from an older state.</item>
 /// <item>A member is removed from the in-sync set only after a remaining member has replied to the latest ping.</item>
 /// </list>
-/// The exception is an in-sync set whose stores were all in memory and are gone: a new history begins.
 /// </summary>
 internal static class FailoverPolicy
 {
@@ -19,8 +18,8 @@ internal static class FailoverPolicy
     /// <param name="view">The stored view.</param>
     /// <param name="detector">The observations, including the latest round of pings.</param>
     /// <param name="settings">The registry's settings.</param>
-    /// <param name="newId">A random id, for a new history or a random number.</param>
-    public static FailoverDecision Decide(MasterView view, FailureDetector detector, RegistrySettings settings, Guid newId)
+    /// <param name="random">A random id that decides how many epochs are skipped after all masters were down.</param>
+    public static FailoverDecision Decide(MasterView view, FailureDetector detector, RegistrySettings settings, Guid random)
     {
         if (view.IsContested)
         {
@@ -46,7 +45,7 @@ internal static class FailoverPolicy
                 : new FailoverDecision(null, detector);
         }
 
-        return ReplaceAllMasters(view, detector, newId);
+        return ReplaceAllMasters(view, detector, random);
     }
 
     /// <summary>Returns the next view with that primary alone in sync, and a learner if possible.</summary>
@@ -63,7 +62,7 @@ internal static class FailoverPolicy
         Maintenance? planned = Maintenance.All(view.Maintenance).FirstOrDefault(one => one.StoreId == master.StoreId);
         TimeSpan maintenance = planned is null ? TimeSpan.Zero : detector.RemainingTime(planned);
         TimeSpan duration = maintenance > settings.RestartGrace ? maintenance : settings.RestartGrace;
-        if (duration <= TimeSpan.Zero || !view.OtherInSync || !master.Durable
+        if (duration <= TimeSpan.Zero || !view.OtherInSync
             || detector.Replies.GetValueOrDefault(master.Name) is not { } reply || reply.Id != master)
         {
             return null;
@@ -132,22 +131,14 @@ internal static class FailoverPolicy
         view.Reservation is null ? null : new ViewChange(view with { Epoch = view.Epoch + 1, Reservation = null }, "the reservation has ended");
 
     // No member of the in-sync set is alive as the process that the view names.
-    private static FailoverDecision ReplaceAllMasters(MasterView view, FailureDetector detector, Guid newId)
+    private static FailoverDecision ReplaceAllMasters(MasterView view, FailureDetector detector, Guid random)
     {
-        List<MasterId> members = [.. view.InSyncSet.Where(member => !detector.IsStoreLost(member))];
-        if (members.Count == 0)
-        {
-            MasterView? first = Election.CreateFirstView([.. detector.Replies.Values], writer: null, newId, view.ClusterIdentity);
-            return new FailoverDecision(
-                first is null ? null : new ViewChange(first with { Epoch = Math.Max(first.Epoch, view.Epoch + 1) }, "all masters lost their data"),
-                detector);
-        }
-
+        List<MasterId> members = [.. view.InSyncSet];
         List<PingReply> returned = [.. members.Select(detector.FindByStore).OfType<PingReply>()];
         string reason = returned.Count == members.Count ? "the masters restarted" : "all masters had stopped, and only this one is back";
         return returned.Count == 0 || (returned.Count < members.Count && detector.OutageDuration < StoreWaitLimit)
             ? new FailoverDecision(null, detector)
-            : ElectInSync(view with { Epoch = ViewRecovery.SkipEpochs(view.Epoch, newId) }, returned, reason, detector);
+            : ElectInSync(view with { Epoch = ViewRecovery.SkipEpochs(view.Epoch, random) }, returned, reason, detector);
     }
 
     // Elects the master in sync with the longest log, unless each log misses acknowledged writes.
@@ -181,7 +172,6 @@ internal static class FailoverPolicy
     // The primary must be able to continue alone, and must have all changes that the stopped master misses.
     private static bool CanReserve(MasterView view, RestartReservation reservation, FailureDetector detector, RegistrySettings settings) =>
         settings.MinInSync <= 1
-        && view.Primary.Durable
         && detector.Replies.GetValueOrDefault(view.Primary.Name) is { IsLeaving: false } primary
         && primary.Id == view.Primary
         && primary.CompactedThrough <= reservation.AppliedThrough.Sequence;

@@ -129,11 +129,6 @@ internal sealed record FailureDetector
     /// <summary>Returns the reply of the node with the master's store, even after a restart with a new name.</summary>
     public PingReply? FindByStore(MasterId master) => Replies.Values.FirstOrDefault(reply => reply.Id.StoreId == master.StoreId);
 
-    /// <summary>Returns whether an in-memory store is lost: its node is gone, or is back with another store.</summary>
-    public bool IsStoreLost(MasterId master) =>
-        !master.Durable
-        && (Replies.TryGetValue(master.Name, out PingReply? reply) ? reply.Id.StoreId != master.StoreId : !Members.Contains(master.Name));
-
     /// <summary>Returns whether a node may be chosen as the learner. A node that was dropped has to wait.</summary>
     public bool CanLearn(PingReply node) => node.CanTakeRole && (!BackOffs.TryGetValue(node.Id, out TimeSpan since) || Now - since >= BackOff);
 

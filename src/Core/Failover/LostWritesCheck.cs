@@ -29,13 +29,13 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
     /// <summary>Returns whether the node's store has no lost writes. If the primary cannot tell yet, this is also <see langword="false"/>.</summary>
     public async Task<bool> CheckAsync(MasterView view)
     {
-        if (!context.Self.Durable || context.KeptStores is not { } kept || _checked == view.Primary)
+        if (_checked == view.Primary)
         {
             return true;
         }
 
         LogPosition applied = context.Store.State.Applied;
-        if (!await CheckDamagedAsync(view, kept))
+        if (!await CheckDamagedAsync(view))
         {
             return false;
         }
@@ -71,8 +71,9 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
         $"it has applied acknowledged writes through {applied}, which the primary {view.Primary.Name} does not have";
 
     // A damaged store is deleted some time later, unless it has lost writes. Returns false if the primary cannot tell yet.
-    private async Task<bool> CheckDamagedAsync(MasterView view, IKeptStores kept)
+    private async Task<bool> CheckDamagedAsync(MasterView view)
     {
+        IKeptStores kept = context.KeptStores;
         foreach (KeptStore damaged in kept.All.Where(static store => store.HasDamagedData && store.Applied != LogPosition.Zero).ToArray())
         {
             switch (Has(view, await AskAsync(view, damaged.Applied)))

@@ -311,7 +311,7 @@ public sealed class MasterRegistry : IRegistry
         }
         else
         {
-            _log.NotElected(replies.Values.Count(static reply => reply.HasReplicatedData && reply.Id.Durable) > 1
+            _log.NotElected(replies.Values.Count(static reply => reply.HasReplicatedData) > 1
                 ? "more than one store holds replicated entries; an operator has to force an election"
                 : "the node with the data, or every node, has Masters:Eligible=false");
         }
@@ -435,10 +435,10 @@ public sealed class MasterRegistry : IRegistry
 
         MasterId? master = stored.View?.InSyncSet.FirstOrDefault(member => member.Name == node);
         RestartReservation? reservation = stored.View?.Reservation?.Name == node ? stored.View.Reservation : null;
-        if (stored.View is not { IsContested: false } view || (master is not { Durable: true } && reservation is null))
+        if (stored.View is not { IsContested: false } view || (master is null && reservation is null))
         {
             return _transport.Members.Contains(node)
-                ? new OperatorReply(RoleOutcome.Refused, $"{node} is not a master in sync with its data on disk", stored.View)
+                ? new OperatorReply(RoleOutcome.Refused, $"{node} is not a master in sync", stored.View)
                 : new OperatorReply(RoleOutcome.UnknownNode, $"no live node has the name {node}", stored.View);
         }
 

@@ -7,13 +7,11 @@ namespace Diststore.Core.Failover;
 /// <param name="Name">The node's name.</param>
 /// <param name="StoreId">A random id that was created with the store.</param>
 /// <param name="IncarnationId">A random id of this start of the node.</param>
-/// <param name="Durable">Whether the store outlives the process.</param>
 [GenerateSerializer, Immutable, Alias("diststore.master")]
 public sealed record MasterId(
     [property: Id(0)] string Name,
     [property: Id(1)] Guid StoreId,
-    [property: Id(2)] Guid IncarnationId,
-    [property: Id(3)] bool Durable)
+    [property: Id(2)] Guid IncarnationId)
 {
     /// <inheritdoc/>
     public override string ToString() => $"{Name}/{StoreId.ToString()[..4]}/{IncarnationId.ToString()[..4]}";
@@ -74,14 +72,13 @@ public sealed record MasterView(
 
     /// <summary>
     /// Returns whether a master that remembers this view may hold acknowledged writes that the history of
-    /// <paramref name="other"/> lacks. In-memory stores and views of another cluster never conflict.
+    /// <paramref name="other"/> lacks. Views of another cluster never conflict.
     /// </summary>
     public bool ConflictsWith(MasterView other, MasterId master)
     {
         ArgumentNullException.ThrowIfNull(other);
         ArgumentNullException.ThrowIfNull(master);
-        return master.Durable
-            && History != other.History
+        return History != other.History
             && !other.IsForced
             && ClusterIdentity == other.ClusterIdentity
             && InSyncSet.Any(member => member.StoreId == master.StoreId);

@@ -16,7 +16,7 @@ internal sealed class MutualRepair(NodeContext context, ViewTracker views, Clust
     public async Task RunAsync()
     {
         TimeSpan waited = TimeSpan.Zero;
-        while (context.KeptStores is not null)
+        while (true)
         {
             await context.Delay(Period);
             if (FindDamaged() is not { } damaged || await FindHelpersAsync(damaged) is not { } nodes)
@@ -36,7 +36,7 @@ internal sealed class MutualRepair(NodeContext context, ViewTracker views, Clust
     }
 
     // A store whose id cannot be read is that of this node. Without a view, as after the restart of a lone node, the store remembers it.
-    private KeptStore? FindDamaged() => context.KeptStores?.All.LastOrDefault(store =>
+    private KeptStore? FindDamaged() => context.KeptStores.All.LastOrDefault(store =>
         store is { HasDamagedData: true, Repair: not { IsComplete: true } }
         && views.Newest?.InSyncSet.Any(master => store.StoreId == Guid.Empty ? master.Name == context.Self.Name : master.StoreId == store.StoreId) != false);
 
@@ -61,7 +61,7 @@ internal sealed class MutualRepair(NodeContext context, ViewTracker views, Clust
     {
         context.Log.Repairing(damaged.Name, string.Join(", ", nodes));
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(context.Stopping);
-        Task<(RepairAttempt Attempt, bool IsUsed)> repair = context.KeptStores!.RepairAsync(
+        Task<(RepairAttempt Attempt, bool IsUsed)> repair = context.KeptStores.RepairAsync(
             damaged, new RepairSource(context, versions, nodes, stop.Token), stop.Token);
         while (await Task.WhenAny(repair, Task.Delay(Period, context.Time)) != repair)
         {

@@ -52,7 +52,7 @@ internal static class ViewRecovery
             members.Add(candidate);
         }
 
-        return members.FirstOrDefault(member => detector.FindByStore(member) is null && !detector.IsStoreLost(member));
+        return members.FirstOrDefault(member => detector.FindByStore(member) is null);
     }
 
     /// <summary>Returns the reason if a node must not be forced to be the primary.</summary>

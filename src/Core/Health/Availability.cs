@@ -78,7 +78,6 @@ public sealed record Availability(
         return Has(PrimaryProblems.DiskFailed) ? WriteRefusal.DiskFailed
             : Has(PrimaryProblems.SecondaryLost) ? WriteRefusal.SecondaryLost
             : Has(PrimaryProblems.TooFewInSync) ? WriteRefusal.TooFewInSync
-            : Has(PrimaryProblems.RegistryNeeded) ? WriteRefusal.RegistryNeeded
             : Has(PrimaryProblems.Changing) ? WriteRefusal.PrimaryChanging
             : Has(PrimaryProblems.Stalled) ? WriteRefusal.Stalled
             : Has(PrimaryProblems.QuotaReached) ? WriteRefusal.QuotaReached

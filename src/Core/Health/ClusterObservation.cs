@@ -32,20 +32,17 @@ public enum PrimaryProblems
     /// <summary>The in-sync set is smaller than <c>Masters:MinInSync</c>.</summary>
     TooFewInSync = 8,
 
-    /// <summary>The only master in sync has its data in memory, and the registry does not confirm its view.</summary>
-    RegistryNeeded = 16,
-
     /// <summary>No ordered write has been applied for too long.</summary>
-    Stalled = 32,
+    Stalled = 16,
 
     /// <summary>Its store has reached <c>Data:MaxBytes</c>.</summary>
-    QuotaReached = 64,
+    QuotaReached = 32,
 
     /// <summary>Its store has reached the limit of idempotency records.</summary>
-    IdempotencyFull = 128,
+    IdempotencyFull = 64,
 
     /// <summary>Its store has reached 90 % of <c>Data:MaxBytes</c>, the limit for Redis commands.</summary>
-    RedisQuotaReached = 256,
+    RedisQuotaReached = 128,
 }
 
 /// <summary>The latest observation of the registry and the masters by one node.</summary>

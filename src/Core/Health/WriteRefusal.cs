@@ -30,32 +30,29 @@ public enum WriteRefusal
     /// <summary>Fewer masters are in sync than <c>Masters:MinInSync</c> requires.</summary>
     TooFewInSync = 8,
 
-    /// <summary>The only master keeps its data in memory and needs the registry, which does not answer.</summary>
-    RegistryNeeded = 9,
-
     /// <summary>No ordered write has been persisted for too long.</summary>
-    Stalled = 10,
+    Stalled = 9,
 
     /// <summary>The data has reached <c>Data:MaxBytes</c>. Deletes are still acknowledged.</summary>
-    QuotaReached = 11,
+    QuotaReached = 10,
 
     /// <summary>There are too many idempotency records. Writes without a key are still acknowledged.</summary>
-    IdempotencyFull = 12,
+    IdempotencyFull = 11,
 
     /// <summary>The primary is taking over or handing over its role. Writes wait until then.</summary>
-    PrimaryChanging = 13,
+    PrimaryChanging = 12,
 
     /// <summary>The gateway reaches no node of the cluster.</summary>
-    NoNode = 14,
+    NoNode = 13,
 
     /// <summary>The nodes hold data of different clusters. An operator has to decide which data to keep.</summary>
-    ClustersDiffer = 15,
+    ClustersDiffer = 14,
 
     /// <summary>The only master in sync that is back has lost acknowledged writes. The other one, or an operator, is needed.</summary>
-    StoreIsOlder = 16,
+    StoreIsOlder = 15,
 
     /// <summary>The data has 90 % of <c>Data:MaxBytes</c>. Only Redis commands that store more are refused.</summary>
-    RedisQuotaReached = 17,
+    RedisQuotaReached = 16,
 }
 
 /// <summary>The sentences of refused writes and health checks, without a full stop.</summary>
@@ -100,7 +97,6 @@ internal static class RefusalText
                 $"{primary} has lost {secondary}"
                 + (seen.Registry == RegistryState.Working ? "; it continues alone soon" : $", and it cannot continue alone: {OfRegistry(seen)}"),
             WriteRefusal.TooFewInSync => TooFewInSync,
-            WriteRefusal.RegistryNeeded => $"{primary} keeps its data in memory and needs the registry for each write: {OfRegistry(seen)}",
             WriteRefusal.Stalled => $"{primary} has ordered writes, but cannot persist them",
             WriteRefusal.QuotaReached => QuotaReached,
             WriteRefusal.RedisQuotaReached => RedisQuotaReached,

@@ -11,7 +11,7 @@ public sealed record ClusterActivity([property: Id(0)] string Node, [property: I
 /// <param name="IsGateway">Whether it is a gateway.</param>
 /// <param name="IsReachable">Whether it answered.</param>
 /// <param name="Sync">Its progress if it is a learner.</param>
-/// <param name="Disk">The disk of a node that keeps its data on disk.</param>
+/// <param name="Disk">The disk of a node; <see langword="null"/> for a gateway or a silent node.</param>
 [GenerateSerializer, Immutable, Alias("diststore.memberactivity")]
 public sealed record MemberActivity(
     [property: Id(0)] ProcessActivity Activity,

@@ -6,13 +6,3 @@ namespace Diststore.Core.Monitoring;
 /// <param name="SizeBytes">All bytes of its file system.</param>
 [GenerateSerializer, Immutable, Alias("diststore.diskactivity")]
 public sealed record DiskActivity([property: Id(0)] double? FsyncSeconds, [property: Id(1)] long? FreeBytes, [property: Id(2)] long? SizeBytes);
-
-/// <summary>A store that can report on its disk.</summary>
-public interface IDiskMonitor
-{
-    /// <summary>The free bytes of the disk some seconds ago, or <see langword="null"/>. Never waits for the disk. Thread-safe.</summary>
-    long? RecentFreeBytes { get; }
-
-    /// <summary>Returns the state of the disk. Thread-safe.</summary>
-    DiskActivity ReadDiskActivity();
-}

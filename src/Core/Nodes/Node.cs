@@ -42,7 +42,6 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     private readonly NamedCalls _named; // thread-safe
     private readonly RoleChanges _roles;
     private readonly StatusReporter _status;
-    private readonly IDiskMonitor? _disk;
     private volatile string? _notReadyReason = "the node is starting";
     private bool _hasFailed;
 
@@ -67,20 +66,17 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     {
         ArgumentNullException.ThrowIfNull(settings);
         ArgumentNullException.ThrowIfNull(store);
-        _disk = store as IDiskMonitor;
         _context = new NodeContext
         {
             Settings = settings,
             Store = new FailureReportingStore(store, OnReadFailed, OnWriteFailed),
-            BackupSource = store as IBackupSource,
-            KeptStores = store as IKeptStores,
             Transport = transport,
             Scheduler = scheduler,
             Time = time,
             Random = random,
             Log = logger,
             Instruments = new NodeInstruments(settings.Name, meters),
-            Self = new MasterId(settings.Name, store.Id, RandomIds.Create(random), store.IsDurable),
+            Self = new MasterId(settings.Name, store.Id, RandomIds.Create(random)),
             Fail = reason => FailOnScheduler(() => OnFailure(reason)),
         };
         _requests = new ActiveRequests(_context);
@@ -117,7 +113,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         _deletes = new PrefixDeletes(_context, _partition, locator, _observer, _poller, _writes.AnswerTimeout);
         _named = new NamedCalls(_context, this, _writes.AnswerTimeout);
         _roles = new RoleChanges(_context, _partition, _writes.AnswerTimeout);
-        _status = new StatusReporter(_context, _partition, copies, _observer, _roles, _disk);
+        _status = new StatusReporter(_context, _partition, copies, _observer, _roles);
         _context.Instruments.Observe(this, store, settings.DataMaxBytes, copies, _partition, settings.Voters);
     }
 
@@ -386,8 +382,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     /// </summary>
     public ValueTask<bool[]> HoldsAsync(IReadOnlyList<string> keys) => _localLookup.HoldsAsync(keys);
 
-    /// <summary>The state of the disk; <see langword="null"/> if the node keeps its data in memory. Thread-safe.</summary>
-    public DiskActivity? ReadDiskActivity() => _disk?.ReadDiskActivity();
+    /// <summary>Returns the state of the disk. Thread-safe.</summary>
+    public DiskActivity ReadDiskActivity() => _context.Store.ReadDiskActivity();
 
     /// <inheritdoc/>
     public async ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellation = default)

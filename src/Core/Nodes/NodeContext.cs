@@ -26,11 +26,8 @@ internal sealed class NodeContext
     /// <summary>The node's store. It reports failures to the node.</summary>
     public required IStore Store { get; init; }
 
-    /// <summary>The store as a source of backups, if it supports them.</summary>
-    public IBackupSource? BackupSource { get; init; }
-
-    /// <summary>The stores that the node has set aside; <see langword="null"/> if its store can keep none.</summary>
-    public IKeptStores? KeptStores { get; init; }
+    /// <summary>The stores that the node has set aside.</summary>
+    public IKeptStores KeptStores => Store.KeptStores;
 
     public required ITransport Transport { get; init; }
 
@@ -124,12 +121,12 @@ internal sealed class NodeContext
         }
     }
 
-    /// <summary>Ends the node, so that its next start sets the store aside. <see cref="KeptStores"/> must not be <see langword="null"/>.</summary>
+    /// <summary>Ends the node, so that its next start sets the store aside.</summary>
     /// <param name="reason">The reason, for programs.</param>
     /// <param name="text">The reason as a sentence without a full stop.</param>
     public void KeepStore(KeptReason reason, string text)
     {
-        KeptStores!.Keep(reason, text);
+        KeptStores.Keep(reason, text);
         Fail(new StoreKeptException(text));
     }
 

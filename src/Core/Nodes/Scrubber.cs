@@ -118,7 +118,7 @@ internal sealed class Scrubber(NodeContext context, Partition partition)
         long passedAt = context.Time.GetTimestamp();
         while (!_isRequested && context.Time.GetElapsedTime(passedAt) < Period)
         {
-            if (difference is not null && context.KeptStores is not null && await FindWholeMasterAsync() is { } master)
+            if (difference is not null && await FindWholeMasterAsync() is { } master)
             {
                 await GiveUpStoreAsync(difference, master);
             }
@@ -134,7 +134,7 @@ internal sealed class Scrubber(NodeContext context, Partition partition)
     {
         Guid history = context.Store.State.History;
         KeptStore[] damaged = history == Guid.Empty ? []
-            : [.. (context.KeptStores?.All ?? []).Where(store => store.Reason == KeptReason.Damaged && store.History == history)];
+            : [.. context.KeptStores.All.Where(store => store.Reason == KeptReason.Damaged && store.History == history)];
         if (damaged.Length == 0 || partition.Role is not (NodeRole.Primary or NodeRole.Secondary))
         {
             _inSyncAt = null;
@@ -147,7 +147,7 @@ internal sealed class Scrubber(NodeContext context, Partition partition)
             foreach (KeptStore store in damaged)
             {
                 context.Log.DeletingKeptStore(store.Name, master.Name);
-                context.KeptStores!.Delete(store);
+                context.KeptStores.Delete(store);
             }
         }
     }

@@ -2,7 +2,7 @@ namespace Diststore.Core.Nodes;
 
 /// <summary>Answers pings, and describes the cluster from the replies of all nodes. Node scheduler only.</summary>
 internal sealed class StatusReporter(
-    NodeContext context, Partition partition, CopyCache copies, ClusterObserver observer, RoleChanges roles, IDiskMonitor? disk)
+    NodeContext context, Partition partition, CopyCache copies, ClusterObserver observer, RoleChanges roles)
 {
     /// <summary>Whether the node has started its loops.</summary>
     public bool HasStarted { get; set; }
@@ -56,7 +56,7 @@ internal sealed class StatusReporter(
         }
 
         StoreState state = store.State;
-        IReadOnlyList<KeptStore> kept = context.KeptStores?.All ?? [];
+        IReadOnlyList<KeptStore> kept = context.KeptStores.All;
         string[] warnings = [.. context.Settings.Warnings(), .. kept.Select(static store => store.Warning), .. partition.Scrubber.Warnings];
         if (!context.Settings.IsEligible && partition.Role != NodeRole.Copies)
         {
@@ -99,7 +99,7 @@ internal sealed class StatusReporter(
             VerifiedThrough: partition.Scrubber.VerifiedThrough,
             IsEligible: context.Settings.IsEligible,
             Clock: context.Time.GetUtcNow(),
-            FreeBytes: disk?.RecentFreeBytes,
+            FreeBytes: context.Store.RecentFreeBytes,
             LiveBytes: state.LiveBytes,
             Reached: observer.Reached);
     }

@@ -26,7 +26,7 @@ internal sealed class VersionReader(NodeContext context, CopyCache copies)
     }
 
     /// <summary>Reads the change indexes of the kept stores, see <see cref="IKeptStores.ReadIndexAsync"/>.</summary>
-    public async Task<KeyVersion[]> ReadKeptIndexAsync(long after) => context.KeptStores is { } kept ? await kept.ReadIndexAsync(after) : [];
+    public async Task<KeyVersion[]> ReadKeptIndexAsync(long after) => await context.KeptStores.ReadIndexAsync(after);
 
     private async Task<Entry?> FindAsync(KeyVersion wanted)
     {
@@ -39,6 +39,6 @@ internal sealed class VersionReader(NodeContext context, CopyCache copies)
         Entry? copy = copies.Find(wanted.Key).Entry;
         return wanted.Matches(copy) ? copy
             : context.Store.State.Pending.SelectMany(static batch => batch.Entries).FirstOrDefault(entry => wanted.Matches(entry))
-            ?? (context.KeptStores is { } kept ? await kept.ReadVersionAsync(wanted) : null);
+            ?? await context.KeptStores.ReadVersionAsync(wanted);
     }
 }

@@ -97,8 +97,7 @@ internal sealed class PrimaryRole
         | If(HasStoreFailed, PrimaryProblems.DiskFailed)
         | If(!HasEnoughInSync, PrimaryProblems.TooFewInSync)
         | If(IsChanging, PrimaryProblems.Changing)
-        | If(OtherMaster.State == ReplicaState.Dropping, PrimaryProblems.SecondaryLost)
-        | If(Verifier.NeedsRegistry && _partition.ReadSource.Age(_context.Time) > _context.Settings.StallLimit, PrimaryProblems.RegistryNeeded);
+        | If(OtherMaster.State == ReplicaState.Dropping, PrimaryProblems.SecondaryLost);
 
     private bool IsChanging => !IsReady || _isHandingOver || Newest != View;
 

@@ -18,14 +18,8 @@ internal sealed class PrimaryVerifier
     }
 
     /// <summary>
-    /// Whether only the registry can verify this primary. This is so if it is alone in the in-sync set and its store is
-    /// in memory: other masters may be elected without it.
-    /// </summary>
-    public bool NeedsRegistry => _primary.OtherMaster.RequiredAcknowledger is null && !_context.Self.Durable;
-
-    /// <summary>
-    /// Verifies that this node was still the primary at some moment after this call. Asks the required acknowledger, or
-    /// the registry. Concurrent callers share one round.
+    /// Verifies that this node was still the primary at some moment after this call. Asks the required acknowledger, if
+    /// there is one. Concurrent callers share one round.
     /// </summary>
     public async Task<bool> VerifyAsync()
     {
@@ -64,9 +58,9 @@ internal sealed class PrimaryVerifier
             return false;
         }
 
-        bool isConfirmed = _primary.OtherMaster.RequiredAcknowledger is { } peer
-            ? await _primary.OtherMaster.ConfirmAsync(view, peer)
-            : !NeedsRegistry || await _primary.IsStoredAsync();
+        // A primary that is alone in the in-sync set cannot be deposed without its own store.
+        bool isConfirmed = _primary.OtherMaster.RequiredAcknowledger is not { } peer
+            || await _primary.OtherMaster.ConfirmAsync(view, peer);
         if (!isConfirmed || _primary.HasEnded || _primary.View != view)
         {
             return false;
@@ -75,7 +69,7 @@ internal sealed class PrimaryVerifier
         // Before that, acknowledged writes of earlier primaries may be missing here.
         if (_primary.IsReady)
         {
-            _partition.SetFreshAsOf(_primary.OtherMaster.RequiredAcknowledger is not null || NeedsRegistry ? sent : FreshnessTimestamp.Always);
+            _partition.SetFreshAsOf(_primary.OtherMaster.RequiredAcknowledger is not null ? sent : FreshnessTimestamp.Always);
         }
 
         return true;

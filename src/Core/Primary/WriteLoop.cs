@@ -204,8 +204,8 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
             _current = null;
         }
 
-        // Without a batch, or without another master, nothing has shown that this node is still the primary.
-        if (batch is null || primary.Verifier.NeedsRegistry)
+        // Without a batch, nothing has shown that this node is still the primary.
+        if (batch is null)
         {
             context.RunInBackground(VerifyAndAnswerAsync(writes));
         }

@@ -60,7 +60,7 @@ public interface IRegistry
 
     /// <summary>
     /// Reserves the place of the named master if it stops within <paramref name="time"/>. For operators. Zero ends this
-    /// and releases a reserved place. Refused if the node is not a durable master.
+    /// and releases a reserved place. Refused if the node is not a master in sync.
     /// </summary>
     [Alias("StartMaintenance"), ResponseTimeout(CallTimeouts.Limit)]
     Task<OperatorReply> StartMaintenanceAsync(string node, TimeSpan time);

@@ -158,7 +158,7 @@ public sealed record LearnerReport(
 /// <param name="VerifiedThrough">The applied position at which its last scrub found its store whole; zero for none.</param>
 /// <param name="IsEligible">Whether its settings allow it to become a master.</param>
 /// <param name="Clock">Its time of day.</param>
-/// <param name="FreeBytes">The free bytes of its disk; <see langword="null"/> if it has none, or they are unknown.</param>
+/// <param name="FreeBytes">The free bytes of its disk; <see langword="null"/> if they are unknown.</param>
 /// <param name="LiveBytes">The bytes of the keys and values in its store.</param>
 /// <param name="Reached">The masters that it has just reached directly; <see langword="null"/> for none.</param>
 [GenerateSerializer, Immutable, Alias("diststore.pingreply")]

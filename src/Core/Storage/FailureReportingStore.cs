@@ -11,9 +11,16 @@ internal sealed class FailureReportingStore(IStore inner, Action<StoreFailedExce
 {
     public Guid Id => inner.Id;
 
-    public bool IsDurable => inner.IsDurable;
-
     public StoreState State => inner.State;
+
+    public IKeptStores KeptStores => inner.KeptStores;
+
+    public long? RecentFreeBytes => inner.RecentFreeBytes;
+
+    public DiskActivity ReadDiskActivity() => inner.ReadDiskActivity();
+
+    public Task WriteBackupAsync(Stream destination, CancellationToken cancellation) =>
+        inner.WriteBackupAsync(destination, cancellation);
 
     public ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary) => Watch(inner.AdoptAsync(view, asPrimary), writeFailed);
 

@@ -1,15 +1,13 @@
 namespace Diststore.Core.Storage;
 
-/// <summary>
-/// The stores that a node has set aside instead of deleting them. A store that can keep others implements this, too. Thread-safe.
-/// </summary>
+/// <summary>The stores that a node has set aside instead of deleting them. Thread-safe.</summary>
 public interface IKeptStores
 {
     /// <summary>The kept stores, the oldest first.</summary>
     IReadOnlyList<KeptStore> All { get; }
 
     /// <summary>
-    /// Marks this store to be kept. When it is opened the next time, it is set aside and an empty one takes its place. So the node has
+    /// Marks the node's store to be kept. When it is opened the next time, it is set aside and an empty one takes its place. So the node has
     /// to end now.
     /// </summary>
     /// <param name="reason">The reason, for programs.</param>
@@ -32,7 +30,7 @@ public interface IKeptStores
     ValueTask<KeyVersion[]> ReadIndexAsync(long after);
 
     /// <summary>
-    /// Builds a store from what can be read of a damaged one, and from what other nodes have. When this store is opened the next time,
+    /// Builds a store from what can be read of a damaged one, and from what other nodes have. When the node's store is opened again,
     /// the new one takes its place, unless an earlier repair found more. Otherwise the files do not change.
     /// </summary>
     /// <param name="damaged">The kept store.</param>

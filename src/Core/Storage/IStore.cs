@@ -20,11 +20,24 @@ public interface IStore : IAsyncDisposable
     /// <summary>A random id that was created with the store.</summary>
     Guid Id { get; }
 
-    /// <summary>Whether the data outlives the process.</summary>
-    bool IsDurable { get; }
-
     /// <summary>The state after the last completed write operation. Thread-safe.</summary>
     StoreState State { get; }
+
+    /// <summary>The stores that the node has set aside.</summary>
+    IKeptStores KeptStores { get; }
+
+    /// <summary>The free bytes of the disk some seconds ago, if known. Never waits for the disk. Thread-safe.</summary>
+    long? RecentFreeBytes { get; }
+
+    /// <summary>Returns the state of the disk. Thread-safe.</summary>
+    DiskActivity ReadDiskActivity();
+
+    /// <summary>
+    /// Writes a snapshot of the applied state, while the store accepts writes. A reader can detect a backup that is
+    /// incomplete. Throws if the destination or the store fails.
+    /// </summary>
+    /// <exception cref="InvalidOperationException">The store is in a full sync.</exception>
+    Task WriteBackupAsync(Stream destination, CancellationToken cancellation);
 
     /// <summary>
     /// Stores a view if it is newer than the stored one, and raises the highest epoch to it. If the view is of another

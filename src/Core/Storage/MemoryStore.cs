@@ -45,23 +45,21 @@ public sealed class MemoryStore : IStore
     /// <summary>Creates an empty store.</summary>
     /// <param name="id">The random id of the store.</param>
     /// <param name="time">The clock for the age of synced tombstones.</param>
-    /// <param name="isDurable">Whether a simulation keeps the store after its node ends.</param>
-    public MemoryStore(Guid id, TimeProvider time, bool isDurable = false)
+    public MemoryStore(Guid id, TimeProvider time)
     {
         ArgumentNullException.ThrowIfNull(time);
         Id = id;
-        IsDurable = isDurable;
         _time = time;
         _snapshots = new ScanSnapshots<string[]>(time, release: static _ => { });
     }
 
-    /// <summary>Creates a durable store from a backup.</summary>
+    /// <summary>Creates a store from a backup.</summary>
     /// <param name="id">The random id of the store.</param>
     /// <param name="time">The clock for the age of tombstones.</param>
     /// <param name="state">The result of <see cref="StoreState.Restored"/> for the backup's state.</param>
     /// <param name="entries">The backup's entries.</param>
     public MemoryStore(Guid id, TimeProvider time, StoreState state, IEnumerable<Entry> entries)
-        : this(id, time, isDurable: true)
+        : this(id, time)
     {
         ArgumentNullException.ThrowIfNull(state);
         PutAll([.. entries]);
@@ -73,10 +71,20 @@ public sealed class MemoryStore : IStore
     public Guid Id { get; }
 
     /// <inheritdoc/>
-    public bool IsDurable { get; }
+    public StoreState State => _state;
 
     /// <inheritdoc/>
-    public StoreState State => _state;
+    public IKeptStores KeptStores { get; } = new NoKeptStores();
+
+    /// <inheritdoc/>
+    public long? RecentFreeBytes => null;
+
+    /// <inheritdoc/>
+    public DiskActivity ReadDiskActivity() => new(FsyncSeconds: null, FreeBytes: null, SizeBytes: null);
+
+    /// <inheritdoc/>
+    public Task WriteBackupAsync(Stream destination, CancellationToken cancellation) =>
+        throw new NotSupportedException();
 
     /// <inheritdoc/>
     public ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary)

@@ -17,15 +17,11 @@ internal sealed class BackupRoutes(INodeAccess nodes, IClusterEvents events)
         BackupStart start = await nodes.StartBackupAsync();
         if (start.Outcome != BackupOutcome.Started)
         {
-            (int status, string type, string detail) = start.Outcome switch
-            {
-                BackupOutcome.NotDurable =>
-                    (StatusCodes.Status501NotImplemented, ProblemType.NotImplemented, "data in memory cannot be backed up"),
-                BackupOutcome.Busy =>
-                    (StatusCodes.Status503ServiceUnavailable, ProblemType.Busy, "too many backups are running; try again later"),
-                _ => (StatusCodes.Status503ServiceUnavailable, ProblemType.NotKnown, "no in-sync master responds"),
-            };
-            await Problems.WriteAsync(context, new ApiProblem(status, type, detail, Node: start.Node));
+            (string type, string detail) = start.Outcome == BackupOutcome.Busy
+                ? (ProblemType.Busy, "too many backups are running; try again later")
+                : (ProblemType.NotKnown, "no in-sync master responds");
+            var problem = new ApiProblem(StatusCodes.Status503ServiceUnavailable, type, detail, Node: start.Node);
+            await Problems.WriteAsync(context, problem);
             return;
         }
 

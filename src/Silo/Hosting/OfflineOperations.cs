@@ -107,7 +107,7 @@ internal static class OfflineOperations
     private static MasterView FirstView(SiloSettings settings, BegunCluster begun) => new(
         begun.State.HighestEpoch + 1,
         Guid.NewGuid(),
-        new MasterId(settings.NodeName, begun.StoreId, Guid.NewGuid(), Durable: true),
+        new MasterId(settings.NodeName, begun.StoreId, Guid.NewGuid()),
         Other: null,
         OtherInSync: false,
         ClusterIdentity: begun.State.ClusterIdentity);
@@ -202,9 +202,8 @@ internal static class OfflineOperations
         }
     }
 
-    // Also for a node that keeps its data in memory.
     private static RocksStoreOptions OptionsOf(SiloSettings settings) =>
-        NodeStore.OptionsOf(settings.ToHostedSettings() with { DataPath = settings.DataPath }, TimeProvider.System, null);
+        NodeStore.OptionsOf(settings.ToHostedSettings(), TimeProvider.System, null);
 
     private static bool IsFileError(Exception exception) =>
         exception is IOException or UnauthorizedAccessException or NotSupportedException or ArgumentException;

@@ -23,7 +23,7 @@ internal static class NodeFolders
     {
         string[] first = [.. Enumerable.Range(1, count).Select(NameOf)];
         SiloSettings[] stored = [.. Enumerable.Range(1, SettingsReader.MaxNodes).Select(NameOf).Select(settingsOf)
-            .Where(static node => node.Durability == DataDurability.Fsync && DataDirectory.ContainsStore(node.DataPath!))];
+            .Where(static node => DataDirectory.ContainsStore(node.DataPath!))];
         if (stored.All(node => first.Contains(node.NodeName)) || stored.Select(ReadState).MaxBy(static state => state?.View?.Epoch) is not { View: { } view })
         {
             return first;

@@ -78,9 +78,9 @@ internal static class SettingsReader
 
         IConfiguration configuration = SettingsSources.Read(line, LogLevels(isTrial: line.Given.ContainsKey(NodesArgument)));
         IReadOnlyList<SiloSettings> nodes = Read(configuration, line.Given.GetValueOrDefault(NodesArgument));
-        return ChangesData(offline) && (nodes.Count > 1 || nodes[0].Durability == DataDurability.Memory)
+        return ChangesData(offline) && nodes.Count > 1
             ? throw new ConfigurationException(
-                "--restore, --source and --empty work on the data directory of one node. Remove --nodes, or Data:Durability=Memory.")
+                "--restore, --source and --empty work on the data directory of one node. Remove --nodes.")
             : new StartupOptions(nodes, configuration, offline, line.WarningWith(nodes[0]));
     }
 

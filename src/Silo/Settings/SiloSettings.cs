@@ -15,9 +15,6 @@ internal enum DataDurability
 {
     /// <summary>On disk. A write is synced before it is acknowledged.</summary>
     Fsync,
-
-    /// <summary>In memory. The data is lost when the process ends.</summary>
-    Memory,
 }
 
 /// <summary>The settings of one node.</summary>
@@ -55,8 +52,7 @@ internal sealed record SiloSettings : CommonSettings
         Default = "./data/NAME", Takes = "a directory; with --nodes, each node has a subdirectory")]
     public string? DataPath { get; set; }
 
-    [Setting("Data:Durability", "With Memory, the data is lost when the process ends.",
-        Takes = "Fsync (writes are on disk before they are acknowledged) or Memory")]
+    [Setting("Data:Durability", "Writes are on disk before they are acknowledged.", Takes = "Fsync")]
     public DataDurability Durability { get; set; } = DataDurability.Fsync;
 
     [SizeSetting("Data:MaxBytes", "Quota for replicated keys and values. Above it, writes get 507 and deletes still work. "
@@ -148,7 +144,7 @@ internal sealed record SiloSettings : CommonSettings
     {
         Node = ToNodeSettings(),
         ClusterId = ClusterId,
-        DataPath = Durability == DataDurability.Memory ? null : DataPath,
+        DataPath = DataPath!,
         DataCacheBytes = DataCacheBytes,
         Endpoint = new IPEndPoint(Address, SiloPort),
         Group = MulticastEnabled ? new IPEndPoint(MulticastGroup, MulticastPort) : null,

@@ -1,29 +1,16 @@
 namespace Diststore.Core.Backup;
 
-/// <summary>A store that can write a snapshot of its applied state to a stream while it accepts writes.</summary>
-public interface IBackupSource
-{
-    /// <summary>
-    /// Writes the backup. A reader can detect one that is incomplete. Throws if the destination or the store fails.
-    /// </summary>
-    /// <exception cref="InvalidOperationException">The store is in a full sync.</exception>
-    Task WriteBackupAsync(Stream destination, CancellationToken cancellation);
-}
-
 /// <summary>The result of starting a backup.</summary>
 public enum BackupOutcome
 {
     /// <summary>The backup has started.</summary>
     Started = 0,
 
-    /// <summary>The masters keep their data in memory, which cannot be backed up.</summary>
-    NotDurable = 1,
-
     /// <summary>No in-sync master answers.</summary>
-    Unavailable = 2,
+    Unavailable = 1,
 
     /// <summary>The node already runs as many backups as it allows.</summary>
-    Busy = 3,
+    Busy = 2,
 }
 
 /// <summary>The response to the start of a backup.</summary>
