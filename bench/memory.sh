@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures the resident memory of two durable masters with a growing number of keys: after writing, after listing all,
+# Measures the resident memory of two masters with a growing number of keys: after writing, after listing all,
 # and after random reads. Then it restarts them with several sizes of Data:CacheBytes. Memory must depend on that
 # setting, not on the number of keys. Prints a table in Markdown.
 #

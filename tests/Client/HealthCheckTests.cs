@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Http.Json;
-using Diststore.Testing;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 

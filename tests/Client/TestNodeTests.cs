@@ -1,5 +1,3 @@
-using Diststore.Testing;
-
 namespace Diststore.Client.Tests;
 
 public sealed class TestNodeTests

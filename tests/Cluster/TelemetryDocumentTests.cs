@@ -65,6 +65,7 @@ public sealed partial class TelemetryDocumentTests
 
     private static (string Source, LoggerMessageAttribute Event)[] Events() => [.. Directory.GetFiles(AppContext.BaseDirectory, "Diststore.*.dll")
         .Where(static file => !file.Contains(".Tests.", StringComparison.Ordinal))
+        .Where(static file => Path.GetFileName(file) != "Diststore.Client.dll") // it logs in applications
         .SelectMany(static file => Assembly.LoadFrom(file).GetTypes())
         .SelectMany(static type => type.GetMethods(AllDeclared))
         .Select(static method => (Source: SourceOf(method.DeclaringType!.Name), Event: method.GetCustomAttribute<LoggerMessageAttribute>()!))

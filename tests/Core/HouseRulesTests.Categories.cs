@@ -13,7 +13,7 @@ public sealed partial class HouseRulesTests
     public void Each_test_project_says_what_kind_its_tests_are()
     {
         var problems = new List<string>();
-        string[] projects = [.. Files("*.csproj", "tests")];
+        string[] projects = [.. Files("*.csproj", "tests").Except(Files("*.csproj", "tests/Common"))];
         foreach (string project in projects)
         {
             string?[] kinds = [.. XDocument.Load(project).Descendants("TestCategory").Select(element => element.Value)];

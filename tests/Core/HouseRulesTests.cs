@@ -19,7 +19,6 @@ public sealed partial class HouseRulesTests
         ["Contracts"] = ["Core"],
         ["Http"] = ["Core"],
         ["Client"] = [],
-        ["Testing"] = ["Client", "Core", "Http"],
         ["Cli"] = ["Client"],
         ["Redis"] = ["Core", "Http"],
         ["Daemon"] = ["Http", "Redis"],

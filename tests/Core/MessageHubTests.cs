@@ -1,4 +1,3 @@
-using Diststore.Testing;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests;

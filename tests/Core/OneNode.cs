@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using Diststore.Testing;
 
 namespace Diststore.Core.Tests;
 

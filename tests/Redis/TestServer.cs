@@ -1,5 +1,4 @@
 using System.Net;
-using Diststore.Testing;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.Extensions.DependencyInjection;

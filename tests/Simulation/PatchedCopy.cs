@@ -15,6 +15,7 @@ public sealed class PatchedCopy : IAsyncLifetime
     [
         "global.json", ".editorconfig", "Directory.Build.props", "Directory.Packages.props",
         "tests/Directory.Build.targets", "tests/Shared/Common", "src/Core", "src/Redis", "src/Http/Responses/CollectionValues.cs", "tests/Simulation",
+        "tests/Common",
     ];
 
     private static readonly TimeSpan BuildTime = TimeSpan.FromMinutes(5);

@@ -39,7 +39,7 @@ public sealed class ClusterOperations
     /// <param name="node">The master's name.</param>
     /// <param name="duration">Up to one day, in whole seconds. Zero ends the reservation.</param>
     /// <param name="cancellationToken">Cancels the wait, but not the operation.</param>
-    /// <exception cref="DiststoreRequestException">It is not a master in sync with its data on disk.</exception>
+    /// <exception cref="DiststoreRequestException">It is not a master in sync.</exception>
     public Task<ClusterState> SetMaintenanceAsync(string node, TimeSpan duration, CancellationToken cancellationToken = default)
     {
         ArgumentException.ThrowIfNullOrEmpty(node);

@@ -1,5 +1,3 @@
-using Diststore.Testing;
-
 namespace Diststore.Client.Tests;
 
 /// <summary>Leases on a real node. <see cref="LeaseSimulationTests"/> proves their rules with simulated clocks.</summary>

@@ -10,7 +10,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 
-namespace Diststore.Testing;
+namespace Diststore.Tests;
 
 /// <summary>
 /// A cluster of one node in this process, with its HTTP API on a free port of the loopback address. The data is in

@@ -1,4 +1,4 @@
-namespace Diststore.Core.Storage;
+namespace Diststore.Tests;
 
 /// <summary>The kept stores of a <see cref="MemoryStore"/>, which is never damaged or set aside.</summary>
 internal sealed class NoKeptStores : IKeptStores

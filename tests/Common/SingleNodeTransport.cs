@@ -1,11 +1,9 @@
-using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging.Abstractions;
 
-namespace Diststore.Testing;
+namespace Diststore.Tests;
 
 /// <summary>A cluster of one node. The registry runs in this process and keeps its view in memory.</summary>
-[SuppressMessage("Performance", "CA1852", Justification = "Tests derive from it.")]
-internal class SingleNodeTransport : ITransport, IViewStorage
+public class SingleNodeTransport : ITransport, IViewStorage
 {
     private StoredView _stored = new(null, null);
 

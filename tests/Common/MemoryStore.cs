@@ -2,10 +2,10 @@ using System.Collections.Concurrent;
 using System.Collections.Immutable;
 using System.Text;
 
-namespace Diststore.Core.Storage;
+namespace Diststore.Tests;
 
 /// <summary>
-/// An in-memory store. Writes and page reads take a lock; reads of single keys do not. Disposing keeps the data, so
+/// Plays a disk in tests. Writes and page reads take a lock; reads of single keys do not. Disposing keeps the data, so
 /// that a simulated restart finds it again.
 /// </summary>
 public sealed class MemoryStore : IStore
