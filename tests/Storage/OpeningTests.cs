@@ -42,7 +42,7 @@ public sealed class OpeningTests : IDisposable
             db.Put(MetaRows.Identity, new RowWriter().Int(MetaRows.Format - 1).Written);
         }
 
-        Refused(StoreOpenProblem.OtherFormat, "was written by another release (format 3, this one reads 4)");
+        Refused(StoreOpenProblem.OtherFormat, "was written by another release (format 4, this one reads 5)");
     }
 
     [Fact]
