@@ -102,16 +102,6 @@ internal sealed partial class HttpApi(
         request = request with { Route = route };
         TokenPrincipal? principal = null;
         ApiProblem? refusal = Refusal(context.Request, target);
-        if (ReferenceEquals(refusal, HostCheck.OtherOrigin))
-        {
-            if (context.Features.Get<OriginCheck>() is not { } origin)
-            {
-                return CheckOriginAsync(context);
-            }
-
-            refusal = origin.IsNode ? null : refusal;
-        }
-
         refusal ??= authenticator.FindProblem(context.Request, route.Role, out principal);
         NameTrace(context.Request, refusal is null || principal is not null ? route : null);
         if (connection is not null && refusal is null)
@@ -141,19 +131,6 @@ internal sealed partial class HttpApi(
 
         span.DisplayName = $"{request.Method} {route.Path}";
         span.SetTag("http.route", route.Path);
-    }
-
-    // The page of another node may use this one too. Requests of all other pages are refused.
-    private async Task CheckOriginAsync(HttpContext context)
-    {
-        OriginCheck check = await _routes.Origins.CheckAsync(context.Request.Headers.Origin.ToString());
-        context.Features.Set(check);
-        if (check.IsNode)
-        {
-            check.Allow(context.Response);
-        }
-
-        await (check.IsNode && HttpMethods.IsOptions(context.Request.Method) ? OriginCheck.AnswerPreflightAsync(context) : Dispatch(context));
     }
 
     // Only for requests that are refused or audited, or whose token has a prefix. Others need no check of their keys.

@@ -88,28 +88,16 @@ public sealed class PageTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task The_page_of_another_live_node_can_use_this_one()
+    public async Task The_page_of_another_node_is_refused_like_any_other()
     {
-        const string Node = "Sec-Fetch-Site: cross-site\r\nOrigin: http://10.0.0.2:8181\r\n";
-        const string Stranger = "Sec-Fetch-Site: cross-site\r\nOrigin: http://10.0.0.9:8181\r\n";
-        const string Token = "Authorization: Bearer secret\r\n";
+        const string Headers =
+            "Sec-Fetch-Site: cross-site\r\nOrigin: http://10.0.0.2:8181\r\nAuthorization: Bearer secret\r\n";
         ClusterStatus status = await _server.Store.GetStatusAsync();
         _server.Store.Status = () => status with { Nodes = [status.Nodes[0] with { Url = "http://10.0.0.2:8181/" }] };
 
-        Answer preflight = await _server.SendAsync("OPTIONS", "/v1/kv/k", Node + "Access-Control-Request-Method: PUT\r\n");
-        Assert.Equal((204, "http://10.0.0.2:8181"), (preflight.Status, preflight.Header("Access-Control-Allow-Origin")));
-        Assert.Contains("PUT", preflight.Header("Access-Control-Allow-Methods")!, StringComparison.Ordinal);
-        Answer put = await _server.SendAsync("PUT", "/v1/kv/k", Node + Token, "v");
-        Assert.Equal((201, "http://10.0.0.2:8181"), (put.Status, put.Header("Access-Control-Allow-Origin")));
-
-        // It can read errors too, and still needs a token.
-        Answer missing = await _server.SendAsync("GET", "/v1/kv/none", Node + Token);
-        Assert.Equal((404, "http://10.0.0.2:8181"), (missing.Status, missing.Header("Access-Control-Allow-Origin")));
-        Assert.Equal(401, (await _server.SendAsync("GET", "/v1/kv/k", Node)).Status);
-
         foreach (string method in (string[])["OPTIONS", "GET", "PUT"])
         {
-            Answer refused = await _server.SendAsync(method, "/v1/kv/k", Stranger + Token);
+            Answer refused = await _server.SendAsync(method, "/v1/kv/k", Headers);
             Assert.Equal((403, null), (refused.Status, refused.Header("Access-Control-Allow-Origin")));
         }
     }

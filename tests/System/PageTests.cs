@@ -202,20 +202,22 @@ public sealed class PageTests(PageTests.Machine machine) : IClassFixture<PageTes
     }
 
     [SkippableFact, Trait("Category", "nightly")]
-    public async Task The_page_goes_on_when_the_primary_that_served_it_is_lost()
+    public async Task The_page_of_a_lost_primary_says_so_and_that_of_another_node_shows_the_failover()
     {
         Skip.IfNot(Browser.Missing is null, Browser.Missing);
         ClusterView before = await machine.Cluster.WaitForTwoMastersAsync(machine.Cluster[1], Eventually.Timeout);
         SiloProcess primary = machine.Cluster[before.Primary!];
-        IPage page = await machine.OpenAsync("", primary);
-        await page.GetByRole(AriaRole.Heading, new() { Name = "Every write is on two nodes" }).WaitForAsync();
-        await page.GetByText($"seen from {primary.Name}").WaitForAsync();
+        IPage lost = await machine.OpenAsync("", primary);
+        await lost.GetByRole(AriaRole.Heading, new() { Name = "Every write is on two nodes" }).WaitForAsync();
+        await lost.GetByText($"seen from {primary.Name}").WaitForAsync();
 
         primary.Kill();
+        await lost.GetByText("The page shows the last known state").WaitForAsync();
+        await lost.CloseAsync();
+        IPage page = await machine.OpenAsync("", machine.Cluster[before.Secondary!]);
         await page.GetByText(new Regex($"took over from {primary.Name}")).First.WaitForAsync();
-        await page.GetByText(SeenFromAnother(primary.Name)).WaitForAsync();
 
-        // Writes go on too.
+        // Writes go on.
         await page.EvaluateAsync("location.hash = '#/keys?new'");
         await page.GetByLabel("Key", new() { Exact = true }).FillAsync("after");
         await page.GetByRole(AriaRole.Textbox, new() { Name = "Value", Exact = true }).FillAsync("still here");
@@ -234,8 +236,6 @@ public sealed class PageTests(PageTests.Machine machine) : IClassFixture<PageTes
         Assert.True(code == 0, output);
         return output;
     }
-
-    private static Regex SeenFromAnother(string name) => new($"seen from (?!{name})");
 
     /// <summary>Three nodes and the browser. Empty if the browser is missing.</summary>
     public sealed class Machine : IAsyncLifetime

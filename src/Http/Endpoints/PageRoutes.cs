@@ -9,13 +9,13 @@ using Microsoft.Net.Http.Headers;
 namespace Diststore.Http.Endpoints;
 
 /// <summary>The page at <c>/ui/</c>. Its files are in this assembly and hold nothing secret, so they need no token.</summary>
-internal sealed class PageRoutes(NodeOrigins origins)
+internal static class PageRoutes
 {
     private const string Root = "/ui/";
     private const string ResourcePrefix = "page/";
 
-    // More nodes than this would make the header longer than proxies accept.
-    private const int MaxOrigins = 100;
+    private const string Policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:; "
+        + "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
     private static readonly FrozenDictionary<string, PageFile> Files = typeof(PageRoutes).Assembly.GetManifestResourceNames()
         .Where(static name => name.StartsWith(ResourcePrefix, StringComparison.Ordinal))
@@ -23,7 +23,7 @@ internal sealed class PageRoutes(NodeOrigins origins)
         .ToFrozenDictionary(static file => file.Path);
 
     /// <summary>Sends a file of the page. The path <c>/ui</c> leads to <c>/ui/</c>, which the page's links need.</summary>
-    public Task InvokeAsync(HttpContext context, RequestTarget target) =>
+    public static Task InvokeAsync(HttpContext context, RequestTarget target) =>
         target.Path.Length < Root.Length ? RedirectAsync(context)
         : Files.TryGetValue(new string(target.Path[Root.Length..]), out PageFile? file) ? SendAsync(context, file)
         : Problems.WriteAsync(context, ApiProblem.NoRoute with { Detail = "the page has no such file" });
@@ -41,20 +41,16 @@ internal sealed class PageRoutes(NodeOrigins origins)
         return Task.CompletedTask;
     }
 
-    private async Task SendAsync(HttpContext context, PageFile file)
+    private static async Task SendAsync(HttpContext context, PageFile file)
     {
         IHeaderDictionary headers = context.Response.Headers;
         headers.CacheControl = "no-cache";
         headers.Vary = HeaderNames.AcceptEncoding;
+        headers.ETag = file.ETag;
         if (file.Path.Length == 0)
         {
-            // Without an ETag: the policy changes with the nodes.
-            headers.ContentSecurityPolicy = await PolicyAsync();
+            headers.ContentSecurityPolicy = Policy;
             headers["Referrer-Policy"] = "no-referrer";
-        }
-        else
-        {
-            headers.ETag = file.ETag;
         }
 
         if (context.Request.Headers.IfNoneMatch.ToString().Contains(file.ETag, StringComparison.Ordinal))
@@ -72,14 +68,6 @@ internal sealed class PageRoutes(NodeOrigins origins)
         }
 
         await ResponseWriter.SendAsync(context, isCompressed ? file.Compressed : file.Content, isFree: true);
-    }
-
-    // The page may call the other nodes too, because it goes on when its own node is lost.
-    private async Task<string> PolicyAsync()
-    {
-        IEnumerable<string> nodes = (await origins.GetAsync()).Take(MaxOrigins);
-        return $"default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:; connect-src 'self' {string.Join(' ', nodes)}; "
-            + "base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
     }
 
     // A file as it is sent. The empty path is the page itself.

@@ -1,7 +1,7 @@
 // Data that the page keeps current. Components that use the same path share one request.
 
 import { useEffect, useRef, useState } from './vendor.js';
-import { getJson, setNodeUrls } from './api.js';
+import { getJson } from './api.js';
 
 const feeds = new Map();
 const maxSamples = 300; // five minutes
@@ -57,7 +57,6 @@ async function read(feed) {
   try {
     feed.value = await getJson(feed.path, { headers: { 'Cache-Control': 'max-age=1' } });
     feed.error = null;
-    if (feed.path === '/v1/cluster') setNodeUrls(feed.value.nodes.map(node => node.url));
     if (feed.path === '/v1/activity') record(feed.value);
   } catch (error) {
     feed.error = error;

@@ -61,7 +61,7 @@ function Backup({ masters, isAdmin }) {
   const source = masters.secondary ?? masters.primary;
   const download = () =>
     run(null, async () => {
-      const response = await send('/v1/cluster/backup', { method: 'POST', once: true, timeout: patienceMs });
+      const response = await send('/v1/cluster/backup', { method: 'POST', timeout: patienceMs });
       const link = document.createElement('a');
       link.href = URL.createObjectURL(await response.blob());
       link.download = `diststore-${new Date().toISOString().slice(0, 19).replaceAll(':', '')}.backup`;
@@ -98,7 +98,6 @@ function Maintenance({ masters, isAdmin }) {
       async () => {
         await send(`/v1/cluster/maintenance?${new URLSearchParams({ node, for: minutes * 60 })}`, {
           method: 'POST',
-          once: true,
           timeout: patienceMs,
         });
         return `The place of ${node} is kept for ${time}. Stop it now.`;
@@ -134,7 +133,7 @@ function StepDown({ masters: { primary, secondary }, isAdmin }) {
         if (now?.primary !== primary || now.secondary !== secondary) {
           throw new ApiError(409, 'conflict', 'the masters have changed meanwhile, so nothing was done');
         }
-        await send(`/v1/cluster/step-down?${new URLSearchParams({ node: primary })}`, { method: 'POST', once: true, timeout: patienceMs });
+        await send(`/v1/cluster/step-down?${new URLSearchParams({ node: primary })}`, { method: 'POST', timeout: patienceMs });
         return `${secondary} is the primary now.`;
       },
     );

@@ -69,7 +69,6 @@ internal sealed class RouteTable
         var roles = new RoleRoutes(nodes, events);
         var activity = new ActivityRoutes(cluster);
         var changes = new ChangeRoutes(diststore, options, connections, time, logger, stopping);
-        Origins = new NodeOrigins(nodes, time);
         Routes =
         [
             new(Get, "/v1/kv/{key}", new KeyRoutes(diststore, options).InvokeAsync, Read),
@@ -102,7 +101,7 @@ internal sealed class RouteTable
             new(Get, "/health/ready", service.ReadyAsync, Role: null),
             new(Get, "/openapi/v1.json", ServiceRoutes.OpenApiAsync, Role: null),
             new(Get, "/", PageRoutes.RedirectBrowserAsync, Role: null) { Keys = KeySource.None },
-            new(Get, "/ui/{key}", new PageRoutes(Origins).InvokeAsync, Role: null) { Keys = KeySource.None, Kind = RequestKind.Uncounted },
+            new(Get, "/ui/{key}", PageRoutes.InvokeAsync, Role: null) { Keys = KeySource.None, Kind = RequestKind.Uncounted },
         ];
 
         // "docs" and "orleans" are reserved for later routes.
@@ -116,9 +115,6 @@ internal sealed class RouteTable
         Array.ForEach(_keyPaths, path => paths.TryAdd(path.Prefix[..^1], path.Routes));
         _paths = paths.GetAlternateLookup<ReadOnlySpan<char>>();
     }
-
-    /// <summary>The origins of the pages that the nodes serve.</summary>
-    public NodeOrigins Origins { get; }
 
     /// <summary>The rows of the table.</summary>
     public IReadOnlyList<Route> Routes { get; }

@@ -11,8 +11,7 @@ namespace Diststore.Http.Security;
 /// </summary>
 internal sealed class HostCheck
 {
-    /// <summary>The request comes from a page of another origin. <see cref="NodeOrigins"/> has the exceptions.</summary>
-    public static readonly ApiProblem OtherOrigin = new(
+    private static readonly ApiProblem OtherOrigin = new(
         StatusCodes.Status403Forbidden, ProblemType.Forbidden, "requests from pages of another origin are refused, except for links");
 
     private readonly HashSet<string>? _names; // null: any
