@@ -8,7 +8,7 @@ public interface IActivityGrain : IGrainWithStringKey
 {
     /// <summary>Returns the activity of this node, and what gateways have reported to it.</summary>
     [Alias("Read"), ResponseTimeout(CallTimeouts.Limit)]
-    Task<NodeActivity> ReadActivityAsync(ActivityDetail detail);
+    Task<NodeActivity> ReadActivityAsync(bool withKeys);
 
     /// <summary>Returns for each of at most <see cref="ProcessActivity.MaxKeys"/> keys whether this node holds it.</summary>
     [Alias("Holds"), ResponseTimeout(CallTimeouts.Limit)]

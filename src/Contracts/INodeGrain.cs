@@ -68,7 +68,7 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
 
     /// <summary>Returns the activity of the cluster.</summary>
     [Alias("GetActivity")]
-    Task<ClusterActivity> GetActivityAsync(ActivityDetail detail);
+    Task<ClusterActivity> GetActivityAsync();
 
     /// <summary>Returns the keys with the most reads.</summary>
     [Alias("GetHotKeys")]

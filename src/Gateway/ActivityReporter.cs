@@ -27,7 +27,7 @@ internal sealed partial class ActivityReporter(IRequestActivity activity, NodePo
     {
         try
         {
-            ProcessActivity report = activity.Read(ActivityDetail.Clients | ActivityDetail.Keys);
+            ProcessActivity report = activity.Read(withKeys: true);
             await node.Grain.ReportActivityAsync(_id, report).WaitAsync(ReplyTimeout, time, stopping);
         }
         catch (Exception exception) when (!stopping.IsCancellationRequested)

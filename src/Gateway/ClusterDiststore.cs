@@ -486,8 +486,8 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     }
 
     /// <inheritdoc/>
-    public async Task<ClusterActivity> GetActivityAsync(ActivityDetail detail) =>
-        await AnyAsync(grain => grain.GetActivityAsync(detail), static _ => true) ?? new ClusterActivity("", []);
+    public async Task<ClusterActivity> GetActivityAsync() =>
+        await AnyAsync(static grain => grain.GetActivityAsync(), static _ => true) ?? new ClusterActivity("", []);
 
     /// <inheritdoc/>
     public async Task<HotKeys> GetHotKeysAsync() =>

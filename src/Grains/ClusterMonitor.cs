@@ -36,9 +36,9 @@ internal sealed partial class ClusterMonitor : IClusterActivity
     public GatewayReports Gateways { get; }
 
     /// <inheritdoc/>
-    public async Task<ClusterActivity> GetActivityAsync(ActivityDetail detail)
+    public async Task<ClusterActivity> GetActivityAsync()
     {
-        (string Name, NodeActivity? Reply)[] nodes = await AskNodesAsync(detail);
+        (string Name, NodeActivity? Reply)[] nodes = await AskNodesAsync(withKeys: false);
         return new ClusterActivity(_node.Name,
         [
             .. nodes.Select(static node => new MemberActivity(
@@ -54,7 +54,7 @@ internal sealed partial class ClusterMonitor : IClusterActivity
     /// <inheritdoc/>
     public async Task<HotKeys> GetHotKeysAsync()
     {
-        (string Name, NodeActivity? Reply)[] nodes = await AskNodesAsync(ActivityDetail.Keys);
+        (string Name, NodeActivity? Reply)[] nodes = await AskNodesAsync(withKeys: true);
         ProcessActivity[] processes = [.. nodes.Select(static node => node.Reply?.Activity).OfType<ProcessActivity>(), .. GatewaysOf(nodes)];
         KeyActivity[] top = HotKeyRanking.Merge(processes);
         string[] keys = [.. top.Select(static key => key.Key)];
@@ -73,28 +73,24 @@ internal sealed partial class ClusterMonitor : IClusterActivity
     }
 
     /// <summary>Returns the activity of this node alone.</summary>
-    public async Task<NodeActivity> ReadOwnAsync(ActivityDetail detail)
+    public async Task<NodeActivity> ReadOwnAsync(bool withKeys)
     {
         PingReply state = await _node.PingAsync(write: false);
-        ProcessActivity activity = _requests.Read(detail);
+        ProcessActivity activity = _requests.Read(withKeys);
         return new NodeActivity(
             activity with { Name = _node.Name },
-            [.. GatewayReports.Limit(Gateways.Current().Select(gateway => gateway with { Activity = Only(detail, gateway.Activity) }))],
+            [.. withKeys ? GatewayReports.Limit(Gateways.Current()) : Gateways.Current().Select(WithoutKeys)],
             state.Role,
             state.Keys,
             _node.Sync,
             _node.ReadDiskActivity());
     }
 
-    // Gateways always report everything.
-    private static ProcessActivity Only(ActivityDetail detail, ProcessActivity activity) => activity with
-    {
-        Clients = detail.HasFlag(ActivityDetail.Clients) ? activity.Clients : [],
-        Keys = detail.HasFlag(ActivityDetail.Keys) ? activity.Keys : [],
-    };
+    private static GatewayReport WithoutKeys(GatewayReport report) =>
+        report with { Activity = report.Activity with { Keys = [] } };
 
-    private Task<(string Name, NodeActivity? Reply)[]> AskNodesAsync(ActivityDetail detail) => Task.WhenAll(_members.Current.Names.Select(async name =>
-        (name, name == _node.Name ? await ReadOwnAsync(detail) : await CallAsync(name, grain => grain.ReadActivityAsync(detail)))));
+    private Task<(string Name, NodeActivity? Reply)[]> AskNodesAsync(bool withKeys) => Task.WhenAll(_members.Current.Names.Select(async name =>
+        (name, name == _node.Name ? await ReadOwnAsync(withKeys) : await CallAsync(name, grain => grain.ReadActivityAsync(withKeys)))));
 
     // Any exception means that the node did not answer.
     private async Task<T?> CallAsync<T>(string node, Func<IActivityGrain, Task<T>> call)

@@ -38,9 +38,6 @@ internal sealed class GatewayRequests(int maxValueBytes)
     {
         Check([.. activity.Keys.Select(static key => key.Key)], ProcessActivity.MaxKeys);
         bool isValid = activity.Keys.Sum(static key => key.Key.Length) <= ProcessActivity.MaxKeyCharacters
-            && activity.Clients.Length <= ProcessActivity.MaxClients
-            && activity.Clients.All(static client =>
-                client.Address.Length <= MaxNameLength && (client.Token?.Length ?? 0) <= MaxNameLength && IsNumber(client.Rates))
             && activity.Name.Length <= MaxNameLength
             && IsNumber(activity.Rates)
             && activity.Keys.Select(static key => key.Reads).Append(activity.KeyReads).Append(activity.ReadSeconds ?? 0).Append(activity.WriteSeconds ?? 0)

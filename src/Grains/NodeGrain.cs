@@ -70,7 +70,7 @@ internal sealed class NodeGrain(
 
     public Task<ClusterStatus> GetStatusAsync() => Serving.GetStatusAsync().AsTask();
 
-    public Task<ClusterActivity> GetActivityAsync(ActivityDetail detail) => activity.GetActivityAsync(detail);
+    public Task<ClusterActivity> GetActivityAsync() => activity.GetActivityAsync();
 
     public Task<HotKeys> GetHotKeysAsync() => activity.GetHotKeysAsync();
 
@@ -82,7 +82,7 @@ internal sealed class NodeGrain(
     }
 
     // On the thread pool, because this grain also replicates.
-    public Task<NodeActivity> ReadActivityAsync(ActivityDetail detail) => Task.Run(() => monitor.ReadOwnAsync(detail));
+    public Task<NodeActivity> ReadActivityAsync(bool withKeys) => Task.Run(() => monitor.ReadOwnAsync(withKeys));
 
     public Task<bool[]> HoldsAsync(string[] keys)
     {

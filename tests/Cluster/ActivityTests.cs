@@ -52,7 +52,7 @@ public sealed class ActivityTests
         await using TestNodes nodes = await TestNodes.StartAsync(2);
         IClusterActivity monitor = nodes.MonitorOf(nodes.Nodes[0].Name);
         var clock = Stopwatch.StartNew();
-        ClusterActivity[] results = await Task.WhenAll(Enumerable.Range(0, 1000).Select(_ => monitor.GetActivityAsync(ActivityDetail.None)));
+        ClusterActivity[] results = await Task.WhenAll(Enumerable.Range(0, 1000).Select(_ => monitor.GetActivityAsync()));
         int rounds = 1 + (int)clock.Elapsed.TotalSeconds;
         FakeRequests other = nodes.Requests[nodes.Nodes[1].Name];
         await Eventually.TrueAsync("the other node was asked", () => Task.FromResult(other.Reads > 0)); // the callers wait only a second for it
@@ -66,7 +66,7 @@ public sealed class ActivityTests
         await using TestNodes nodes = await TestNodes.StartAsync(2);
         string silent = nodes.Nodes[1].Name;
         nodes.Requests[silent].Failure = new InvalidOperationException("of this test");
-        ClusterActivity activity = await nodes.MonitorOf(nodes.Nodes[0].Name).GetActivityAsync(ActivityDetail.Clients);
+        ClusterActivity activity = await nodes.MonitorOf(nodes.Nodes[0].Name).GetActivityAsync();
         Assert.Equal([silent], activity.Members.Where(static member => !member.IsReachable).Select(static member => member.Activity.Name));
         Assert.Equal(2, activity.Members.Length);
     }
@@ -83,24 +83,25 @@ public sealed class ActivityTests
             {
                 await ReportAsync(nodes.Nodes[0], reads: 5);
                 await ReportAsync(nodes.Nodes[1], reads: 7);
-                ClusterActivity activity = await nodes.MonitorOf(node.Name).GetActivityAsync(ActivityDetail.None);
+                ClusterActivity activity = await nodes.MonitorOf(node.Name).GetActivityAsync();
                 return activity.Members.Where(static member => member.IsGateway).Select(static member => member.Activity).ToArray()
-                    is [{ Name: "web", Rates.Reads: 7, Clients.Length: 0 }];
+                    is [{ Name: "web", Rates.Reads: 7, Keys.Length: 0 }];
             });
         }
 
-        ProcessActivity tooLarge = ProcessActivity.None("web") with { Clients = [.. Enumerable.Repeat(new ClientActivity(null, "a", default), 101)] };
+        KeyActivity[] tooMany = [.. Enumerable.Repeat(new KeyActivity("a", 1), ProcessActivity.MaxKeys + 1)];
+        ProcessActivity tooLarge = ProcessActivity.None("web") with { Keys = tooMany };
         await Assert.ThrowsAsync<ArgumentException>(() =>
             nodes.Client.GetGrain<INodeGrain>(nodes.Nodes[0].Name).ReportActivityAsync(gateway, tooLarge));
         await Assert.ThrowsAsync<UnauthorizedAccessException>(() =>
-            nodes.Client.GetGrain<IActivityGrain>(nodes.Nodes[0].Name).ReadActivityAsync(ActivityDetail.None));
+            nodes.Client.GetGrain<IActivityGrain>(nodes.Nodes[0].Name).ReadActivityAsync(withKeys: false));
 
         Task ReportAsync(Node node, int reads) => nodes.Client.GetGrain<INodeGrain>(node.Name).ReportActivityAsync(
             gateway,
             ProcessActivity.None("web") with
             {
                 Rates = new RequestCounts(reads, 0, 0, 0, 0),
-                Clients = [new ClientActivity("shop", "10.0.0.7", default)],
+                Keys = [new KeyActivity("a", reads)],
             });
     }
 

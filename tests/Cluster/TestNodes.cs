@@ -121,7 +121,7 @@ internal sealed class FakeRequests(string name) : IRequestActivity
     /// <summary>How often the activity was read.</summary>
     public int Reads => Volatile.Read(ref _reads);
 
-    public ProcessActivity Read(ActivityDetail detail)
+    public ProcessActivity Read(bool withKeys)
     {
         Interlocked.Increment(ref _reads);
         return Failure is null

@@ -83,12 +83,12 @@ public sealed class DiststoreTestNode : IAsyncDisposable
 
     private sealed class SingleNodeActivity(string name, IRequestActivity requests) : IClusterActivity
     {
-        public Task<ClusterActivity> GetActivityAsync(ActivityDetail detail) =>
-            Task.FromResult(new ClusterActivity(name, [new MemberActivity(requests.Read(detail), IsGateway: false, IsReachable: true)]));
+        public Task<ClusterActivity> GetActivityAsync() =>
+            Task.FromResult(new ClusterActivity(name, [new MemberActivity(requests.Read(withKeys: false), IsGateway: false, IsReachable: true)]));
 
         public Task<HotKeys> GetHotKeysAsync()
         {
-            ProcessActivity own = requests.Read(ActivityDetail.Keys);
+            ProcessActivity own = requests.Read(withKeys: true);
             HotKey[] keys = [.. own.Keys.Take(HotKeys.MaxKeys).Select(key => new HotKey(key.Key, key.Reads, [name]))];
             return Task.FromResult(new HotKeys(name, own.KeyReads, keys, []));
         }

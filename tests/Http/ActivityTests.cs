@@ -56,7 +56,7 @@ public sealed class ActivityTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task The_loudest_client_is_first_also_on_a_shared_connection()
+    public async Task Writes_are_counted_by_token_also_on_a_shared_connection()
     {
         for (int i = 0; i < 5; i++)
         {
@@ -65,13 +65,9 @@ public sealed class ActivityTests : IAsyncLifetime
             await SendAsync("import", HttpMethod.Put, "/v1/kv/b", "value");
         }
 
-        JsonElement[] clients = [.. (await JsonAsync("/v1/clients")).GetProperty("clients").EnumerateArray()];
-        Assert.Equal(["import", "shop"], clients.Select(static client => client.GetProperty("token").GetString()));
-        Assert.Equal([0, 10], Numbers(clients[0], "readsPerSecond", "writesPerSecond"));
-        Assert.Equal([5, 0], Numbers(clients[1], "readsPerSecond", "writesPerSecond"));
-        Assert.All(clients, static client => Assert.Equal("127.0.0.1", client.GetProperty("address").GetString()));
-        Assert.All(clients, static client => Assert.Equal(FakeStore.Name, client.GetProperty("process").GetString()));
-        Assert.Single((await JsonAsync("/v1/clients?limit=1")).GetProperty("clients").EnumerateArray());
+        string metrics = (await _server.SendAsync("GET", "/metrics", "Authorization: Bearer shop\r\n")).Body;
+        Assert.Matches("(?m)^diststore_token_writes_total.*token=\"import\".*} 10\\b", metrics);
+        Assert.DoesNotContain("token=\"shop\"", metrics, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -98,8 +94,8 @@ public sealed class ActivityTests : IAsyncLifetime
     [InlineData("/v1/activity?limit=1")]
     [InlineData("/v1/hot?limit=0")]
     [InlineData("/v1/hot?limit=101")]
-    [InlineData("/v1/clients?limit=-1")]
-    [InlineData("/v1/clients?prefix=a")]
+    [InlineData("/v1/hot?limit=-1")]
+    [InlineData("/v1/hot?prefix=a")]
     public async Task An_invalid_parameter_is_refused(string target) =>
         Assert.Equal(400, (await _server.SendAsync("GET", target, "Authorization: Bearer shop\r\n")).Status);
 

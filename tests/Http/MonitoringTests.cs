@@ -3,41 +3,25 @@ namespace Diststore.Http.Tests;
 /// <summary>The parts of <see cref="RequestActivity"/>: samples, windows and limits.</summary>
 public sealed class MonitoringTests
 {
-    private static readonly RequestCounts Read = new(1, 1, 0, 0, 0);
-
     [Fact]
     public void A_million_keys_stay_within_the_limit_and_the_frequent_one_is_found()
     {
-        var keys = new FrequentItems<string>(RequestActivity.MaxKeys);
+        var keys = new FrequentKeys(RequestActivity.MaxKeys);
         for (int i = 0; i < 1_000_000; i++)
         {
-            keys.Add($"key-{i}", 1, Read);
+            keys.Add($"key-{i}", 1);
             if (i % 100 == 0)
             {
-                keys.Add("hot", 1, Read);
+                keys.Add("hot", 1);
             }
         }
 
         Assert.Equal(RequestActivity.MaxKeys, keys.Items.Count);
-        FrequentItems<string>.Item top = keys.Items.MaxBy(static item => item.Counts.Reads);
+        FrequentKeys.Item top = keys.Items.MaxBy(static item => item.Reads);
         Assert.Equal("hot", top.Key);
-        Assert.InRange(top.Counts.Reads, 8_000, 10_000);
+        Assert.InRange(top.Reads, 8_000, 10_000);
         keys.Decay(1e-9);
         Assert.Empty(keys.Items);
-    }
-
-    [Fact]
-    public void A_hundred_thousand_clients_stay_within_the_limit_and_the_loud_one_is_found()
-    {
-        var clients = new FrequentItems<(string?, string)>(RequestActivity.MaxClients);
-        for (int i = 0; i < 100_000; i++)
-        {
-            clients.Add((null, $"{i}"), 1, Read);
-            clients.Add(("shop", "10.0.0.7"), 1, Read);
-        }
-
-        Assert.Equal(RequestActivity.MaxClients, clients.Items.Count);
-        Assert.Equal((("shop", "10.0.0.7"), 100_000.0), clients.Items.Select(static item => (item.Key, item.Counts.Reads)).MaxBy(static item => item.Reads));
     }
 
     [Fact]

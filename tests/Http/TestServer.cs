@@ -103,16 +103,16 @@ internal sealed class FakeActivity(IRequestActivity? requests = null) : ICluster
     /// <summary>Called for each request for the activity.</summary>
     public Action? Asked { get; set; }
 
-    public Task<ClusterActivity> GetActivityAsync(ActivityDetail detail)
+    public Task<ClusterActivity> GetActivityAsync()
     {
         Asked?.Invoke();
         return Task.FromResult(
-            Cluster ?? new ClusterActivity(FakeStore.Name, [new MemberActivity(requests!.Read(detail), IsGateway: false, IsReachable: true)]));
+            Cluster ?? new ClusterActivity(FakeStore.Name, [new MemberActivity(requests!.Read(withKeys: false), IsGateway: false, IsReachable: true)]));
     }
 
     public Task<HotKeys> GetHotKeysAsync()
     {
-        ProcessActivity own = requests!.Read(ActivityDetail.Keys);
+        ProcessActivity own = requests!.Read(withKeys: true);
         HotKey[] keys = [.. own.Keys.Take(HotKeys.MaxKeys).Select(static key => new HotKey(key.Key, key.Reads, [FakeStore.Name]))];
         return Task.FromResult(Hot ?? new HotKeys(FakeStore.Name, own.KeyReads, keys, []));
     }

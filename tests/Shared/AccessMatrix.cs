@@ -83,7 +83,6 @@ internal static class AccessMatrix
         new("GET /metrics", "read", "/metrics"),
         new("GET /v1/activity", "read", "/v1/activity", TakesPrefixes: false),
         new("GET /v1/hot", "read", "/v1/hot?limit=100", TakesPrefixes: false),
-        new("GET /v1/clients", "read", "/v1/clients", TakesPrefixes: false),
         new("PUT /v1/kv/{key}", "write", "/v1/kv/{k}", "v"),
         new("DELETE /v1/kv/{key}", "write", "/v1/kv/{k}"),
         new("PATCH /v1/kv/{key}", "write", "/v1/kv/{k}?ttl=100"),

@@ -13,7 +13,7 @@ public sealed class ActivityTests
     /// gets additional writes.
     /// </summary>
     [SkippableFact, Trait("Category", "nightly")]
-    public async Task A_hot_key_and_a_loud_client_are_found_at_any_node_and_at_a_gateway()
+    public async Task A_hot_key_is_found_at_any_node_and_at_a_gateway()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 4 });
         using GatewayProcess gateway = await cluster.StartGatewayAsync("Node:Name=gate");
@@ -44,17 +44,6 @@ public sealed class ActivityTests
             Assert.Equal(4, ranks[0].GetProperty("nodes").GetDouble());
             Assert.InRange(ranks[^1].GetProperty("nodes").GetDouble(), 2, 3);
         }
-
-        // More than each server got before, because rates decay with time and a gateway's are a few seconds old.
-        for (int i = 0; i < reads.Length / 3; i++)
-        {
-            await cluster[3].Http.PutUntilDoneAsync("loud", $"{i}", cluster.Tails);
-        }
-
-        JsonElement clients = await WaitForAsync(
-            gateway.Http, "/v1/clients", found => found.GetProperty("clients")[0].GetProperty("process").GetString() == cluster[3].Name, cluster);
-        JsonElement loudest = clients.GetProperty("clients")[0];
-        Assert.True(loudest.GetProperty("writesPerSecond").GetDouble() > 0, loudest.ToString());
 
         string[] processes = [.. cluster.Nodes.Select(static node => node.Name), "gate"];
         await WaitForAsync(

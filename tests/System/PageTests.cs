@@ -130,12 +130,11 @@ public sealed class PageTests(PageTests.Machine machine) : IClassFixture<PageTes
     }
 
     [SkippableFact, Trait("Category", "nightly")]
-    public async Task A_hot_key_and_a_loud_client_are_on_one_page()
+    public async Task A_hot_key_is_on_the_page()
     {
         Skip.IfNot(Browser.Missing is null, Browser.Missing);
         IPage page = await machine.OpenAsync("hot");
         await machine.Api.PutUntilDoneAsync("loud", "1", machine.Cluster.Tails);
-        ILocator client = page.GetByRole(AriaRole.Row).Filter(new() { HasText = "127.0.0.1" }).First;
         ILocator key = page.GetByRole(AriaRole.Link, new() { Name = "loud", Exact = true });
         await Eventually.TrueAsync(
             async () =>
@@ -145,7 +144,7 @@ public sealed class PageTests(PageTests.Machine machine) : IClassFixture<PageTes
                     Assert.Equal(200, (await machine.Api.GetAsync("loud")).Status);
                 }
 
-                return await client.CountAsync() > 0 && await key.CountAsync() > 0 ? null : await page.Locator("main").InnerTextAsync();
+                return await key.CountAsync() > 0 ? null : await page.Locator("main").InnerTextAsync();
             },
             Eventually.Timeout);
         await page.CloseAsync();

@@ -4,8 +4,7 @@ namespace Diststore.Core.Monitoring;
 public interface IClusterActivity
 {
     /// <summary>Returns the activity of all nodes and gateways, in no order.</summary>
-    /// <param name="detail">The lists to include.</param>
-    Task<ClusterActivity> GetActivityAsync(ActivityDetail detail);
+    Task<ClusterActivity> GetActivityAsync();
 
     /// <summary>Returns the keys that clients read most, and which nodes hold them.</summary>
     Task<HotKeys> GetHotKeysAsync();
@@ -15,20 +14,6 @@ public interface IClusterActivity
 public interface IRequestActivity
 {
     /// <summary>Returns the activity of this process.</summary>
-    /// <param name="detail">The lists to include.</param>
-    ProcessActivity Read(ActivityDetail detail);
-}
-
-/// <summary>The lists that a <see cref="ProcessActivity"/> includes.</summary>
-[Flags]
-public enum ActivityDetail
-{
-    /// <summary>No list.</summary>
-    None = 0,
-
-    /// <summary>The clients with the most requests.</summary>
-    Clients = 1,
-
-    /// <summary>The keys with the most reads.</summary>
-    Keys = 2,
+    /// <param name="withKeys">True to include the keys with the most reads.</param>
+    ProcessActivity Read(bool withKeys);
 }

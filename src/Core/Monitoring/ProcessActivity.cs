@@ -14,9 +14,6 @@ public readonly record struct RequestCounts(
     [property: Id(3)] double Errors,
     [property: Id(4)] double Bytes)
 {
-    /// <summary>The number of reads and writes.</summary>
-    public double Requests => Reads + Writes;
-
     /// <summary>Returns the sum of these numbers and others.</summary>
     public RequestCounts Plus(in RequestCounts other) =>
         new(Reads + other.Reads, Hits + other.Hits, Writes + other.Writes, Errors + other.Errors, Bytes + other.Bytes);
@@ -24,13 +21,6 @@ public readonly record struct RequestCounts(
     /// <summary>Returns these numbers, each multiplied by a factor.</summary>
     public RequestCounts Times(double factor) => new(Reads * factor, Hits * factor, Writes * factor, Errors * factor, Bytes * factor);
 }
-
-/// <summary>A client of one process.</summary>
-/// <param name="Token">The name of its token; <see langword="null"/> without one.</param>
-/// <param name="Address">Its IP address.</param>
-/// <param name="Rates">Its requests per second.</param>
-[GenerateSerializer, Immutable, Alias("diststore.clientactivity")]
-public sealed record ClientActivity([property: Id(0)] string? Token, [property: Id(1)] string Address, [property: Id(2)] RequestCounts Rates);
 
 /// <summary>A key and how often clients read it.</summary>
 /// <param name="Key">The key.</param>
@@ -45,7 +35,6 @@ public readonly record struct KeyActivity([property: Id(0)] string Key, [propert
 /// <param name="WriteSeconds">The same of the writes.</param>
 /// <param name="Connections">Open connections of clients.</param>
 /// <param name="KeyReads">Reads per second of all keys, over the same time as <paramref name="Keys"/>.</param>
-/// <param name="Clients">The clients with the most requests, if requested; at most <see cref="MaxClients"/>.</param>
 /// <param name="Keys">The keys with the most reads, if requested; at most <see cref="MaxKeys"/>.</param>
 [GenerateSerializer, Immutable, Alias("diststore.processactivity")]
 public sealed record ProcessActivity(
@@ -55,12 +44,8 @@ public sealed record ProcessActivity(
     [property: Id(3)] double? WriteSeconds,
     [property: Id(4)] int Connections,
     [property: Id(5)] double KeyReads,
-    [property: Id(6)] ClientActivity[] Clients,
-    [property: Id(7)] KeyActivity[] Keys)
+    [property: Id(6)] KeyActivity[] Keys)
 {
-    /// <summary>The maximum number of clients.</summary>
-    public const int MaxClients = 100;
-
     /// <summary>The maximum number of keys.</summary>
     public const int MaxKeys = 1023;
 
@@ -68,5 +53,5 @@ public sealed record ProcessActivity(
     public const int MaxKeyCharacters = 128 * 1024;
 
     /// <summary>Returns the activity of a process without any requests.</summary>
-    public static ProcessActivity None(string name) => new(name, default, null, null, 0, 0, [], []);
+    public static ProcessActivity None(string name) => new(name, default, null, null, 0, 0, []);
 }

@@ -6,7 +6,6 @@ public sealed class SharedActivity : IClusterActivity
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
 
     private readonly SharedResult<ClusterActivity> _rates;
-    private readonly SharedResult<ClusterActivity> _clients;
     private readonly SharedResult<HotKeys> _hotKeys;
 
     /// <param name="source">Collects the activity. Its calls must end on their own.</param>
@@ -14,14 +13,12 @@ public sealed class SharedActivity : IClusterActivity
     public SharedActivity(IClusterActivity source, TimeProvider time)
     {
         // On the thread pool, because the first caller may be a grain that also replicates.
-        _rates = new SharedResult<ClusterActivity>(() => Task.Run(() => source.GetActivityAsync(ActivityDetail.None)), Period, time);
-        _clients = new SharedResult<ClusterActivity>(() => Task.Run(() => source.GetActivityAsync(ActivityDetail.Clients)), Period, time);
+        _rates = new SharedResult<ClusterActivity>(() => Task.Run(source.GetActivityAsync), Period, time);
         _hotKeys = new SharedResult<HotKeys>(() => Task.Run(source.GetHotKeysAsync), Period, time);
     }
 
     /// <inheritdoc/>
-    public Task<ClusterActivity> GetActivityAsync(ActivityDetail detail) =>
-        (detail.HasFlag(ActivityDetail.Clients) ? _clients : _rates).GetAsync();
+    public Task<ClusterActivity> GetActivityAsync() => _rates.GetAsync();
 
     /// <inheritdoc/>
     public Task<HotKeys> GetHotKeysAsync() => _hotKeys.GetAsync();

@@ -3,7 +3,7 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.Http.Endpoints;
 
 /// <summary>
-/// <c>GET /v1/activity</c>, <c>/v1/hot</c> and <c>/v1/clients</c>: what clients do with the cluster now.
+/// <c>GET /v1/activity</c> and <c>/v1/hot</c>: what clients do with the cluster now.
 /// </summary>
 internal sealed class ActivityRoutes(IClusterActivity cluster)
 {
@@ -17,26 +17,23 @@ internal sealed class ActivityRoutes(IClusterActivity cluster)
         ? ShowProcessesAsync(context)
         : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
 
-    public Task ShowHotKeysAsync(HttpContext context, RequestTarget target) => TryGetLimit(target, HotKeys.MaxKeys, out int limit, out string? problem)
-        ? ShowHotKeysAsync(context, limit)
-        : Problems.WriteAsync(context, ApiProblem.BadRequest(problem!));
-
-    public Task ShowClientsAsync(HttpContext context, RequestTarget target) =>
-        TryGetLimit(target, ProcessActivity.MaxClients, out int limit, out string? problem)
-            ? ShowClientsAsync(context, limit)
-            : Problems.WriteAsync(context, ApiProblem.BadRequest(problem!));
-
-    private static bool TryGetLimit(RequestTarget target, int max, out int limit, out string? problem)
+    public Task ShowHotKeysAsync(HttpContext context, RequestTarget target)
     {
         Span<string?> values = [null];
-        limit = DefaultLimit;
-        problem = target.TryGetParameters(["limit"], values, out problem) ? LimitParameter.Apply(values[0], max, ref limit) : problem;
-        return problem is null;
+        int limit = DefaultLimit;
+        if (target.TryGetParameters(["limit"], values, out string? problem))
+        {
+            problem = LimitParameter.Apply(values[0], HotKeys.MaxKeys, ref limit);
+        }
+
+        return problem is null
+            ? ShowHotKeysAsync(context, limit)
+            : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
     }
 
     private async Task ShowProcessesAsync(HttpContext context)
     {
-        ClusterActivity activity = await cluster.GetActivityAsync(ActivityDetail.None);
+        ClusterActivity activity = await cluster.GetActivityAsync();
         await RespondAsync(context, activity.Node, () => _processes.Get(activity));
     }
 
@@ -76,28 +73,6 @@ internal sealed class ActivityRoutes(IClusterActivity cluster)
             ReadsPerSecond = Rate(hot.ReadsPerSecond),
             Keys = hot.Keys.Take(limit).Select(static key => new { key.Key, ReadsPerSecond = Rate(key.ReadsPerSecond), key.Nodes }),
             Ranks = hot.Ranks.Select(static rank => new { rank.From, rank.To, Nodes = Math.Round(rank.Nodes, 2) }),
-        }));
-    }
-
-    private async Task ShowClientsAsync(HttpContext context, int limit)
-    {
-        ClusterActivity activity = await cluster.GetActivityAsync(ActivityDetail.Clients);
-        await RespondAsync(context, activity.Node, () => JsonText.Of(new
-        {
-            activity.Node,
-            Clients = activity.Members
-                .SelectMany(static member => member.Activity.Clients.Select(client => (Process: member.Activity.Name, Client: client)))
-                .OrderByDescending(static row => row.Client.Rates.Requests)
-                .Take(limit)
-                .Select(static row => new
-                {
-                    row.Client.Token,
-                    row.Client.Address,
-                    row.Process,
-                    ReadsPerSecond = Rate(row.Client.Rates.Reads),
-                    WritesPerSecond = Rate(row.Client.Rates.Writes),
-                    BytesPerSecond = Rate(row.Client.Rates.Bytes),
-                }),
         }));
     }
 

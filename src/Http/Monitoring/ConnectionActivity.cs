@@ -1,9 +1,7 @@
-using System.Net;
-
 namespace Diststore.Http.Monitoring;
 
 /// <summary>The numbers of requests of one connection. Thread-safe, because HTTP/2 serves several at once.</summary>
-internal sealed class ConnectionActivity(EndPoint? client)
+internal sealed class ConnectionActivity
 {
     private long _reads;
     private long _forwarded;
@@ -11,10 +9,6 @@ internal sealed class ConnectionActivity(EndPoint? client)
     private long _errors;
     private long _bytes;
     private RequestCounts _collected; // guarded by the lock of RequestActivity
-
-    /// <summary>The client's IP address.</summary>
-    public string Address { get; } = client is not IPEndPoint { Address: var address } ? ""
-        : (address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address).ToString();
 
     /// <summary>The name of the last request's token; null without one. Written under the lock of RequestActivity.</summary>
     public string? Token { get; set; }

@@ -12,13 +12,9 @@ namespace Diststore.Http.Monitoring;
 /// </summary>
 internal sealed class RequestActivity : IRequestActivity
 {
-    /// <summary>The number of clients that are tracked. Beyond it, the one with the fewest requests is dropped.</summary>
-    public const int MaxClients = 1024;
-
     /// <summary>The number of keys that are tracked. Beyond it, the one with the fewest reads is dropped.</summary>
     public const int MaxKeys = 1024;
 
-    private const double BytesPerRequest = 64 * 1024;
     private const double HighPercentile = 0.99;
 
     private readonly ConnectionLimit _connections;
@@ -28,8 +24,7 @@ internal sealed class RequestActivity : IRequestActivity
     private readonly Lock _lock = new();
     private readonly DecayingWindow _window = new(TimeSpan.FromSeconds(5)); // guarded by _lock, like all below
     private readonly DecayingWindow _keyWindow = new(TimeSpan.FromSeconds(HotKeys.WindowSeconds));
-    private readonly FrequentItems<(string? Token, string Address)> _clients = new(MaxClients);
-    private readonly FrequentItems<string> _keys = new(MaxKeys);
+    private readonly FrequentKeys _keys = new(MaxKeys);
     private readonly LatencyHistogram _readLatencies = new();
     private readonly LatencyHistogram _writeLatencies = new();
     private readonly SampleRate _readRate = new();
@@ -192,7 +187,7 @@ internal sealed class RequestActivity : IRequestActivity
     }
 
     /// <inheritdoc/>
-    public ProcessActivity Read(ActivityDetail detail)
+    public ProcessActivity Read(bool withKeys)
     {
         int open = _connections.Count;
         lock (_lock)
@@ -208,8 +203,7 @@ internal sealed class RequestActivity : IRequestActivity
                 _writeLatencies.Percentile(HighPercentile),
                 open,
                 _keyReads / _keyWindow.Seconds,
-                detail.HasFlag(ActivityDetail.Clients) ? TopClients() : [],
-                detail.HasFlag(ActivityDetail.Keys) ? TopKeys() : []);
+                withKeys ? TopKeys() : []);
         }
     }
 
@@ -238,7 +232,7 @@ internal sealed class RequestActivity : IRequestActivity
     private void AddKey(string key, int weight)
     {
         _keyReads += weight;
-        _keys.Add(key, weight, new RequestCounts(weight, 0, 0, 0, 0));
+        _keys.Add(key, weight);
     }
 
     // Other requests do not wait. One that comes too late repeats this, which does no harm.
@@ -266,7 +260,6 @@ internal sealed class RequestActivity : IRequestActivity
         _window.Advance(elapsed);
         _keyWindow.Advance(elapsed);
         _total = _total.Times(_window.Decay);
-        _clients.Decay(_window.Decay);
         _readLatencies.Decay(_window.Decay);
         _writeLatencies.Decay(_window.Decay);
         _keys.Decay(_keyWindow.Decay);
@@ -289,13 +282,7 @@ internal sealed class RequestActivity : IRequestActivity
             _writesByToken[token] = _writesByToken.GetValueOrDefault(token) + (long)counts.Writes;
         }
 
-        RequestCounts added = counts.Times(weight);
-        if (added != default)
-        {
-            // A client that reads a stream makes few requests.
-            _total = _total.Plus(added);
-            _clients.Add((connection.Token, connection.Address), added.Requests + (added.Bytes / BytesPerRequest), added);
-        }
+        _total = _total.Plus(counts.Times(weight));
     }
 
     private KeyValuePair<string, long>[] ReadWritesByToken()
@@ -307,18 +294,13 @@ internal sealed class RequestActivity : IRequestActivity
         }
     }
 
-    private ClientActivity[] TopClients() => [.. _clients.Items
-        .OrderByDescending(static client => client.Counts.Requests)
-        .Take(ProcessActivity.MaxClients)
-        .Select(client => new ClientActivity(client.Key.Token, client.Key.Address, client.Counts.Times(1 / _window.Seconds)))];
-
     private KeyActivity[] TopKeys()
     {
         int characters = 0;
         return [.. _keys.Items
-            .OrderByDescending(static key => key.Counts.Reads)
+            .OrderByDescending(static key => key.Reads)
             .Take(ProcessActivity.MaxKeys)
             .TakeWhile(key => (characters += key.Key.Length) <= ProcessActivity.MaxKeyCharacters)
-            .Select(key => new KeyActivity(key.Key, key.Counts.Reads / _keyWindow.Seconds))];
+            .Select(key => new KeyActivity(key.Key, key.Reads / _keyWindow.Seconds))];
     }
 }

@@ -2,7 +2,7 @@
 
 import { html } from './vendor.js';
 import { useFeed } from './feeds.js';
-import { bytes, count, rate } from './format.js';
+import { count, rate } from './format.js';
 
 const maxColumns = 16; // more nodes than this are a bar instead of one cell each
 
@@ -75,41 +75,8 @@ function Ranks({ cluster }) {
     </section>`;
 }
 
-/** The clients with the most requests. */
-function Clients() {
-  const { value, error } = useFeed('/v1/clients?limit=20', 2_000);
-  const clients = value?.clients ?? [];
-  return html`
-    <section class="card wide">
-      <h2>Clients</h2>
-      <p class="hint">The clients with the most requests in the last seconds. A client is a token at an address.</p>
-      ${
-        clients.length === 0
-          ? html`<p class="soft">${error ? error.message : 'There are no requests.'}</p>`
-          : html`
-        <table class="nodes">
-          <thead><tr><th>Token</th><th>Address</th><th>Reads/s</th><th>Writes/s</th><th>Traffic/s</th><th>At</th></tr></thead>
-          <tbody>
-            ${clients.map(
-              client => html`
-              <tr key=${`${client.token} ${client.address} ${client.process}`}>
-                <td>${client.token ?? 'none'}</td>
-                <td>${client.address}</td>
-                <td>${rate(client.readsPerSecond)}</td>
-                <td>${rate(client.writesPerSecond)}</td>
-                <td>${bytes(client.bytesPerSecond)}</td>
-                <td>${client.process}</td>
-              </tr>`,
-            )}
-          </tbody>
-        </table>`
-      }
-    </section>`;
-}
-
 export const HotPage = ({ cluster }) => html`
   <h1>Hot keys</h1>
   <p class="lead">The reads of the last minute, on all nodes and gateways.</p>
   <${Ranks} cluster=${cluster} />
-  <section class="card"><${HotKeys} cluster=${cluster} limit="50" /></section>
-  <${Clients} />`;
+  <section class="card"><${HotKeys} cluster=${cluster} limit="50" /></section>`;

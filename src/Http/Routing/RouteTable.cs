@@ -89,7 +89,6 @@ internal sealed class RouteTable
             new(Get, "/v1/cluster", service.ClusterAsync, Read) { Keys = KeySource.None },
             new(Get, "/v1/activity", activity.ShowProcessesAsync, Read),
             new(Get, "/v1/hot", activity.ShowHotKeysAsync, Read),
-            new(Get, "/v1/clients", activity.ShowClientsAsync, Read),
             new(Get, "/v1/events", new EventRoutes(events).InvokeAsync, Read),
             new("POST", "/v1/cluster/backup", new BackupRoutes(nodes, events).InvokeAsync) { IsReadOnly = true },
             new("POST", "/v1/cluster/step-down", roles.StepDownAsync),

@@ -3,46 +3,42 @@ using System.Runtime.InteropServices;
 namespace Diststore.Http.Monitoring;
 
 /// <summary>
-/// Finds the most frequent items of a stream in limited memory, with the algorithm Space-Saving (Metwally, Agrawal and
+/// Finds the keys with the most reads in limited memory, with the algorithm Space-Saving (Metwally, Agrawal and
 /// El Abbadi, "Efficient Computation of Frequent and Top-k Elements in Data Streams", ICDT 2005). At the limit a new
 /// item replaces the rarest one and takes over its rank, but not its counts. So the counts are never too high. Not
 /// thread-safe.
 /// </summary>
 /// <param name="capacity">The maximum number of items. Any item with a larger part than 1/capacity is found.</param>
-internal sealed class FrequentItems<TKey>(int capacity)
-    where TKey : notnull
+internal sealed class FrequentKeys(int capacity)
 {
     // Items that have decayed below this weight are dropped.
     private const double MinWeight = 0.01;
 
-    private readonly Dictionary<TKey, int> _indexes = [];
+    private readonly Dictionary<string, int> _indexes = [];
     private readonly List<Item> _items = [];
 
     /// <summary>The items, in no order.</summary>
     public IReadOnlyList<Item> Items => _items;
 
-    /// <summary>Adds to the counts of an item.</summary>
-    /// <param name="key">The item.</param>
-    /// <param name="weight">How much this adds to the item's frequency.</param>
-    /// <param name="counts">The counts.</param>
-    public void Add(TKey key, double weight, in RequestCounts counts)
+    /// <summary>Counts reads of a key.</summary>
+    public void Add(string key, double reads)
     {
         if (_indexes.TryGetValue(key, out int known))
         {
             ref Item item = ref CollectionsMarshal.AsSpan(_items)[known];
-            item = item with { Weight = item.Weight + weight, Counts = item.Counts.Plus(counts) };
+            item = item with { Weight = item.Weight + reads, Reads = item.Reads + reads };
         }
         else if (_items.Count < capacity)
         {
             _indexes.Add(key, _items.Count);
-            _items.Add(new Item(key, weight, counts));
+            _items.Add(new Item(key, reads, reads));
         }
         else
         {
             int rarest = FindRarest();
             _indexes.Remove(_items[rarest].Key);
             _indexes.Add(key, rarest);
-            _items[rarest] = new Item(key, _items[rarest].Weight + weight, counts);
+            _items[rarest] = new Item(key, _items[rarest].Weight + reads, reads);
         }
     }
 
@@ -52,7 +48,7 @@ internal sealed class FrequentItems<TKey>(int capacity)
         for (int i = _items.Count - 1; i >= 0; i--)
         {
             Item item = _items[i];
-            _items[i] = item with { Weight = item.Weight * factor, Counts = item.Counts.Times(factor) };
+            _items[i] = item with { Weight = item.Weight * factor, Reads = item.Reads * factor };
             if (_items[i].Weight < MinWeight)
             {
                 RemoveAt(i);
@@ -85,6 +81,6 @@ internal sealed class FrequentItems<TKey>(int capacity)
         return rarest;
     }
 
-    /// <summary>An item with its frequency, which can be too high, and with its counts since it was added.</summary>
-    internal readonly record struct Item(TKey Key, double Weight, RequestCounts Counts);
+    /// <summary>A key with its frequency, which can be too high, and with its reads since it was added.</summary>
+    internal readonly record struct Item(string Key, double Weight, double Reads);
 }
