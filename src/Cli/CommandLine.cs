@@ -16,13 +16,10 @@ internal static class CommandLine
         ("watch", static (shared, terminal) => new WatchCommand(shared, terminal)),
         ("incr", static (shared, terminal) => new IncrCommand(shared, terminal)),
         ("touch", static (shared, terminal) => new TouchCommand(shared, terminal)),
-        ("txn", static (shared, terminal) => new TxnCommand(shared, terminal)),
         ("export", static (shared, terminal) => new ExportCommand(shared, terminal)),
         ("import", static (shared, terminal) => new ImportCommand(shared, terminal)),
         ("cluster", static (shared, terminal) => new ShowClusterCommand(shared, terminal)),
         ("events", static (shared, terminal) => new EventsCommand(shared, terminal)),
-        ("top", static (shared, terminal) => new TopCommand(shared, terminal)),
-        ("hot", static (shared, terminal) => new HotCommand(shared, terminal)),
         ("check", static (shared, terminal) => new CheckCommand(shared, terminal)),
         ("step-down", static (shared, terminal) => new StepDownCommand(shared, terminal)),
         ("maintenance", static (shared, terminal) => new MaintenanceCommand(shared, terminal)),
@@ -31,7 +28,6 @@ internal static class CommandLine
         ("restore", static (shared, terminal) => new RestoreCommand(shared, terminal)),
         ("forget", static (shared, terminal) => new ForgetCommand(shared, terminal)),
         ("voters", static (shared, terminal) => new VotersCommand(shared, terminal)),
-        ("certificates", static (shared, terminal) => new CertificatesCommand(shared, terminal)),
         ("completion", static (_, terminal) => new CompletionCommand(terminal)),
     ];
 

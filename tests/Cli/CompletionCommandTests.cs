@@ -6,7 +6,7 @@ public sealed class CompletionCommandTests
 {
     [Theory]
     [InlineData("ke", "keys")]
-    [InlineData("keys --tr", "--tree")]
+    [InlineData("keys --cou", "--count")]
     [InlineData("completion ba", "bash")]
     public async Task Commands_options_and_words_are_completed(string line, string with)
     {

@@ -51,7 +51,6 @@ public sealed partial class DocumentationTests
         }
 
         await File.WriteAllTextAsync(Path.Combine(folder, "logo.png"), "png");
-        await File.WriteAllTextAsync(Path.Combine(folder, "booking.txt"), "incr free -1");
         DocumentedLine[] lines = [.. DocumentedLine.OfFiles(), .. DocumentedLine.OfHelp(terminal)];
         foreach (DocumentedLine line in lines.DistinctBy(static line => (line.Text, line.Shown)))
         {
@@ -70,24 +69,6 @@ public sealed partial class DocumentationTests
         }
 
         Assert.True(wrong.Count == 0, string.Join('\n', wrong));
-    }
-
-    [Fact]
-    public async Task The_transaction_of_the_documentation_succeeds_on_a_new_store()
-    {
-        await using TestServer server = await TestServer.StartAsync();
-        string[] lines = [.. File.ReadLines(Path.Combine(Repository.Root, "docs/cli.md"))
-            .SkipWhile(static line => line != "### Transactions").Skip(1).TakeWhile(static line => !line.StartsWith('#'))
-            .Where(static line => line.StartsWith("    ", StringComparison.Ordinal)).Select(static line => line.Trim())];
-        CliRun run = await Shell.RunAsync(server, $"""
-            set -e
-            {string.Join('\n', lines.Where(static line => line[0] == '$').Select(static line => line[2..]))}
-            diststore txn <<'end'
-            {string.Join('\n', lines.Where(static line => line[0] != '$'))}
-            end
-            """);
-        Assert.Equal((0, ""), (run.Code, run.Error));
-        Assert.Equal("ann", Encoding.UTF8.GetString(server.Store.Replicated["seat/12"].Value!));
     }
 
     // Uses a new cluster for each example, because some delete all data.
@@ -110,7 +91,8 @@ public sealed partial class DocumentationTests
             _ when Has(text, "diststore restore") => BeforeComment().Replace(text, "$1 --yes"),
             _ when Has(text, "diststore force-election") => $"{text} --accept-data-loss",
             _ when Has(text, "diststore voters new") => $"{text} --yes",
-            _ when Has(text, "diststore watch") && !Has(text, "--since") => $"{text} --since 0 --once",
+            _ when Has(text, "diststore watch") && !Has(text, "--since") =>
+                text.Replace("diststore watch", "diststore watch --since 0 --once", StringComparison.Ordinal),
             _ => text,
         };
         foreach (string backup in (string[])["monday.backup", "FILE"])

@@ -9,7 +9,7 @@ namespace Diststore.Cli.Tests;
 /// <param name="Shown">The documented output, or an empty string.</param>
 internal sealed partial record DocumentedLine(string Place, string Text, string Shown)
 {
-    private static readonly string[] Files = ["README.md", "src/Cli/README.md", "docs/cli.md", "docs/operations.md", "docs/http-api.md"];
+    private static readonly string[] Files = ["README.md", "docs/cli.md", "docs/operations.md", "docs/http-api.md"];
 
     public override string ToString() => $"{Place}: {Text}";
 

@@ -44,12 +44,6 @@ public sealed class ExitCodeTests : IAsyncLifetime
     [InlineData("diststore export >/dev/full", 6, "No space left on device")]
     [InlineData("http_proxy=http://127.0.0.1:1 all_proxy=http://127.0.0.1:1 diststore put k v", 0, "")]
     [InlineData("diststore put k --file /", 2, "/ is a folder; name a file in it")]
-    [InlineData("diststore backup --verify - <&-", 6, "standard input is closed")]
-    [InlineData("diststore put x <&-", 6, "standard input is closed")]
-    [InlineData("diststore txn - <&- >&-", 6, "standard input is closed")]
-    [InlineData("diststore keys --count >&-", 6, "standard output is closed")]
-    [InlineData("diststore export >&-", 6, "standard output is closed")]
-    [InlineData("diststore put x y <&- 2>&-", 0, "")]
     [InlineData("diststore keys | head -n 1 >first; exit ${PIPESTATUS[0]}", 141, null)]
     [InlineData("diststore export | head -n 1 >first; exit ${PIPESTATUS[0]}", 141, null)]
     [InlineData("diststore watch --since 0 | head -n 1 >first; exit ${PIPESTATUS[0]}", 141, null)]
@@ -127,7 +121,6 @@ public sealed class ExitCodeTests : IAsyncLifetime
 
     [Theory]
     [InlineData("put", "k")]
-    [InlineData("txn")]
     [InlineData("import")]
     [InlineData("delete", "--all")]
     public async Task An_interrupt_ends_the_wait_for_input_too(params string[] line)

@@ -32,8 +32,6 @@ public sealed class FileNameTests : IAsyncLifetime
     {
         Assert.Equal(0, (await CliRun.WithInputAsync(_server, "bytes"u8.ToArray(), "put", "p", "--file", name)).Code);
         Assert.Equal("bytes"u8.ToArray(), _server.Store.Replicated["p"].Value);
-        Assert.Equal(0, (await CliRun.WithInputAsync(_server, "put t 1"u8.ToArray(), "txn", name)).Code);
-        Assert.Equal("1"u8.ToArray(), _server.Store.Replicated["t"].Value);
         Assert.Equal("1\t0\n", (await CliRun.WithInputAsync(_server, Encoding.UTF8.GetBytes(Line), "import", name)).Output);
     }
 

@@ -24,7 +24,6 @@ public sealed class KeysCommandTests : IAsyncLifetime
     [InlineData("keys b --values", "b\\nc\\\\\tof\\tb\\nc\\\\\n")]
     [InlineData("keys a/ --count", "3\n")]
     [InlineData("keys a/c --count -o json", "{\"keys\":1,\"bytes\":6}\n")]
-    [InlineData("keys --tree", "a/\n  b/\n    1\n    2\n  c\nb\\nc\\\\\nü\n")]
     [InlineData("keys a/c -o json", "{\"key\":\"a/c\",\"version\":\"1-5\",\"contentType\":\"text/plain; charset=utf-8\",\"size\":6}\n")]
     [InlineData("keys nothing", "")]
     public async Task Keys_are_listed_in_order(string line, string says)
@@ -45,8 +44,8 @@ public sealed class KeysCommandTests : IAsyncLifetime
     }
 
     [Theory]
-    [InlineData("keys --tree --count", "cannot be combined")]
-    [InlineData("keys --tree -o json", "cannot be combined with JSON")]
+    [InlineData("keys --null --count", "cannot be combined")]
+    [InlineData("keys --null -o json", "cannot be combined with JSON")]
     [InlineData("keys a b", "'b'")]
     public async Task Conflicting_options_are_rejected(string line, string says)
     {

@@ -35,6 +35,7 @@ public sealed class OperatorCommandTests : IAsyncLifetime
         Assert.StartsWith("Writes are taken, epoch 4.", table, StringComparison.Ordinal);
         Assert.Contains("syncing, has 45 % of the keys", table, StringComparison.Ordinal);
         Assert.Contains("missing since 2026-01-02T03:04:05.000Z", table, StringComparison.Ordinal);
+        Assert.Contains("\nNODE  ROLE     STATE  ", table, StringComparison.Ordinal);
         Assert.DoesNotContain('\u001b', table);
 
         ClusterStatus maintained = _server.Store.Status().WithMaintenance();

@@ -10,8 +10,7 @@ internal static class Repository
     /// </summary>
     public static string ProgramFolder => Path.Combine(Root, "src/Cli/bin", Configuration, "net10.0");
 
-    /// <summary>The build configuration.</summary>
-    public static string Configuration { get; } = new DirectoryInfo(AppContext.BaseDirectory).Parent!.Name;
+    private static string Configuration => new DirectoryInfo(AppContext.BaseDirectory).Parent!.Name;
 
     private static string FindRoot()
     {

@@ -24,7 +24,8 @@ internal sealed record Surroundings
     {
         using var error = new StringWriter();
         var text = new StreamWriter(Output, leaveOpen: true) { AutoFlush = true };
-        using var terminal = new Terminal(new MemoryStream(Encoding.UTF8.GetBytes($"{Typed}\n")), Output, text, error)
+        TextWriter messages = IsOutputTerminal ? text : error; // a terminal shows both streams
+        using var terminal = new Terminal(new MemoryStream(Encoding.UTF8.GetBytes($"{Typed}\n")), Output, text, messages)
         {
             CanPrompt = Typed is not null,
             IsOutputTerminal = IsOutputTerminal,

@@ -150,7 +150,6 @@ public sealed class TransferTests : IAsyncLifetime
         const string line = """{"key":"k","text":"v","expiresAt":"2300-01-02T03:04:05.123456789Z"}""";
         Assert.Equal("1\t0\n", (await CliRun.WithInputAsync(_to, Encoding.UTF8.GetBytes("\ufeff" + line), "import")).Output);
         Assert.Equal(new DateTimeOffset(2300, 1, 2, 3, 4, 5, 123, TimeSpan.Zero), _to.Store.Replicated["k"].ExpiresAt);
-        Assert.Equal(0, (await CliRun.WithInputAsync(_to, Encoding.UTF8.GetBytes("\ufeffput t 1"), "txn")).Code);
     }
 
     [Fact]

@@ -51,23 +51,6 @@ public sealed class WatchCommandTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task A_command_gets_each_change_and_may_fail()
-    {
-        using var folder = new TempDirectory();
-        string file = folder["file"];
-        CliRun run = await CliRun.OfAsync(
-            _server, "watch", "--since", "0", "--once", "--exec",
-            $"exec >> {file}; printf '%s ' $DISTSTORE_KIND $DISTSTORE_KEY $DISTSTORE_VERSION; cat; echo; test $DISTSTORE_KEY != b");
-        Assert.Equal((0, "", "diststore: the command for b failed with exit code 1\n"), (run.Code, run.Output, run.Error));
-        Assert.Equal("put a/1 1-1 one\ndelete b 1-5 \n", await File.ReadAllTextAsync(file));
-
-        // More than fits into a pipe, for a command that reads nothing.
-        await CliRun.WithInputAsync(_server, new byte[1024 * 1024], "put", "a/1");
-        run = await CliRun.OfAsync(_server, "watch", "--since", "0", "--once", "--key", "a/1", "--exec", "true");
-        Assert.Equal((0, ""), (run.Code, run.Error));
-    }
-
-    [Fact]
     public async Task A_watch_starts_over_if_changes_are_no_longer_available()
     {
         _server.Store.Changes = static query => query.Since.Position.Sequence == 2 ? new ChangesResult(ChangesOutcome.Gone, [], FakeStore.Name) : null;

@@ -1,4 +1,3 @@
-using System.Text;
 using Diststore.Http.Tests;
 
 namespace Diststore.Cli.Tests;
@@ -40,71 +39,6 @@ public sealed class WriteCommandTests : IAsyncLifetime
         await SaysAsync(1, "", "touch", "nothing", "--ttl", "none");
         await SaysAsync(2, "", "touch", "k");
         await SaysAsync(2, "", "touch", "k", "--ttl", "0");
-    }
-
-    [Fact]
-    public async Task A_transaction_of_lines_is_done_or_says_what_does_not_hold()
-    {
-        const string booking = """
-            # one seat
-            if-absent seat/12
-            put seat/12  ann
-
-            put "a b" "c\nd"
-            incr free -1
-            """;
-        Assert.Equal((0, "seat/12\t1-1\t\na b\t1-2\t\nfree\t1-3\t-1\n"), await TransactAsync(booking));
-        Assert.Equal(" ann", (await CliRun.OfAsync(_server, "get", "seat/12")).Output);
-        Assert.Equal("c\nd", (await CliRun.OfAsync(_server, "get", "a b")).Output);
-
-        CliRun again = await CliRun.WithInputAsync(_server, Encoding.UTF8.GetBytes("if-exists free\nif-version plan 1-1\n" + booking), "txn");
-        Assert.Equal((1, ""), (again.Code, again.Output));
-        Assert.Equal("diststore: nothing was changed, because these conditions do not hold: if-version plan 1-1, if-absent seat/12\n", again.Error);
-        Assert.Equal((0, "free\t1-5\t\nseat/12\t1-6\t\nnothing\t-\t\n"), await TransactAsync("touch free 1h\ndelete seat/12\r\ndelete nothing\n"));
-        CliRun conflict = await CliRun.WithInputAsync(_server, "put k v\ntouch a\\b none"u8.ToArray(), "txn");
-        Assert.Equal((5, "diststore: nothing was done: operation 1 ('a\\\\b'): there is no such key\n"), (conflict.Code, conflict.Error));
-    }
-
-    [Fact]
-    public async Task The_results_of_a_transaction_are_available_as_JSON()
-    {
-        CliRun run = await CliRun.WithInputAsync(_server, "put seat ann\nincr free -1\ndelete hold"u8.ToArray(), "txn", "-o", "json");
-        Assert.Equal(
-            """{"results":[{"key":"seat","version":"1-1"},{"key":"free","version":"1-2","number":-1},{"key":"hold","version":null}]}""" + "\n", run.Output);
-    }
-
-    [Theory]
-    [InlineData("", "must have a condition or an operation")]
-    [InlineData("put k v\nsteal k", "line 2: unknown verb 'steal'")]
-    [InlineData("put", "line 1: a key is missing")]
-    [InlineData("put \"k", "line 1: a closing quote is missing")]
-    [InlineData("put \"\\q\" v", "line 1: \"\\q\" is not a valid JSON string")]
-    [InlineData("delete a b", "line 1: unexpected 'b'")]
-    [InlineData("delete a\ndelete a", "line 2: the transaction already has")]
-    [InlineData("if-version k =", "line 1: '=' is not a valid version")]
-    [InlineData("incr k 1.5", "line 1: '1.5' is not a 64-bit integer")]
-    public async Task Errors_in_a_transaction_have_a_position(string text, string says)
-    {
-        CliRun run = await CliRun.WithInputAsync(_server, Encoding.UTF8.GetBytes(text), "txn");
-        Assert.Equal((2, ""), (run.Code, run.Output));
-        Assert.Contains(says, run.Error, StringComparison.Ordinal);
-        Assert.Single(run.Error.TrimEnd('\n').Split('\n'));
-        Assert.Empty(_server.Store.Replicated);
-    }
-
-    [Fact]
-    public async Task Too_large_transactions_are_not_sent()
-    {
-        string many = string.Concat(Enumerable.Range(0, 65).Select(static i => $"delete {i}\n"));
-        Assert.Equal((2, ""), await TransactAsync(many));
-        Assert.Equal((2, ""), await TransactAsync($"put k {new string('x', 8 * 1024 * 1024)}"));
-        Assert.Null(_server.Store.Asked);
-    }
-
-    private async Task<(int Code, string Output)> TransactAsync(string text)
-    {
-        CliRun run = await CliRun.WithInputAsync(_server, Encoding.UTF8.GetBytes(text), "txn");
-        return (run.Code, run.Output);
     }
 
     private async Task<CliRun> SaysAsync(int code, string output, params string[] args)

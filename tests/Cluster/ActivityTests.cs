@@ -91,7 +91,7 @@ public sealed class ActivityTests
 
         KeyActivity[] tooMany = [.. Enumerable.Repeat(new KeyActivity("a", 1), ProcessActivity.MaxKeys + 1)];
         ProcessActivity tooLarge = ProcessActivity.None("web") with { Keys = tooMany };
-        await Assert.ThrowsAsync<ArgumentException>(() =>
+        await Assert.ThrowsAnyAsync<ArgumentException>(() =>
             nodes.Client.GetGrain<INodeGrain>(nodes.Nodes[0].Name).ReportActivityAsync(gateway, tooLarge));
         await Assert.ThrowsAsync<UnauthorizedAccessException>(() =>
             nodes.Client.GetGrain<IActivityGrain>(nodes.Nodes[0].Name).ReadActivityAsync(withKeys: false));

@@ -1,4 +1,3 @@
-using Diststore.Cli;
 using Diststore.Http.Tests;
 using Diststore.Settings;
 using Diststore.Silo;

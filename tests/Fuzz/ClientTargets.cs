@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.Text;
 using System.Text.Json;
 using Diststore.Cli;
 using Diststore.Client;
@@ -31,24 +30,7 @@ internal static class ClientTargets
             return false;
         }
 
-        Assert.Equal(input.Length, lines.Bytes);
         return hasEntry;
-    }
-
-    /// <summary>A file for <c>diststore txn</c>.</summary>
-    public static bool ParseTransaction(byte[] input)
-    {
-        string text = Encoding.UTF8.GetString(input);
-        try
-        {
-            var lines = new TransactionLines(text);
-            return !lines.IsEmpty && lines.Transaction.ToJson().Length > 0;
-        }
-        catch (UsageException exception)
-        {
-            Assert.NotEmpty(exception.Message);
-            return false;
-        }
     }
 
     private static void CheckExport(FileEntry entry)

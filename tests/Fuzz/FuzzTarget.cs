@@ -24,7 +24,6 @@ internal sealed record FuzzTarget(string Name, Func<byte[], bool> Parse)
         new("tokens-file", FileTargets.ParseTokens),
         new("settings-file", FileTargets.ParseSettings),
         new("import", ClientTargets.ParseImport),
-        new("transaction", ClientTargets.ParseTransaction),
     ];
 
     /// <summary>Parses an input and checks the properties, also that memory is bounded by the length of the input.</summary>

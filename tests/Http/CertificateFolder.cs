@@ -1,5 +1,4 @@
 using System.Security.Cryptography.X509Certificates;
-using Diststore.Cli;
 
 namespace Diststore.Http.Tests;
 

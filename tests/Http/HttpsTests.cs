@@ -4,7 +4,6 @@ using System.Net.Sockets;
 using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
-using Diststore.Cli;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace Diststore.Http.Tests;

@@ -270,7 +270,7 @@ public sealed class RoutesTests : IAsyncLifetime
         var description = new Description(text);
         await _server.SendAsync("PUT", "/v1/kv/other", body: "v");
         JsonElement paths = JsonDocument.Parse(text).RootElement.GetProperty("paths");
-        Assert.Equal(27, paths.EnumerateObject().Count());
+        Assert.Equal(26, paths.EnumerateObject().Count());
         foreach (JsonProperty path in paths.EnumerateObject())
         {
             string target = path.Name.Replace("{key}", "k", StringComparison.Ordinal) + (path.Name == "/v1/changes" ? "?live=false" : "");

@@ -1,6 +1,5 @@
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
-using Diststore.Cli;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace Diststore.Redis.Tests;

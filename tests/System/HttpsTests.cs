@@ -3,18 +3,26 @@ using System.Net.Sockets;
 
 namespace Diststore.SystemTests;
 
-/// <summary>A node and a gateway that serve TLS only, with certificates of <c>diststore certificates</c>.</summary>
+/// <summary>A node and a gateway that serve TLS only.</summary>
 public sealed class HttpsTests
 {
     [Fact, Trait("Category", "nightly")]
     public async Task Programs_and_scripts_work_without_clear_text()
     {
         using var directory = new TempDirectory();
-        string Pem(string name) => Path.Combine(directory.Path, "trial", $"{name}.pem");
+        string Pem(string name) => Path.Combine(directory.Path, $"{name}.pem");
         int[] ports = Ports.Free(6, [IPAddress.Loopback]);
         (int node, int gateway, int silo, int silosGateway, int[] clear) = (ports[0], ports[1], ports[2], ports[3], ports[4..]);
-        string trial = Path.Combine(directory.Path, "trial");
-        Assert.Equal("", await RunAsync("certificates", trial, "--https", "a=127.0.0.1", "--https", "web=127.0.0.1", "--days", "10"));
+        DateTimeOffset now = DateTimeOffset.UtcNow;
+        using var authority = TrialAuthority.Create("a CA for tests", now.AddDays(-1), now.AddYears(1));
+        await File.WriteAllTextAsync(Pem("ca"), authority.Own.Certificate);
+        foreach (string name in (string[])["a", "web"])
+        {
+            IssuedCertificate issued = authority.Issue(name, ["127.0.0.1"], now, now.AddDays(10));
+            await File.WriteAllTextAsync(Pem(name), issued.Certificate);
+            await File.WriteAllTextAsync(Pem($"{name}-key"), issued.Key);
+            File.SetUnixFileMode(Pem($"{name}-key"), UnixFileMode.UserRead);
+        }
 
         using ChildProcess first = ChildProcess.Start(directory.Path, "node",
         [

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Globalization;
 using System.Text.RegularExpressions;
 using Deque.AxeCore.Commons;
 using Deque.AxeCore.Playwright;
@@ -151,7 +150,7 @@ public sealed class PageTests(PageTests.Machine machine) : IClassFixture<PageTes
     }
 
     [SkippableFact, Trait("Category", "nightly")]
-    public async Task A_slow_disk_is_named_by_the_page_and_by_top()
+    public async Task A_slow_disk_is_named_by_the_page()
     {
         Skip.IfNot(Browser.Missing is null, Browser.Missing);
         Skip.IfNot(SyscallFault.Missing is null, SyscallFault.Missing);
@@ -165,14 +164,11 @@ public sealed class PageTests(PageTests.Machine machine) : IClassFixture<PageTes
 
         IPage page = await machine.OpenAsync("");
         await page.GetByText($"The disk of {master.Name} is slow: fsyncs take up to").WaitForAsync();
-        string top = await TopAsync(machine.Api, "plain");
-        string[] row = top.Split('\n').Single(line => line.StartsWith($"node\t{master.Name}\t", StringComparison.Ordinal)).Split('\t');
-        Assert.InRange(double.Parse(row[12], CultureInfo.InvariantCulture), 180, 10_000);
         await page.CloseAsync();
     }
 
     [SkippableFact, Trait("Category", "nightly")]
-    public async Task The_page_and_top_show_how_far_a_long_sync_is()
+    public async Task The_page_shows_how_far_a_long_sync_is()
     {
         Skip.IfNot(Browser.Missing is null, Browser.Missing);
         Skip.IfNot(SyscallFault.Missing is null, SyscallFault.Missing);
@@ -180,7 +176,7 @@ public sealed class PageTests(PageTests.Machine machine) : IClassFixture<PageTes
         SiloProcess primary = machine.Cluster[view.Primary!];
         SiloProcess secondary = machine.Cluster[view.Secondary!];
         SiloProcess learner = machine.Cluster.Nodes.Single(node => !view.Masters.Contains(node.Name));
-        for (int i = 0; i < 90; i++) // the sync must last longer than the start of the command line on a slow machine
+        for (int i = 0; i < 90; i++) // the sync must last longer than a few updates of the page on a slow machine
         {
             await primary.Http.PutUntilDoneAsync($"long/{i}", new string('x', 1 << 20), machine.Cluster.Tails);
         }
@@ -190,7 +186,6 @@ public sealed class PageTests(PageTests.Machine machine) : IClassFixture<PageTes
         {
             secondary.Kill();
             await page.GetByText(new Regex($"{learner.Name} becomes the secondary \\(\\d+ %")).WaitForAsync();
-            Assert.Matches($@"(?m)^{learner.Name} .*syncing, \d+ %", await TopAsync(primary.Http, "table"));
         }
 
         await page.GetByRole(AriaRole.Heading, new() { Name = $"{secondary.Name} is down, and every write is still on two nodes" }).WaitForAsync();
@@ -225,15 +220,6 @@ public sealed class PageTests(PageTests.Machine machine) : IClassFixture<PageTes
         await page.CloseAsync();
         primary.Start();
         await primary.WaitUntilReadyAsync();
-    }
-
-    private static async Task<string> TopAsync(HttpApi server, string format)
-    {
-        using var directory = new TempDirectory();
-        (int code, string output) = await ChildProcess.RunAsync(
-            directory.Path, [.. Programs.Cli, "top", "--once", "--output", format, "--url", server.Url]);
-        Assert.True(code == 0, output);
-        return output;
     }
 
     /// <summary>Three nodes and the browser. Empty if the browser is missing.</summary>

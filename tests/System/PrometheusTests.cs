@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Text.Json;
 using System.Text.RegularExpressions;
-using Diststore.Cli;
 using Xunit.Abstractions;
 
 namespace Diststore.SystemTests;

@@ -1,15 +1,11 @@
 using System.CommandLine;
-using System.Diagnostics;
 using Diststore.Client;
-using Spectre.Console;
 
 namespace Diststore.Cli;
 
 /// <summary>Writes a backup of a cluster to a file, or verifies one.</summary>
 internal sealed class BackupCommand : ClusterCommand
 {
-    private static readonly TimeSpan UpdateInterval = TimeSpan.FromMilliseconds(250);
-
     private readonly Argument<string> _file = new("file")
     {
         Description = "The file to write, or - for standard output. In a folder, the name of the file is the current time.",
@@ -107,29 +103,9 @@ internal sealed class BackupCommand : ClusterCommand
         return ExitCode.Success;
     }
 
-    // The total size is unknown, so there is no progress bar.
-    private Task<long> DownloadAsync(DiststoreClient client, Stream to, CancellationToken cancellation)
+    private async Task<long> DownloadAsync(DiststoreClient client, Stream to, CancellationToken cancellation)
     {
-        if (!Terminal.IsErrorTerminal)
-        {
-            return new BackupDownload(client, static _ => { }).RunAsync(to, cancellation);
-        }
-
-        return Terminal.Progress.Status().StartAsync("Requesting a backup", status =>
-        {
-            long started = Stopwatch.GetTimestamp();
-            TimeSpan shown = TimeSpan.Zero;
-            return new BackupDownload(client, Show).RunAsync(to, cancellation);
-
-            void Show(long bytes)
-            {
-                TimeSpan elapsed = Stopwatch.GetElapsedTime(started);
-                if (elapsed - shown >= UpdateInterval)
-                {
-                    shown = elapsed;
-                    status.Status($"{Bytes.Text(bytes)}, {Bytes.Text((long)(bytes / elapsed.TotalSeconds))}/s");
-                }
-            }
-        });
+        using var progress = new ProgressLine(Terminal);
+        return await new BackupDownload(client, progress.ReportBytes).RunAsync(to, cancellation);
     }
 }

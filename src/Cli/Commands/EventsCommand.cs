@@ -56,7 +56,6 @@ internal sealed class EventsCommand : ClusterCommand
                         known.IntersectWith(latest.Select(static one => one.Id));
                     }
                 },
-                Terminal.Report,
                 cancellation);
         }
 

@@ -70,27 +70,23 @@ internal sealed class ExportCommand : ClusterCommand
     private async Task<long> WriteAsync(DiststoreClient client, string prefix, Stream to, CancellationToken cancellation)
     {
         long keys = 0;
-        // Only the progress bar needs the total.
-        long? total = Terminal.IsErrorTerminal ? (await client.CountAsync(prefix, null, cancellation)).Keys : null;
-        await ProgressBar.RunAsync(Terminal, "export", total, async progress =>
+        using var progress = new ProgressLine(Terminal);
+        var buffer = new ArrayBufferWriter<byte>(BufferBytes);
+        await using Utf8JsonWriter json = EntryJson.Writer(buffer);
+        var options = new ListOptions { Consistency = Consistency.Strong };
+        await foreach (DiststoreEntry entry in client.ListEntriesAsync(prefix, options, cancellation))
         {
-            var buffer = new ArrayBufferWriter<byte>(BufferBytes);
-            await using Utf8JsonWriter json = EntryJson.Writer(buffer);
-            var options = new ListOptions { Consistency = Consistency.Strong };
-            await foreach (DiststoreEntry entry in client.ListEntriesAsync(prefix, options, cancellation))
+            FileEntry.Write(json, buffer, entry);
+            keys++;
+            if (buffer.WrittenCount >= BufferBytes)
             {
-                FileEntry.Write(json, buffer, entry);
-                keys++;
-                if (buffer.WrittenCount >= BufferBytes)
-                {
-                    await to.WriteAsync(buffer.WrittenMemory, cancellation);
-                    buffer.ResetWrittenCount();
-                    progress.Report(keys, keys);
-                }
+                await to.WriteAsync(buffer.WrittenMemory, cancellation);
+                buffer.ResetWrittenCount();
+                progress.ReportKeys(keys);
             }
+        }
 
-            await to.WriteAsync(buffer.WrittenMemory, cancellation);
-        });
+        await to.WriteAsync(buffer.WrittenMemory, cancellation);
         return keys;
     }
 }

@@ -27,7 +27,7 @@ internal sealed class ForceElectionCommand : ClusterCommand
         ClusterState before = await client.Cluster.GetAsync(cancellation);
 
         // Uses standard error, because standard output is only for the result.
-        ClusterText.Write(Terminal.Progress, Terminal.IsErrorTerminal, before);
+        await Terminal.Error.WriteLineAsync(ClusterText.Table(before));
         await Terminal.Error.WriteLineAsync(DescribeLoss(node, before));
         if (!parsed.GetValue(_accept))
         {

@@ -49,11 +49,11 @@ internal sealed class ImportCommand : ClusterCommand
             return await CheckAsync(stream, OutputOf(parsed), cancellation);
         }
 
-        long? total = name is not null && FileNames.IsRegular(name) ? stream.Length : null;
         var import = new Import(client, new FileLines(stream), connections);
         try
         {
-            await ProgressBar.RunAsync(Terminal, "import", total, progress => import.RunAsync(progress, cancellation));
+            using var progress = new ProgressLine(Terminal);
+            await import.RunAsync(progress, cancellation);
         }
         catch (Exception e) when (Failures.Of(e) is { } failure)
         {

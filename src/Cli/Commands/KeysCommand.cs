@@ -14,7 +14,6 @@ internal sealed class KeysCommand : ClusterCommand
         Arity = ArgumentArity.ZeroOrOne,
     };
 
-    private readonly Option<bool> _tree = new("--tree") { Description = "Show the keys as a tree, split at slashes." };
     private readonly Option<bool> _values = new("--values") { Description = "Include the values." };
     private readonly Option<bool> _count = new("--count") { Description = "Print only the number of keys." };
     private readonly Option<bool> _null = new("--null", "-0")
@@ -25,27 +24,26 @@ internal sealed class KeysCommand : ClusterCommand
     public KeysCommand(SharedOptions shared, Terminal terminal)
         : base(
             "keys", "List keys in the order of their UTF-8 bytes. Control characters and backslashes are escaped.", shared, terminal,
-            "diststore keys", "diststore keys images/ --tree", "diststore keys sessions/ --count",
+            "diststore keys", "diststore keys images/", "diststore keys sessions/ --count",
             "diststore keys old/ -0 | xargs -0 -r -n 1 diststore delete --")
     {
-        AddParameters(_prefix, _tree, _values, _count, _null);
+        AddParameters(_prefix, _values, _count, _null);
     }
 
     /// <inheritdoc/>
     protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellation)
     {
         string prefix = parsed.GetValue(_prefix) ?? "";
-        bool isTree = parsed.GetValue(_tree);
         bool endsWithNull = parsed.GetValue(_null);
         OutputKind output = OutputOf(parsed);
-        if (((Option<bool>[])[_tree, _values, _count, _null]).Count(option => parsed.GetValue(option)) > 1)
+        if (((Option<bool>[])[_values, _count, _null]).Count(option => parsed.GetValue(option)) > 1)
         {
-            throw new UsageException("--tree, --values, --count and --null cannot be combined");
+            throw new UsageException("--values, --count and --null cannot be combined");
         }
 
-        if (output == OutputKind.Json && (isTree || endsWithNull))
+        if (output == OutputKind.Json && endsWithNull)
         {
-            throw new UsageException("--tree and --null cannot be combined with JSON");
+            throw new UsageException("--null cannot be combined with JSON");
         }
 
         if (parsed.GetValue(_count))
@@ -54,7 +52,7 @@ internal sealed class KeysCommand : ClusterCommand
             return ExitCode.Success;
         }
 
-        if (output == OutputKind.Table && !isTree && !endsWithNull)
+        if (output == OutputKind.Table && !endsWithNull)
         {
             await Terminal.Text.WriteLineAsync($"{"BYTES",13}  {"VERSION",-12}  {"EXPIRES",-20}  KEY");
         }
@@ -69,11 +67,10 @@ internal sealed class KeysCommand : ClusterCommand
             return ExitCode.Success;
         }
 
-        var tree = new KeyTree(Terminal.Text);
         await foreach (EntryInfo info in client.ListAsync(prefix, null, cancellation))
         {
-            await (isTree ? tree.AddAsync(info.Key)
-                : endsWithNull ? Terminal.Text.WriteAsync($"{info.Key}\0")
+            await (endsWithNull
+                ? Terminal.Text.WriteAsync($"{info.Key}\0")
                 : Terminal.Text.WriteLineAsync(Line(info, output)));
         }
 

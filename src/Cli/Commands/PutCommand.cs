@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.CommandLine;
 using Diststore.Client;
 
@@ -67,7 +68,23 @@ internal sealed class PutCommand : ClusterCommand
 
         // Reads the whole value first. A slow input then does not use up the timeout, and the write can be retried.
         await using Stream stream = await FileNames.OpenInputAsync(Terminal, file, "the value", cancellation);
-        ReadOnlyMemory<byte> bytes = await BufferedInput.ReadAsync(stream, MaxBytes, "a value", cancellation);
+        ReadOnlyMemory<byte> bytes = await ReadAllAsync(stream, cancellation);
         return await Results.PrintAsync(Terminal, OutputOf(parsed), key, await client.PutAsync(key, bytes, options, cancellation));
+    }
+
+    private static async Task<ReadOnlyMemory<byte>> ReadAllAsync(Stream from, CancellationToken cancellation)
+    {
+        const int BufferBytes = 64 * 1024;
+        var read = new ArrayBufferWriter<byte>();
+        while (await from.ReadAsync(read.GetMemory(BufferBytes), cancellation) is > 0 and var count)
+        {
+            read.Advance(count);
+            if (read.WrittenCount > MaxBytes)
+            {
+                throw new UsageException($"a value can have at most {MaxBytes} bytes");
+            }
+        }
+
+        return read.WrittenMemory;
     }
 }

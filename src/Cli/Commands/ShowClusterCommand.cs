@@ -7,6 +7,7 @@ namespace Diststore.Cli;
 internal sealed class ShowClusterCommand : ClusterCommand
 {
     private const double WatchedCallSeconds = 5; // limits the age of the displayed state
+    private const string ClearScreen = "\e[H\e[J"; // ECMA-48: cursor to the top, erase below
 
     private readonly Option<bool> _watch = new("--watch", "-w") { Description = "Update the output every second until Ctrl-C." };
 
@@ -28,29 +29,30 @@ internal sealed class ShowClusterCommand : ClusterCommand
             return ExitCode.Success;
         }
 
-        if (output == OutputKind.Table && Terminal.IsOutputTerminal)
-        {
-            await RedrawAsync(async () => ClusterText.Table(await client.Cluster.GetAsync(cancellation)), cancellation);
-        }
-        else
-        {
-            await RepeatAsync(async () => await ShowAsync(output, await client.Cluster.GetAsync(cancellation)), Terminal.Report, cancellation);
-        }
-
+        bool clearsScreen = output == OutputKind.Table && Terminal.IsOutputTerminal;
+        await RepeatAsync(UpdateAsync, cancellation);
         return ExitCode.Success;
+
+        async Task UpdateAsync()
+        {
+            ClusterState state = await client.Cluster.GetAsync(cancellation);
+            if (clearsScreen)
+            {
+                await Terminal.Text.WriteAsync(ClearScreen);
+            }
+
+            await ShowAsync(output, state);
+        }
     }
 
     private async Task ShowAsync(OutputKind output, ClusterState state)
     {
-        if (output == OutputKind.Table)
+        await Terminal.Text.WriteLineAsync(output switch
         {
-            ClusterText.Write(Terminal.Screen, Terminal.IsOutputTerminal, state);
-        }
-        else
-        {
-            await Terminal.Text.WriteLineAsync(output == OutputKind.Json ? ClusterText.Json(state) : ClusterText.Plain(state));
-        }
-
+            OutputKind.Table => ClusterText.Table(state),
+            OutputKind.Json => ClusterText.Json(state),
+            _ => ClusterText.Plain(state),
+        });
         await Terminal.Text.FlushAsync(CancellationToken.None);
     }
 }

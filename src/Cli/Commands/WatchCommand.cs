@@ -3,7 +3,7 @@ using Diststore.Client;
 
 namespace Diststore.Cli;
 
-/// <summary>Shows changes, or runs a command for each.</summary>
+/// <summary>Shows changes.</summary>
 internal sealed class WatchCommand : ClusterCommand
 {
     // Limits the rate if the changes are lost repeatedly.
@@ -19,20 +19,14 @@ internal sealed class WatchCommand : ClusterCommand
 
     private readonly Option<bool> _once = new("--once") { Description = "Exit after the current changes. Requires --since." };
     private readonly Option<bool> _values = new("--values") { Description = "Include the values." };
-    private readonly Option<string?> _exec = new("--exec")
-    {
-        Description = "Run this shell command for each change. Its environment has DISTSTORE_KIND (put or delete), DISTSTORE_KEY, "
-            + "DISTSTORE_VERSION, DISTSTORE_CONTENT_TYPE and DISTSTORE_ID. The value is its standard input.",
-        HelpName = "COMMAND",
-    };
 
     public WatchCommand(SharedOptions shared, Terminal terminal)
         : base(
             "watch", "Show changes, one per line, until Ctrl-C.", shared, terminal,
-            "diststore watch --prefix sessions/", "diststore watch --key config --exec 'cat > /etc/app.conf && systemctl reload app'",
+            "diststore watch --prefix sessions/", "diststore watch --key config --values",
             "diststore watch --since 3-1042 --once -o json")
     {
-        AddParameters(_prefix, _key, _since, _once, _values, _exec);
+        AddParameters(_prefix, _key, _since, _once, _values);
     }
 
     /// <inheritdoc/>
@@ -45,19 +39,18 @@ internal sealed class WatchCommand : ClusterCommand
             throw new UsageException("--once requires --since");
         }
 
-        ChangeHook? hook = parsed.GetValue(_exec) is { } command ? new ChangeHook(command, Terminal) : null;
         var watch = new WatchOptions
         {
             Prefix = parsed.GetValue(_prefix),
             Key = parsed.GetValue(_key),
-            IncludeValues = hook is not null || parsed.GetValue(_values),
+            IncludeValues = parsed.GetValue(_values),
             Live = !isOnce,
         };
         try
         {
             for (since ??= await client.GetPositionAsync(cancellation); ; since = null)
             {
-                if (await ShowAsync(client, watch with { Since = since }, hook, OutputOf(parsed), cancellation))
+                if (await ShowAsync(client, watch with { Since = since }, OutputOf(parsed), cancellation))
                 {
                     return ExitCode.Success;
                 }
@@ -75,18 +68,12 @@ internal sealed class WatchCommand : ClusterCommand
 
     /// <summary>Returns true at the end of the changes, or false if the next ones are no longer available.</summary>
     private async Task<bool> ShowAsync(
-        DiststoreClient client, WatchOptions watch, ChangeHook? hook, OutputKind output, CancellationToken cancellation)
+        DiststoreClient client, WatchOptions watch, OutputKind output, CancellationToken cancellation)
     {
         try
         {
             await foreach (Change change in client.WatchAsync(watch, cancellation))
             {
-                if (hook is not null)
-                {
-                    await hook.RunAsync(change, cancellation);
-                    continue;
-                }
-
                 await Terminal.Text.WriteLineAsync(ChangeLines.Of(change, output));
                 await Terminal.Text.FlushAsync(cancellation);
             }

@@ -1,8 +1,6 @@
 using System.CommandLine;
 using System.Diagnostics.CodeAnalysis;
 using Diststore.Client;
-using Spectre.Console;
-using Spectre.Console.Rendering;
 
 namespace Diststore.Cli;
 
@@ -27,9 +25,9 @@ internal abstract class ClusterCommand : ExampleCommand
     protected virtual double? DefaultTimeoutSeconds(ParseResult parsed) => null;
 
     /// <summary>
-    /// Shows something every second until Ctrl-C, which is not a failure. An unavailable cluster is part of the output.
+    /// Shows something every second until Ctrl-C, which is not a failure. Reports an unavailable cluster and goes on.
     /// </summary>
-    protected static async Task RepeatAsync(Func<Task> show, Action<string> say, CancellationToken cancellation)
+    protected async Task RepeatAsync(Func<Task> show, CancellationToken cancellation)
     {
         using var timer = new PeriodicTimer(Interval);
         try
@@ -42,7 +40,7 @@ internal abstract class ClusterCommand : ExampleCommand
                 }
                 catch (DiststoreUnavailableException exception)
                 {
-                    say($"No node responds: {Failures.MessageOf(exception)}");
+                    Terminal.Report($"No node responds: {Failures.MessageOf(exception)}");
                 }
             }
             while (await timer.WaitForNextTickAsync(cancellation));
@@ -51,23 +49,6 @@ internal abstract class ClusterCommand : ExampleCommand
         {
         }
     }
-
-    /// <summary>Redraws a table in a terminal every second until Ctrl-C.</summary>
-    protected Task RedrawAsync(Func<Task<IRenderable>> draw, CancellationToken cancellation) =>
-        Terminal.Screen.Live(new Text("")).StartAsync(live =>
-        {
-            IRenderable last = new Text("");
-            return RepeatAsync(
-                async () => Update(last = await draw()),
-                sentence => Update(new Rows(new Text(sentence, new Style(Color.Red)), last)),
-                cancellation);
-
-            void Update(IRenderable what)
-            {
-                live.UpdateTarget(what);
-                live.Refresh();
-            }
-        });
 
     /// <summary>Runs the command and returns its exit code.</summary>
     protected abstract Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellation);

@@ -8,6 +8,8 @@ internal static class FileNames
     /// <summary>The name of standard input or output.</summary>
     public const string Standard = "-";
 
+    private const int InputDescriptor = 0;
+    private const int OutputDescriptor = 1;
     private const int MaxLinks = 40; // as in Linux
 
     /// <summary>Opens the input of a command.</summary>
@@ -16,17 +18,14 @@ internal static class FileNames
     /// <param name="what">The name of the content, with its article, for a prompt.</param>
     /// <param name="cancellation">Cancels the wait for the writer of a pipe.</param>
     public static async Task<Stream> OpenInputAsync(Terminal terminal, string? name, string what, CancellationToken cancellation) =>
-        name is null || IsStandard(name, StandardStreams.Input) ? terminal.InputFor(what)
+        name is null || IsStandard(name, InputDescriptor) ? terminal.InputFor(what)
         : Directory.Exists(name) ? throw IsFolder(name)
         : IsRegular(name) ? File.OpenRead(name)
         : new StandardInput(await OpenAsync(name, FileAccess.Read, cancellation));
 
     /// <summary>Returns the path by which a child process can open the file.</summary>
-    /// <exception cref="IOException">The name means standard input, which is closed.</exception>
-    public static string InputPath(Terminal terminal, string name) =>
-        !IsStandard(name, StandardStreams.Input) ? Path.GetFullPath(name)
-        : terminal.Input is ClosedStream closed ? throw closed.Failure()
-        : "/dev/stdin";
+    public static string InputPath(string name) =>
+        IsStandard(name, InputDescriptor) ? "/dev/stdin" : Path.GetFullPath(name);
 
     /// <summary>
     /// Opens the output of a command. Returns null for a regular or new file, which needs an <see cref="AtomicFile"/>.
@@ -34,7 +33,7 @@ internal static class FileNames
     /// <exception cref="UsageException">The name is that of a folder.</exception>
     public static async Task<Stream?> OpenOutputAsync(Terminal terminal, string? name, CancellationToken cancellation)
     {
-        if (name is null || IsStandard(name, StandardStreams.Output))
+        if (name is null || IsStandard(name, OutputDescriptor))
         {
             return terminal.Output;
         }

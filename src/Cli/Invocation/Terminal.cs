@@ -1,7 +1,6 @@
 using System.Collections;
 using System.Collections.ObjectModel;
 using Microsoft.Win32.SafeHandles;
-using Spectre.Console;
 
 namespace Diststore.Cli;
 
@@ -35,27 +34,19 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
     /// <summary>The environment variables.</summary>
     public IReadOnlyDictionary<string, string> Variables { get; init; } = ReadOnlyDictionary<string, string>.Empty;
 
-    /// <summary>A console for tables on standard output.</summary>
-    public IAnsiConsole Screen => Console(Text, IsOutputTerminal);
-
-    /// <summary>A console for progress on standard error.</summary>
-    public IAnsiConsole Progress => Console(Error, IsErrorTerminal);
-
     /// <summary>Creates a terminal from the standard streams.</summary>
     public static Terminal OfProcess()
     {
         Stream output = StandardOutput();
         return new Terminal(
-            StandardStreams.IsGiven(StandardStreams.Input)
-                ? new StandardInput(System.Console.OpenStandardInput())
-                : new ClosedStream("standard input"),
+            new StandardInput(Console.OpenStandardInput()),
             output,
-            new StreamWriter(output, bufferSize: 16 * 1024) { AutoFlush = !System.Console.IsOutputRedirected },
-            new StreamWriter(StandardStreams.IsGiven(StandardStreams.Error) ? System.Console.OpenStandardError() : Stream.Null) { AutoFlush = true })
+            new StreamWriter(output, bufferSize: 16 * 1024) { AutoFlush = !Console.IsOutputRedirected },
+            new StreamWriter(Console.OpenStandardError()) { AutoFlush = true })
         {
-            CanPrompt = !System.Console.IsInputRedirected,
-            IsOutputTerminal = !System.Console.IsOutputRedirected,
-            IsErrorTerminal = !System.Console.IsErrorRedirected,
+            CanPrompt = !Console.IsInputRedirected,
+            IsOutputTerminal = !Console.IsOutputRedirected,
+            IsErrorTerminal = !Console.IsErrorRedirected,
             IsOfProcess = true,
             Variables = EnvironmentVariables(),
         };
@@ -116,14 +107,9 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
     // The stream of Console hides a closed pipe, so that a watch would never end. Others may append to a seekable file.
     private static Stream StandardOutput()
     {
-        if (!StandardStreams.IsGiven(StandardStreams.Output))
+        if (OperatingSystem.IsWindows() || !Console.IsOutputRedirected)
         {
-            return new ClosedStream("standard output");
-        }
-
-        if (OperatingSystem.IsWindows() || !System.Console.IsOutputRedirected)
-        {
-            return System.Console.OpenStandardOutput();
+            return Console.OpenStandardOutput();
         }
 
         var pipe = new FileStream(new SafeFileHandle(1, ownsHandle: false), FileAccess.Write, bufferSize: 0);
@@ -133,14 +119,6 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
         }
 
         pipe.Dispose();
-        return System.Console.OpenStandardOutput();
+        return Console.OpenStandardOutput();
     }
-
-    private IAnsiConsole Console(TextWriter writer, bool isTerminal) => AnsiConsole.Create(new AnsiConsoleSettings
-    {
-        Out = new AnsiConsoleOutput(writer),
-        Ansi = isTerminal ? AnsiSupport.Detect : AnsiSupport.No,
-        ColorSystem = isTerminal && Environment("NO_COLOR") is null ? ColorSystemSupport.Detect : ColorSystemSupport.NoColors,
-        Interactive = isTerminal ? InteractionSupport.Detect : InteractionSupport.No,
-    });
 }

@@ -1,17 +1,12 @@
 using System.Globalization;
 using System.Text.Json;
 using Diststore.Client;
-using Spectre.Console;
-using Spectre.Console.Rendering;
 
 namespace Diststore.Cli;
 
 /// <summary>Formats the state of a cluster.</summary>
 internal static class ClusterText
 {
-    /// <summary>The width of a table in a file, so that lines are not wrapped.</summary>
-    public const int FileColumns = 1_000;
-
     /// <summary>Describes the masters, without a final period.</summary>
     public static string Masters(ClusterState state) => state.Masters switch
     {
@@ -28,36 +23,16 @@ internal static class ClusterText
         return ExitCode.Success;
     }
 
-    /// <summary>Writes a table to a console.</summary>
-    public static void Write(IAnsiConsole console, bool isTerminal, ClusterState state)
+    /// <summary>Returns a heading and a table with aligned columns.</summary>
+    public static string Table(ClusterState state)
     {
-        if (!isTerminal)
-        {
-            console.Profile.Width = FileColumns;
-        }
+        string[] names = ["NODE", "ROLE", "STATE", "BEHIND", "KEYS", "LOG", "VERSION", "ADDRESS"];
+        string[][] rows = [names, .. NodeRow.Of(state).Select(Cells)];
+        int[] widths = [.. names.Select((_, column) => rows.Max(row => row[column].Length))];
+        return string.Join('\n', Heading(state).Concat(rows.Select(Align)));
 
-        console.Write(Table(state));
-    }
-
-    /// <summary>Returns the table.</summary>
-    public static IRenderable Table(ClusterState state)
-    {
-        Table table = ActivityText.Table("NODE", "ROLE", "STATE", "BEHIND", "KEYS", "LOG", "VERSION", "ADDRESS");
-        foreach (NodeRow row in NodeRow.Of(state))
-        {
-            NodeState? node = row.Node is { IsReachable: true } ? row.Node : null;
-            table.AddRow(
-                new Text(row.Name),
-                new Text(row.Role),
-                new Text(StateText(row), row.State == "up" ? Style.Plain : new Style(row.State is "syncing" or "maintenance" ? Color.Yellow : Color.Red)),
-                new Text(Number(row.Behind)),
-                new Text(Number(node?.Keys)),
-                new Text(row.Last ?? "-"),
-                new Text(node?.Version ?? "-"),
-                new Text(row.Node?.Url ?? "-"));
-        }
-
-        return new Rows([.. Heading(state), table]);
+        string Align(string[] row) =>
+            string.Join("  ", row.Select((cell, column) => cell.PadRight(widths[column]))).TrimEnd();
     }
 
     /// <summary>Returns tab-separated lines with the columns that docs/cli.md lists.</summary>
@@ -150,18 +125,34 @@ internal static class ClusterText
         json.WriteEndObject();
     }
 
-    private static IEnumerable<Text> Heading(ClusterState state)
+    private static string[] Cells(NodeRow row)
+    {
+        NodeState? node = row.Node is { IsReachable: true } ? row.Node : null;
+        return
+        [
+            row.Name,
+            row.Role,
+            StateText(row),
+            Number(row.Behind),
+            Number(node?.Keys),
+            row.Last ?? "-",
+            node?.Version ?? "-",
+            row.Node?.Url ?? "-",
+        ];
+    }
+
+    private static IEnumerable<string> Heading(ClusterState state)
     {
         string epoch = state.Masters is { } masters ? $", epoch {masters.Epoch}" : "";
         yield return state switch
         {
-            { WritesRefusedBecause: { } because } => new Text($"Writes are refused{epoch}: {because}.", new Style(Color.Red)),
-            { Masters: null } => new Text("There are no masters yet. The first request elects them.", new Style(Color.Yellow)),
-            _ => new Text($"Writes are taken{epoch}."),
+            { WritesRefusedBecause: { } because } => $"Writes are refused{epoch}: {because}.",
+            { Masters: null } => "There are no masters yet. The first request elects them.",
+            _ => $"Writes are taken{epoch}.",
         };
         if (state is { NoFailoverBecause: { } reason, Masters: not null } && reason != state.WritesRefusedBecause)
         {
-            yield return new Text($"No failover is possible: {reason}.", new Style(Color.Yellow));
+            yield return $"No failover is possible: {reason}.";
         }
     }
 

@@ -40,7 +40,7 @@ internal sealed class Daemon(Terminal terminal)
             using FileStream readable = File.OpenRead(file);
         }
 
-        (int code, string output, string error) = await RunAsync(["--verify", FileNames.InputPath(terminal, file)], cancellation);
+        (int code, string output, string error) = await RunAsync(["--verify", FileNames.InputPath(file)], cancellation);
         return code == 0 ? Read(output) : throw new CommandFailedException(ExitCode.Negative, LastLine(error, $"{file} is not a complete backup"));
     }
 

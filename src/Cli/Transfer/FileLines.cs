@@ -15,9 +15,6 @@ internal sealed class FileLines(Stream stream)
     /// <summary>The number of lines so far.</summary>
     public long Count { get; private set; }
 
-    /// <summary>The number of bytes in these lines.</summary>
-    public long Bytes { get; private set; }
-
     /// <summary>Returns the next line, or null at the end. It is valid until the next call.</summary>
     /// <exception cref="UsageException">The line is too long.</exception>
     public async ValueTask<ReadOnlyMemory<byte>?> ReadAsync(CancellationToken cancellation)
@@ -51,14 +48,13 @@ internal sealed class FileLines(Stream stream)
     private ReadOnlyMemory<byte> Take(int length, int endBytes)
     {
         ReadOnlyMemory<byte> line = _buffer.AsMemory(_start, length);
-        if (Bytes == 0 && line.Span.StartsWith(ByteOrderMark))
+        if (Count == 0 && line.Span.StartsWith(ByteOrderMark))
         {
             line = line[ByteOrderMark.Length..];
         }
 
         _start += length + endBytes;
         Count++;
-        Bytes += length + endBytes;
         return line;
     }
 

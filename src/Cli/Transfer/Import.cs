@@ -35,7 +35,7 @@ internal sealed class Import(DiststoreClient client, FileLines lines, int connec
     /// <exception cref="UsageException">A line is invalid. Only the lines before it are stored.</exception>
     /// <exception cref="RefusedLineException">The server rejected a line.</exception>
     /// <exception cref="DiststoreException">The import was interrupted.</exception>
-    public async Task RunAsync(ProgressBar progress, CancellationToken cancellation)
+    public async Task RunAsync(ProgressLine progress, CancellationToken cancellation)
     {
         await using var pipeline = new ImportPipeline(client, connections);
         try
@@ -54,7 +54,7 @@ internal sealed class Import(DiststoreClient client, FileLines lines, int connec
         }
     }
 
-    private async Task ReadAsync(ImportPipeline pipeline, ProgressBar progress, CancellationToken cancellation)
+    private async Task ReadAsync(ImportPipeline pipeline, ProgressLine progress, CancellationToken cancellation)
     {
         while (await lines.ReadAsync(cancellation) is { } line)
         {
@@ -66,7 +66,7 @@ internal sealed class Import(DiststoreClient client, FileLines lines, int connec
             else if (entry is not null)
             {
                 await pipeline.AddAsync(new ImportLine(lines.Count, entry), cancellation);
-                progress.Report(lines.Bytes, pipeline.Count);
+                progress.ReportKeys(pipeline.Count);
             }
         }
     }

@@ -5,8 +5,6 @@ namespace Diststore.Cli;
 /// <summary>Formats changes as lines.</summary>
 internal static class ChangeLines
 {
-    public static string Kind(Change change) => change.Kind == ChangeKind.Delete ? "delete" : "put";
-
     public static string Of(Change change, OutputKind output)
     {
         string key = EscapedText.Of(change.Key);
@@ -19,6 +17,8 @@ internal static class ChangeLines
 
         string Value(string separator, int max) => change.Entry is { } entry ? separator + EscapedText.Of(entry.Value.Span, max) : "";
     }
+
+    private static string Kind(Change change) => change.Kind == ChangeKind.Delete ? "delete" : "put";
 
     private static string Json(Change change) => EntryJson.Line(json =>
     {

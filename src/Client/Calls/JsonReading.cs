@@ -17,10 +17,6 @@ internal static class JsonReading
     public static long? Number(this JsonElement json, string name) =>
         json.Member(name) is { ValueKind: JsonValueKind.Number } member ? member.GetInt64() : null;
 
-    /// <summary>Returns a number member that can have a fraction, or null.</summary>
-    public static double? Fraction(this JsonElement json, string name) =>
-        json.Member(name) is { ValueKind: JsonValueKind.Number } member ? member.GetDouble() : null;
-
     /// <summary>Returns a required integer member.</summary>
     public static long RequiredNumber(this JsonElement json, string name) => json.Number(name) ?? throw Missing(name);
 

@@ -85,13 +85,6 @@ public sealed class ClusterOperations
         },
         cancellationToken);
 
-    /// <summary>Returns the JSON of a route that shows the cluster. The caller disposes it.</summary>
-    internal Task<JsonDocument> ReadAsync(string target, CancellationToken cancellationToken) => _runner.RunAsync<JsonDocument>(
-        new Call("cluster", HttpMethod.Get, target, RetryCondition.Always),
-        static async (response, _, token) => response.Status != 200 ? ParsedResponse<JsonDocument>.None
-            : new(await response.ReadJsonAsync(token).ConfigureAwait(false)),
-        cancellationToken);
-
     private Task<ClusterState> ChangeAsync(string operation, string target, CancellationToken cancellation) =>
         RunAsync(new Call(operation, HttpMethod.Post, target, RetryCondition.IfNothingDone) { IsLongRunning = true }, cancellation);
 
@@ -105,9 +98,10 @@ public sealed class ClusterOperations
 
             using JsonDocument json = await response.ReadJsonAsync(token).ConfigureAwait(false);
             JsonElement root = json.RootElement;
-            bool hasMasters = root.TryGetProperty("masters", out JsonElement masters)
-                && masters.ValueKind != JsonValueKind.Null;
-            return new(new ClusterState(hasMasters ? Masters(masters) : null, [.. root.RequiredArray("nodes").Select(Node)])
+            MastersState? masters = root.Member("masters") is { ValueKind: JsonValueKind.Object } member
+                ? Masters(member)
+                : null;
+            return new(new ClusterState(masters, [.. root.RequiredArray("nodes").Select(Node)])
             {
                 WritesRefused = root.Text("writesRefused"),
                 WritesRefusedBecause = root.Text("writesRefusedBecause"),

@@ -114,8 +114,12 @@ lose() {
 # add_certificate: node a gets a certificate for HTTPS, which it serves after its next restart, and the operator a renewed one.
 add_certificate() {
   local secrets=$work/a/etc/diststore/secrets
-  on a diststore certificates /root/old --https a=10.0.0.11
-  on a diststore certificates /root/new --https a=10.0.0.11
+  local folder
+  for folder in "$work"/a/root/{old,new}; do
+    mkdir -p "$folder"
+    openssl req -x509 -newkey rsa:2048 -noenc -days 365 -subj /CN=a -addext subjectAltName=IP:10.0.0.11 \
+      -keyout "$folder/a-key.pem" -out "$folder/a.pem" 2>/dev/null
+  done
   cp "$work"/a/root/old/a{,-key}.pem "$secrets"
   chmod 640 "$secrets/a-key.pem"
   sed -i 's|"Data":|"Https": { "CertificateFile": "/etc/diststore/secrets/a.pem", "KeyFile": "/etc/diststore/secrets/a-key.pem" },\n    &|' \

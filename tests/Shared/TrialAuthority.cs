@@ -2,12 +2,12 @@ using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 
-namespace Diststore.Cli;
+namespace Diststore.Tests;
 
 /// <summary>A certificate and its key, as PEM.</summary>
 internal sealed record IssuedCertificate(string Certificate, string Key);
 
-/// <summary>A CA for trials and tests. Its key is a plain file, so it protects nothing that matters.</summary>
+/// <summary>A CA for tests.</summary>
 internal sealed class TrialAuthority : IDisposable
 {
     private const string ServerPurpose = "1.3.6.1.5.5.7.3.1";
@@ -16,9 +16,6 @@ internal sealed class TrialAuthority : IDisposable
     private readonly X509Certificate2 _certificate; // with its key
 
     private TrialAuthority(X509Certificate2 certificate) => _certificate = certificate;
-
-    /// <summary>The end of the CA's validity. It issues nothing that is valid for longer.</summary>
-    public DateTimeOffset NotAfter => _certificate.NotAfter;
 
     /// <summary>The CA's own certificate and key.</summary>
     public IssuedCertificate Own => new(_certificate.ExportCertificatePem(), Pem(_certificate));

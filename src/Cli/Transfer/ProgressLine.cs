@@ -1,0 +1,49 @@
+using System.Diagnostics;
+using System.Globalization;
+
+namespace Diststore.Cli;
+
+/// <summary>Shows progress in one line of standard error, if that is a terminal. Disposing erases the line.</summary>
+internal sealed class ProgressLine(Terminal terminal) : IDisposable
+{
+    private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(200);
+
+    private long _shownAt = Stopwatch.GetTimestamp();
+    private int _width;
+
+    private bool IsDue => terminal.IsErrorTerminal && Stopwatch.GetElapsedTime(_shownAt) >= Interval;
+
+    /// <summary>Reports the number of keys so far.</summary>
+    public void ReportKeys(long keys)
+    {
+        if (IsDue)
+        {
+            Show(string.Create(CultureInfo.InvariantCulture, $"{keys:N0} keys"));
+        }
+    }
+
+    /// <summary>Reports the number of bytes so far.</summary>
+    public void ReportBytes(long bytes)
+    {
+        if (IsDue)
+        {
+            Show(Bytes.Text(bytes));
+        }
+    }
+
+    /// <inheritdoc/>
+    public void Dispose()
+    {
+        if (_width > 0)
+        {
+            Show("");
+        }
+    }
+
+    private void Show(string text)
+    {
+        terminal.Error.Write($"{text.PadRight(_width)}\r");
+        _width = text.Length;
+        _shownAt = Stopwatch.GetTimestamp();
+    }
+}
