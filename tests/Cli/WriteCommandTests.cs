@@ -2,7 +2,7 @@ using Diststore.Http.Tests;
 
 namespace Diststore.Cli.Tests;
 
-/// <summary><c>incr</c>, <c>touch</c> and <c>txn</c>.</summary>
+/// <summary><c>incr</c> and <c>touch</c>.</summary>
 public sealed class WriteCommandTests : IAsyncLifetime
 {
     private TestServer _server = null!;
