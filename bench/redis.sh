@@ -16,7 +16,7 @@ newest=$((base + 6)) copies=$((base + 7))
 start redis redis-server --bind 127.1.5.1 --port "$free_port" --save ''
 start synced redis-server --bind 127.1.5.2 --port "$free_port" --save '' --appendonly yes --appendfsync always
 start garnet "$work/garnet/garnet-server" --bind 127.1.5.3 --port "$free_port" --memory 1g --index 64m
-start_silos --Diststore:Redis:Port=$newest --Diststore:Redis:CopiesPort=$copies --Diststore:Data:Durability=Fsync
+start_silos --Diststore:Redis:Port=$newest --Diststore:Redis:CopiesPort=$copies
 curl -fsS -o /dev/null -X PUT -d 1 "${nodes[0]}/v1/kv/first" # the first write elects the masters
 until_complete 1 3
 primary=$(host_with primary) other=$(host_with copies)

@@ -57,7 +57,7 @@ public sealed class SettingsFileTests : IDisposable
                 "Http": { "Port": 9181, "AllowedHosts": "store.example,10.0.0.11" },
                 "Silo": { "Port": 9111, "GatewayPort": 9300 },
                 "Cluster": { "Join": "10.0.0.11,10.0.0.12,10.0.0.13", "Id": "shop" },
-                "Data": { "Path": "/var/lib/shop", "Durability": "Fsync", "MaxBytes": "20 GiB", "LocalMaxBytes": "32 MiB", "CacheBytes": "1 GiB" },
+                "Data": { "Path": "/var/lib/shop", "MaxBytes": "20 GiB", "LocalMaxBytes": "32 MiB", "CacheBytes": "1 GiB" },
                 "Multicast": { "Enabled": false, "Group": "239.1.2.3", "Port": 9983, "TimeoutMilliseconds": 50 },
                 "Masters": {
                   "MinInSync": 2,

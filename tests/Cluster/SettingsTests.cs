@@ -21,7 +21,7 @@ public sealed class SettingsTests
             (true, "239.192.74.1", 4983, 100),
             (node.MulticastEnabled, node.MulticastGroup.ToString(), node.MulticastPort, node.WhoHasMilliseconds));
         Assert.Equal((4 << 20, 256L << 20, 1), (node.MaxValueBytes, node.CopiesMaxBytes, node.MinInSync));
-        Assert.Equal((DataDurability.Fsync, 0L, 64L << 20), (node.Durability, node.DataMaxBytes, node.DataCacheBytes));
+        Assert.Equal((0L, 64L << 20), (node.DataMaxBytes, node.DataCacheBytes));
         Assert.Equal(Path.Combine(Environment.CurrentDirectory, "data", node.NodeName), node.DataPath);
     }
 
@@ -29,8 +29,8 @@ public sealed class SettingsTests
     public void Data_has_a_directory_and_a_quota()
     {
         SiloSettings node = Assert.Single(
-            Read(("Data:Path", "/var/x"), ("Data:MaxBytes", "2 GiB"), ("Data:CacheBytes", "8MiB"), ("Data:Durability", "fsync")));
-        Assert.Equal(("/var/x", 2L << 30, 8L << 20, DataDurability.Fsync), (node.DataPath, node.DataMaxBytes, node.DataCacheBytes, node.Durability));
+            Read(("Data:Path", "/var/x"), ("Data:MaxBytes", "2 GiB"), ("Data:CacheBytes", "8MiB")));
+        Assert.Equal(("/var/x", 2L << 30, 8L << 20), (node.DataPath, node.DataMaxBytes, node.DataCacheBytes));
         Assert.Equal(2L << 30, node.ToNodeSettings().DataMaxBytes);
     }
 
@@ -94,10 +94,10 @@ public sealed class SettingsTests
     public void Names_are_case_insensitive()
     {
         SiloSettings node = Assert.Single(Read(
-            ("NODE:name", "a"), ("limits:maxvaluebytes", "1 MiB"), ("data:durability", "fsync"),
+            ("NODE:name", "a"), ("limits:maxvaluebytes", "1 MiB"),
             ("Copies:MaxStaleness", "00:00:00.5"), ("Security:ClusterKey", "0123456789abcdef"),
             ("Security:Tokens:0", "x"), ("Security:Tokens:1", "y")));
-        Assert.Equal(("a", 1 << 20, DataDurability.Fsync), (node.NodeName, node.MaxValueBytes, node.Durability));
+        Assert.Equal(("a", 1 << 20), (node.NodeName, node.MaxValueBytes));
         Assert.Equal(["x", "y"], node.Tokens);
         Assert.Equal(TimeSpan.FromSeconds(0.5), node.ToNodeSettings().MaxStaleness);
         Assert.Equal("0123456789abcdef"u8, Assert.Single(node.ToNodeSettings().ClusterKeys).Span);
@@ -127,8 +127,6 @@ public sealed class SettingsTests
     [InlineData("Cluster:Join", "a,b", "1, 3 or 5 nodes")]
     [InlineData("Cluster:Join", "a,b,A", "1, 3 or 5 nodes")]
     [InlineData("Cluster:Join", "a,b,c d", "1, 3 or 5 nodes")]
-    [InlineData("Data:Durability", "None", "Fsync, not 'None'")]
-    [InlineData("Data:Durability", "1", "Fsync")]
     [InlineData("Data:Path", "", "a directory")]
     [InlineData("Data:MaxBytes", "-1", "0 for no limit")]
     [InlineData("Data:CacheBytes", "1 KiB", "from 1 MiB to 1024 GiB")]

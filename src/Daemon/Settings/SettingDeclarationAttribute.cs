@@ -51,8 +51,6 @@ public abstract class SettingDeclarationAttribute(string name, string text) : At
         }
 
         return type == typeof(bool) ? (bool.TryParse(value, out bool flag) ? flag : null)
-            // Enum.TryParse would also take numbers.
-            : type.IsEnum ? Enum.GetValues(type).Cast<Enum>().FirstOrDefault(word => value.Equals(word.ToString(), StringComparison.OrdinalIgnoreCase))
             : value.Length > 0 && !value.Contains('\0', StringComparison.Ordinal) ? value : null;
     }
 

@@ -10,13 +10,6 @@ using Diststore.Voters;
 
 namespace Diststore.Silo;
 
-/// <summary>Where a node stores its data.</summary>
-internal enum DataDurability
-{
-    /// <summary>On disk. A write is synced before it is acknowledged.</summary>
-    Fsync,
-}
-
 /// <summary>The settings of one node.</summary>
 internal sealed record SiloSettings : CommonSettings
 {
@@ -51,9 +44,6 @@ internal sealed record SiloSettings : CommonSettings
     [Setting("Data:Path", "Holds the data of this node only; created if missing. The disk must honour fsync.",
         Default = "./data/NAME", Takes = "a directory; with --nodes, each node has a subdirectory")]
     public string? DataPath { get; set; }
-
-    [Setting("Data:Durability", "Writes are on disk before they are acknowledged.", Takes = "Fsync")]
-    public DataDurability Durability { get; set; } = DataDurability.Fsync;
 
     [SizeSetting("Data:MaxBytes", "Quota for replicated keys and values. Above it, writes get 507 and deletes still work. "
         + "Redis commands get OOM from 90 % on.", 0, long.MaxValue,
