@@ -10,9 +10,6 @@ internal sealed record GatewayCopies(CopyCache? Cache, string Name, TimeSpan Bou
 {
     public const string MeterName = "Diststore.Gateway";
 
-    /// <summary>No copies.</summary>
-    public static GatewayCopies None { get; } = new(null, "", TimeSpan.Zero);
-
     /// <summary>Creates the copies according to the settings.</summary>
     public static GatewayCopies Of(GatewaySettings settings, TimeProvider time) => new(
         settings.CopiesMaxBytes == 0 ? null : new CopyCache(settings.CopiesMaxBytes, NodeSettings.CopiesTimeToLive, time),

@@ -18,7 +18,7 @@ public sealed class CopyAdmissionTests
     public void An_entry_that_is_current_at_the_known_position_is_kept()
     {
         Assert.True(_admission.TryAdd(Value(3, 7), s_history, new LogPosition(3, 10), timeToLive: null));
-        Assert.True(_copies.TryGet("key", out _));
+        Assert.True(_copies.TryGet("key", out _, out _));
     }
 
     [Fact]
@@ -26,7 +26,7 @@ public sealed class CopyAdmissionTests
     {
         Assert.False(_admission.TryAdd(Value(3, 50), Guid.NewGuid(), new LogPosition(3, 100), timeToLive: null));
         Assert.False(_admission.TryAdd(Value(3, 50), Guid.Empty, new LogPosition(3, 100), timeToLive: null));
-        Assert.False(_copies.TryGet("key", out _));
+        Assert.False(_copies.TryGet("key", out _, out _));
     }
 
     [Fact]

@@ -17,10 +17,10 @@ public sealed class CopyTableTests
         CopyTable table = Table(10);
         Entry entry = Copy("k0", 1);
 
-        Assert.False(table.TryGet("k0", out Entry? none));
+        Assert.False(table.TryGet("k0", out Entry? none, out _));
         Assert.Null(none);
         Assert.True(table.TryAdd(entry));
-        Assert.True(table.TryGet("k0", out Entry? found));
+        Assert.True(table.TryGet("k0", out Entry? found, out _));
         Assert.Same(entry, found);
         Assert.Equal((1, Size), (table.Count, table.Bytes));
         Assert.Equal(["k0"], table.Keys);
@@ -118,11 +118,11 @@ public sealed class CopyTableTests
         table.TryAdd(Copy("k0", 1));
         _time.Advance(TimeToLive - TimeSpan.FromTicks(1));
         table.TryAdd(Copy("k1", 1));
-        Assert.True(table.TryGet("k0", out _));
+        Assert.True(table.TryGet("k0", out _, out _));
 
         _time.Advance(TimeSpan.FromTicks(1));
 
-        Assert.False(table.TryGet("k0", out _));
+        Assert.False(table.TryGet("k0", out _, out _));
         Assert.Equal(["k1"], table.Keys);
         Assert.Equal(2, table.Count);
         table.DropExpired();
@@ -151,7 +151,7 @@ public sealed class CopyTableTests
         var table = new CopyTable(1000, TimeSpan.MaxValue, _time);
         _time.Advance(TimeSpan.FromDays(10_000));
         table.TryAdd(Copy("k0", 1));
-        Assert.True(table.TryGet("k0", out _));
+        Assert.True(table.TryGet("k0", out _, out _));
     }
 
     [Fact]
@@ -161,7 +161,7 @@ public sealed class CopyTableTests
         table.TryAdd(Copy("k0", 1));
         table.TryAdd(Copy("k1", 1));
         table.TryAdd(Copy("k2", 1));
-        table.TryGet("k0", out _);
+        table.TryGet("k0", out _, out _);
 
         table.TryAdd(Copy("k3", 1));
         Assert.Equal(["k0", "k2", "k3"], table.Keys.Order());
@@ -181,7 +181,7 @@ public sealed class CopyTableTests
         table.TryAdd(Copy("k0", 1));
         for (int i = 1; i < 1000; i++)
         {
-            Assert.True(table.TryGet("k0", out _));
+            Assert.True(table.TryGet("k0", out _, out _));
             table.TryAdd(Copy($"k{i % 10}{i}", 1));
         }
 
@@ -222,8 +222,8 @@ public sealed class CopyTableTests
             int found = 0;
             for (int i = 0; i < 1000; i++)
             {
-                found += table.TryGet("k0", out _) ? 1 : 0;
-                found += table.TryGet("none", out _) ? 1 : 0;
+                found += table.TryGet("k0", out _, out _) ? 1 : 0;
+                found += table.TryGet("none", out _, out _) ? 1 : 0;
             }
 
             return found;
@@ -253,7 +253,7 @@ public sealed class CopyTableTests
                             }
                             else if (entry.SizeBytes > MaxBytes)
                             {
-                                Assert.False(table.TryGet(key, out Entry? held) && held.Version <= entry.Version);
+                                Assert.False(table.TryGet(key, out Entry? held, out _) && held.Version <= entry.Version);
                             }
 
                             break;
@@ -270,7 +270,7 @@ public sealed class CopyTableTests
                             time.Advance(TimeSpan.FromSeconds(version));
                             break;
                         default:
-                            table.TryGet(key, out _);
+                            table.TryGet(key, out _, out _);
                             break;
                     }
 
@@ -319,7 +319,7 @@ public sealed class CopyTableTests
             {
                 for (int i = 0; i < seen.Length; i++)
                 {
-                    if (table.TryGet($"k{i}", out Entry? entry))
+                    if (table.TryGet($"k{i}", out Entry? entry, out _))
                     {
                         Assert.Equal($"k{i}", entry.Key);
                         Assert.Equal(entry.Version.Sequence, BitConverter.ToInt64(entry.Value));
@@ -343,11 +343,11 @@ public sealed class CopyTableTests
         Assert.All(keys, key => Assert.True(kept[key].Until > now));
 
         // Reads one key only: otherwise all copies would be spared.
-        Assert.Equal(keys.Contains(probe), table.TryGet(probe, out Entry? entry));
+        Assert.Equal(keys.Contains(probe), table.TryGet(probe, out Entry? entry, out _));
         Assert.True(entry is null || entry == kept[probe].Entry);
     }
 
-    private static long Sequence(CopyTable table, string key) => table.TryGet(key, out Entry? entry) ? entry.Version.Sequence : 0;
+    private static long Sequence(CopyTable table, string key) => table.TryGet(key, out Entry? entry, out _) ? entry.Version.Sequence : 0;
 
     /// <summary>A copy whose value begins with its sequence.</summary>
     private static Entry Copy(string key, long sequence, int valueBytes = 8)

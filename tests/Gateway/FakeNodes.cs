@@ -9,6 +9,8 @@ namespace Diststore.Gateway.Tests;
 /// <summary>The nodes of a gateway, with replies from the test. The clock stands still, so nothing times out.</summary>
 internal sealed class FakeNodes
 {
+    public static readonly GatewayCopies NoCopies = new(Cache: null, "", TimeSpan.Zero);
+
     private readonly ConcurrentDictionary<string, FakeNode> _nodes = new(StringComparer.Ordinal);
 
     public FakeNodes(params string[] names)
@@ -16,7 +18,7 @@ internal sealed class FakeNodes
         Pool = new NodePool(Time, NullLogger<NodePool>.Instance);
         Pool.Connect(name => this[name].Grain);
         Update(1, names);
-        Store = new ClusterDiststore(Pool, GatewayCopies.None, Time, NullLogger<ClusterDiststore>.Instance);
+        Store = new ClusterDiststore(Pool, NoCopies, Time, NullLogger<ClusterDiststore>.Instance);
     }
 
     public TestTime Time { get; } = new();

@@ -1,9 +1,11 @@
 using System.Net;
 using System.Net.Sockets;
+using System.Runtime.Versioning;
 
 namespace Diststore.SystemTests;
 
 /// <summary>A node and a gateway that serve TLS only.</summary>
+[UnsupportedOSPlatform("windows")]
 public sealed class HttpsTests
 {
     [Fact, Trait("Category", "nightly")]

@@ -50,9 +50,6 @@ internal sealed class CopyTable
     /// </summary>
     public bool Contains(string key) => _copies.TryGet(key, out Copy? copy) && _time.GetTimestamp() < copy.ExpiresAt;
 
-    /// <summary>Finds a copy that has not expired. Thread-safe.</summary>
-    public bool TryGet(string key, [MaybeNullWhen(false)] out Entry entry) => TryGet(key, out entry, out _);
-
     /// <summary>
     /// Finds a copy that has not expired, and the entry's remaining time to live: <see langword="null"/> if the entry
     /// does not expire. Thread-safe.
