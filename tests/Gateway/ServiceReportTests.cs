@@ -1,6 +1,7 @@
+using System.Collections.Concurrent;
 using System.Net.Sockets;
-using System.Text;
 using Diststore.Logging;
+using Systemd = Microsoft.Extensions.Hosting.Systemd;
 
 namespace Diststore.Gateway.Tests;
 
@@ -14,9 +15,7 @@ public sealed class ServiceReportTests
     [InlineData(false)]
     public async Task A_process_that_hangs_or_has_failed_sends_no_watchdog_signal(bool hangs)
     {
-        string address = $"@diststore-{Guid.NewGuid():N}";
-        using var socket = new Socket(AddressFamily.Unix, SocketType.Dgram, ProtocolType.Unspecified);
-        socket.Bind(new UnixDomainSocketEndPoint($"\0{address[1..]}"));
+        var notifier = new FakeNotifier();
         using var stop = new CancellationTokenSource();
         var askedAgain = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         int asked = 0;
@@ -38,58 +37,56 @@ public sealed class ServiceReportTests
             return new ServiceState(true, "Ready");
         }
 
-        var manager = new ServiceManager(address, TimeSpan.FromMilliseconds(2));
-        Task report = new ServiceReport(manager, Look, IsAlive, TimeProvider.System).RunAsync(stop.Token);
+        Task report = new ServiceReport(notifier, Look, IsAlive, TimeProvider.System)
+            .RunAsync(TimeSpan.FromMilliseconds(2), stop.Token);
         await Task.WhenAll(looked.Task, askedAgain.Task).WaitAsync(Deadline);
         await stop.CancelAsync();
         await report.WaitAsync(Deadline);
 
-        var received = new List<string>();
-        byte[] buffer = new byte[1024];
-        while (received.Count == 0 || !received[^1].StartsWith("STOPPING=1", StringComparison.Ordinal))
-        {
-            received.Add(Encoding.UTF8.GetString(buffer, 0, await socket.ReceiveAsync(buffer).WaitAsync(Deadline)));
-        }
-
-        Assert.Single(received, "WATCHDOG=1");
-        Assert.Single(received, "READY=1\nSTATUS=Ready");
+        Assert.Single(notifier.Received, "WATCHDOG=1");
+        Assert.Single(notifier.Received, "READY=1\nSTATUS=Ready");
+        Assert.StartsWith("STOPPING=1", notifier.Received.Last(), StringComparison.Ordinal);
         Assert.Equal(2, asked);
     }
 
     [Fact]
     public async Task A_watchdog_signal_that_failed_is_repeated_at_once()
     {
-        string address = $"@diststore-{Guid.NewGuid():N}";
-        using var socket = new Socket(AddressFamily.Unix, SocketType.Dgram, ProtocolType.Unspecified);
+        var notifier = new FakeNotifier();
         using var stop = new CancellationTokenSource();
-        var isThere = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         int asked = 0;
         Task<bool> IsAlive()
         {
-            if (++asked == 2)
-            {
-                socket.Bind(new UnixDomainSocketEndPoint($"\0{address[1..]}")); // the first signal had no receiver
-                isThere.SetResult();
-            }
-
+            asked++;
+            notifier.IsDown = asked == 1;
             return Task.FromResult(true);
         }
 
         // The next regular signal would come after an hour.
-        var manager = new ServiceManager(address, TimeSpan.FromHours(2));
-        Task report = new ServiceReport(manager, static () => new ServiceState(true, "Ready"), IsAlive, TimeProvider.System).RunAsync(stop.Token);
-        await isThere.Task.WaitAsync(Deadline);
-        byte[] buffer = new byte[1024];
-        string received;
-        do
-        {
-            received = Encoding.UTF8.GetString(buffer, 0, await socket.ReceiveAsync(buffer).WaitAsync(Deadline));
-        }
-        while (received != "WATCHDOG=1");
+        Task report = new ServiceReport(notifier, static () => new(true, "Ready"), IsAlive, TimeProvider.System)
+            .RunAsync(TimeSpan.FromHours(2), stop.Token);
+        await Eventually.TrueAsync(() => notifier.Received.Contains("WATCHDOG=1"));
         await stop.CancelAsync();
         await report.WaitAsync(Deadline);
+        Assert.Equal(2, asked);
     }
 
-    [Fact]
-    public void Without_a_service_manager_nothing_fails() => Assert.False(new ServiceManager("/nowhere/notify", null).TryNotify("READY=1"));
+    private sealed class FakeNotifier : Systemd.ISystemdNotifier
+    {
+        public ConcurrentQueue<string> Received { get; } = new();
+
+        public bool IsDown { get; set; }
+
+        public bool IsEnabled => true;
+
+        public void Notify(Systemd.ServiceState state)
+        {
+            if (IsDown)
+            {
+                throw new SocketException((int)SocketError.ConnectionRefused);
+            }
+
+            Received.Enqueue(state.ToString());
+        }
+    }
 }

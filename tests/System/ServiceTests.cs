@@ -48,7 +48,7 @@ public sealed class ServiceTests
             await ofGateway.ReceiveUntilAsync(Alive);
         }
 
-        // Both at once: a socket that is not read is soon full, and the message would be lost.
+        // Both at once: a socket that is not read is soon full, and its sender would wait.
         await Task.WhenAll(StopAsync(gateway, ofGateway), StopAsync(node.Process, ofNode));
 
         static async Task StopAsync(ChildProcess process, ServiceManagerSocket socket)

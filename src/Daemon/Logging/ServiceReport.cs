@@ -1,4 +1,7 @@
 using System.Globalization;
+using System.Net.Sockets;
+using Microsoft.Extensions.Hosting.Systemd;
+using Notification = Microsoft.Extensions.Hosting.Systemd.ServiceState;
 
 namespace Diststore.Logging;
 
@@ -16,8 +19,12 @@ public readonly record struct ServiceState(bool IsReady, string Status)
     };
 }
 
-/// <summary>Reports readiness, status, progress and shutdown to the service manager, if there is one.</summary>
-public sealed class ServiceReport
+/// <summary>
+/// Reports readiness, status, progress and shutdown to the service manager, if there is one. <c>UseSystemd</c> would
+/// report readiness as soon as a host has started, and has no watchdog.
+/// </summary>
+public sealed class ServiceReport(
+    ISystemdNotifier notifier, Func<ServiceState> getState, Func<Task<bool>> isAlive, TimeProvider time)
 {
     private static readonly TimeSpan StartPeriod = TimeSpan.FromMilliseconds(100); // before readiness, and for retries
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
@@ -26,14 +33,6 @@ public sealed class ServiceReport
     private static readonly string ExtendTimeout =
         "EXTEND_TIMEOUT_USEC=" + TimeSpan.FromSeconds(30).TotalMicroseconds.ToString(CultureInfo.InvariantCulture);
 
-    private readonly ServiceManager _manager;
-    private readonly Func<ServiceState> _state;
-    private readonly Func<Task<bool>> _isAlive;
-    private readonly TimeProvider _time;
-
-    internal ServiceReport(ServiceManager manager, Func<ServiceState> state, Func<Task<bool>> isAlive, TimeProvider time) =>
-        (_manager, _state, _isAlive, _time) = (manager, state, isAlive, time);
-
     /// <summary>Reports until the shutdown begins. Call this once the process accepts requests.</summary>
     /// <param name="state">Returns the current state. Thread-safe.</param>
     /// <param name="isAlive">
@@ -41,15 +40,35 @@ public sealed class ServiceReport
     /// </param>
     /// <param name="time">The clock.</param>
     /// <param name="stop">Cancelled when the shutdown begins.</param>
-    public static Task RunAsync(Func<ServiceState> state, Func<Task<bool>> isAlive, TimeProvider time, CancellationToken stop) =>
-        ServiceManager.FromEnvironment() is { } manager ? new ServiceReport(manager, state, isAlive, time).RunAsync(stop) : Task.CompletedTask;
-
-    internal async Task RunAsync(CancellationToken stop)
+    public static Task RunAsync(
+        Func<ServiceState> state, Func<Task<bool>> isAlive, TimeProvider time, CancellationToken stop)
     {
-        Task watchdog = _manager.WatchdogTime is { } time ? NotifyWatchdogAsync(time / 2, stop) : Task.CompletedTask;
+        var notifier = new SystemdNotifier();
+        if (!notifier.IsEnabled)
+        {
+            return Task.CompletedTask;
+        }
+
+        return new ServiceReport(notifier, state, isAlive, time).RunAsync(ReadWatchdogTimeout(), stop);
+    }
+
+    internal async Task RunAsync(TimeSpan watchdogTimeout, CancellationToken stop)
+    {
+        Task watchdog = watchdogTimeout > TimeSpan.Zero
+            ? NotifyWatchdogAsync(watchdogTimeout / 2, stop)
+            : Task.CompletedTask;
         await ReportStateAsync(stop);
-        _manager.TryNotify("STOPPING=1\nSTATUS=Stopping");
+        TryNotify("STOPPING=1\nSTATUS=Stopping");
         await watchdog;
+    }
+
+    // Returns zero without a watchdog.
+    private static TimeSpan ReadWatchdogTimeout()
+    {
+        string? text = Environment.GetEnvironmentVariable("WATCHDOG_USEC");
+        return long.TryParse(text, CultureInfo.InvariantCulture, out long microseconds)
+            ? TimeSpan.FromMicroseconds(microseconds)
+            : TimeSpan.Zero;
     }
 
     private async Task ReportStateAsync(CancellationToken stop)
@@ -59,24 +78,24 @@ public sealed class ServiceReport
         long reportedAt = 0;
         while (!stop.IsCancellationRequested)
         {
-            ServiceState state = _state();
+            ServiceState state = getState();
             string status = $"STATUS={state.Status.ReplaceLineEndings(" ")}";
             if (!isReadyReported && state.IsReady)
             {
-                isReadyReported = _manager.TryNotify($"READY=1\n{status}");
+                isReadyReported = TryNotify($"READY=1\n{status}");
                 reported = status;
             }
-            else if (!isReadyReported && (status != reported || _time.GetElapsedTime(reportedAt) >= Period))
+            else if (!isReadyReported && (status != reported || time.GetElapsedTime(reportedAt) >= Period))
             {
-                reported = _manager.TryNotify($"{ExtendTimeout}\n{status}") ? status : null;
-                reportedAt = _time.GetTimestamp();
+                reported = TryNotify($"{ExtendTimeout}\n{status}") ? status : null;
+                reportedAt = time.GetTimestamp();
             }
-            else if (isReadyReported && status != reported && _manager.TryNotify(status))
+            else if (isReadyReported && status != reported && TryNotify(status))
             {
                 reported = status;
             }
 
-            await Task.Delay(isReadyReported ? Period : StartPeriod, _time, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(isReadyReported ? Period : StartPeriod, time, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
@@ -85,16 +104,30 @@ public sealed class ServiceReport
     {
         try
         {
-            while (await _isAlive().WaitAsync(stop))
+            while (await isAlive().WaitAsync(stop))
             {
                 // Retry a failed notification soon. After another full period, the watchdog would already have expired.
-                bool isSent = _manager.TryNotify("WATCHDOG=1");
-                await Task.Delay(isSent || period < StartPeriod ? period : StartPeriod, _time, stop);
+                bool isSent = TryNotify("WATCHDOG=1");
+                await Task.Delay(isSent || period < StartPeriod ? period : StartPeriod, time, stop);
             }
         }
         catch (OperationCanceledException) when (stop.IsCancellationRequested)
         {
             // The manager has a separate timeout for the shutdown.
+        }
+    }
+
+    private bool TryNotify(string lines)
+    {
+        try
+        {
+            notifier.Notify(new Notification(lines));
+            return true;
+        }
+        catch (SocketException)
+        {
+            // The manager restarts. The caller tries again.
+            return false;
         }
     }
 }
