@@ -40,10 +40,6 @@ internal sealed record GatewaySettings : CommonSettings
     /// <summary>How the gateway identifies itself to the silos; <see langword="null"/> without a key.</summary>
     public PeerIdentity? Identity => ClusterKey is null ? null : Connections.ClusterKey.TryParseGateway(ClusterKey, NodeName);
 
-    // ClusterConnection logs failed connections. Orleans would add a stack trace to each.
-    private static Dictionary<string, LogLevel> LogLevels =>
-        new() { ["Default"] = LogLevel.Information, ["Microsoft"] = LogLevel.Warning, ["Orleans"] = LogLevel.None };
-
     public static string Version() => $"diststore-gateway {ProductVersion.Text}";
 
     public static string Help() =>
@@ -54,7 +50,7 @@ internal sealed record GatewaySettings : CommonSettings
     public static (GatewaySettings Settings, IConfiguration Configuration, string? Warning) Read(string[] arguments)
     {
         CommandLine line = CommandLine.Parse(arguments, [$"{CommandLine.ConfigArgument} FILE"], Table.Names);
-        IConfiguration configuration = SettingsSources.Read(line, LogLevels);
+        IConfiguration configuration = SettingsSources.Read(line);
         GatewaySettings settings = Read(configuration);
         if (settings.ClusterKey is { } key && !Connections.ClusterKey.IsGatewayKey(key))
         {

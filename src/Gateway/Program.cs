@@ -20,30 +20,31 @@ if (CommandLine.AsksForVersion(args))
 }
 
 SocketCompletions.RunInline();
-using var output = LineOutput.ToStandardOutput();
 using Meter version = ProductVersion.CreateMeter();
 GatewaySettings settings;
 IConfiguration configuration;
 string? warning;
+ConsoleLog opened;
 try
 {
     if (Printout.Of(args, GatewaySettings.Table.All, static rest => GatewaySettings.Read(rest).Settings) is { } text)
     {
-        output.WriteLine(text);
+        Console.WriteLine(text);
         return 0;
     }
 
     (settings, configuration, warning) = GatewaySettings.Read(args);
-    output.UseFormatOf(configuration);
+    opened = new ConsoleLog(configuration);
 }
 catch (ConfigurationException exception)
 {
-    return Refuse(exception.Message);
+    return await RefuseAsync(exception.Message);
 }
 
+using ConsoleLog log = opened;
 WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ApplicationName = "Diststore.Gateway" });
 builder.Configuration.AddConfiguration(configuration);
-builder.Logging.AddConfiguration(configuration.GetSection("Logging")).AddProvider(new LineLoggerProvider(output, TimeProvider.System));
+log.AddTo(builder.Logging);
 builder.WebHost.UseKestrelCore();
 builder.Services.AddDiststoreHttp(settings.ApplyTo);
 builder.Services.AddSingleton(settings).AddSingleton(TimeProvider.System);
@@ -80,17 +81,15 @@ try
 }
 catch (Exception exception) when (exception is IOException or SocketException)
 {
-    return Refuse(
+    return await RefuseAsync(
         $"cannot listen on {settings.Url} (Diststore:Node:Address, Diststore:Http:Port, Diststore:Https:Port, Diststore:Redis:Port): {exception.Message}");
 }
 
 // Kestrel calls every port a URL.
 string urls = string.Join(' ', app.Urls.SkipLast(settings.RedisPorts.Count()));
-output.WriteLine($"Diststore gateway {ProductVersion.Text} on {urls}{settings.RedisPortsText}, cluster '{settings.ClusterId}'. Ctrl-C stops it.");
-if (warning is not null)
-{
-    output.WriteLine($"Warning: {warning}");
-}
+string banner = $"Diststore gateway {ProductVersion.Text} on {urls}{settings.RedisPortsText}, "
+    + $"cluster '{settings.ClusterId}'. Ctrl-C stops it.";
+log.PrintBanner(warning is null ? banner : $"{banner}\nWarning: {warning}");
 
 // The gateway is alive if the thread pool runs tasks.
 Task report = ServiceReport.RunAsync(
@@ -103,9 +102,9 @@ await report;
 return 0;
 
 // Prints why the process ends and returns its exit code.
-static int Refuse(string problem)
+static async Task<int> RefuseAsync(string problem)
 {
-    LineOutput.WriteFinalError($"Diststore gateway: {problem.TrimEnd('.').ReplaceLineEndings(" ")}.");
+    await ConsoleLog.PrintErrorAsync($"Diststore gateway: {problem.TrimEnd('.').ReplaceLineEndings(" ")}.");
     return 1;
 }
 

@@ -19,23 +19,21 @@ if (CommandLine.AsksForVersion(args))
 FileRights.RestrictNewFilesToOwner();
 SocketCompletions.RunInline();
 using var signals = new StopSignals();
-using var output = LineOutput.ToStandardOutput();
 using Meter version = ProductVersion.CreateMeter();
 try
 {
     if (Printout.Of(args, SettingsReader.Table.All, static rest => SettingsReader.Read(rest).Nodes[0]) is { } text)
     {
-        output.WriteLine(text);
+        Console.WriteLine(text);
         return 0;
     }
 
     StartupOptions options = SettingsReader.Read(args);
-    output.UseFormatOf(options.Configuration);
     if (options.Offline is { } backup)
     {
         // Let a signal end the process at once. A partly restored directory does not count as a store.
         signals.Dispose();
-        output.WriteLine(await OfflineOperations.RunAsync(backup, options.Nodes[0]));
+        Console.WriteLine(await OfflineOperations.RunAsync(backup, options.Nodes[0]));
         return 0;
     }
 
@@ -44,19 +42,22 @@ try
         PortCheck.Run(node);
     }
 
-    using var logs = new NodeLogs(options, output);
+    // Several nodes in one process are for trying Diststore. Their log would hide the lines to try.
+    LogLevel level = options.Nodes.Count > 1 ? LogLevel.Warning : LogLevel.Information;
+    using var log = new ConsoleLog(options.Configuration, level);
+    using var logs = new NodeLogs(options, log);
     await using Clustering clustering = await Clustering.OpenAsync(options.Nodes[0], logs[0].Loggers);
-    await using var nodes = new NodeGroup(options, logs, clustering, output);
+    await using var nodes = new NodeGroup(options, logs, clustering, log);
     Task report = ServiceReport.RunAsync(() => nodes.State, nodes.IsAliveAsync, TimeProvider.System, signals.Stop);
     await nodes.StartAsync(signals.Stop);
-    output.WriteLine(StartupBanner.Text(options));
+    log.PrintBanner(StartupBanner.Text(options));
     await nodes.RunAsync(signals.Stop);
     await report;
     return 0;
 }
 catch (Exception exception) when (exception is ConfigurationException or JoinRefusedException)
 {
-    LineOutput.WriteFinalError(exception.Message);
+    await ConsoleLog.PrintErrorAsync(exception.Message);
     return 1;
 }
 catch (OperationCanceledException) when (signals.Stop.IsCancellationRequested)

@@ -28,9 +28,9 @@ public sealed partial class MetricsTests : IDisposable
             $"--Diststore:Node:Address={Base.Host}", $"--Diststore:Data:Path={_data.Path}",
         ]);
         await using Clustering clustering = await Clustering.OpenAsync(options.Nodes[0], NullLoggerFactory.Instance);
-        using var output = LineOutput.ToStandardOutput();
-        using var logs = new NodeLogs(options, output);
-        await using var nodes = new NodeGroup(options, logs, clustering, output);
+        using var console = new ConsoleLog(options.Configuration);
+        using var logs = new NodeLogs(options, console);
+        await using var nodes = new NodeGroup(options, logs, clustering, console);
         await nodes.StartAsync(CancellationToken.None);
         using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false }) { BaseAddress = Base };
         using var value = new StringContent("value");
@@ -86,8 +86,10 @@ public sealed partial class MetricsTests : IDisposable
         };
         listener.Start();
         var settings = new SiloSettings { NodeName = Node, HttpPort = 0 };
-        using var output = LineOutput.ToStandardOutput();
-        await using WebApplication outage = NodeHostFactory.BuildOutage(settings, new ConfigurationBuilder().Build(), output, static () => "It waits.");
+        IConfiguration configuration = new ConfigurationBuilder().Build();
+        using var console = new ConsoleLog(configuration);
+        await using WebApplication outage =
+            NodeHostFactory.BuildOutage(settings, configuration, console, static () => "It waits.");
         await outage.StartAsync();
         Assert.Empty(found);
     }

@@ -22,9 +22,9 @@ public sealed class NodeStartTests
                 .Zip(ports, static (name, port) => string.Create(CultureInfo.InvariantCulture, $"--Diststore:{name}={port}")),
         ]);
         var clustering = new LeavingVoters(voters);
-        using var output = LineOutput.ToStandardOutput();
-        using var logs = new NodeLogs(options, output);
-        await using var nodes = new NodeGroup(options, logs, clustering, output);
+        using var console = new ConsoleLog(options.Configuration);
+        using var logs = new NodeLogs(options, console);
+        await using var nodes = new NodeGroup(options, logs, clustering, console);
         await nodes.StartAsync(CancellationToken.None);
         Assert.False(nodes.State.IsReady);
 

@@ -10,8 +10,9 @@ public sealed class OutputTests
     private const int Concurrency = 8;
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
-    // A pipe whose reader never reads.
-    private const string Stuck = "mkfifo stuck && exec 3<>stuck && exec \"$@\" >stuck 2>&1";
+    // A pipe that is full from the start, and whose reader never reads.
+    private const string Stuck = "mkfifo stuck && exec 3<>stuck; "
+        + "dd if=/dev/zero of=stuck oflag=nonblock 2>/dev/null; exec \"$@\" >stuck 2>&1";
     private const string Full = "exec \"$@\" >/dev/full 2>&1";
 
     [SkippableTheory]
@@ -54,11 +55,23 @@ public sealed class OutputTests
             Assert.Equal(isNode ? 200 : 503, (await once.GetAsync("key")).Status);
         });
         Assert.Equal(200, (await http.FetchAsync("/health/live")).Status);
-        string dropped = (await http.FetchAsync("/metrics")).Text.Split('\n').Single(
-            static line => line.StartsWith("diststore_log_dropped_total", StringComparison.Ordinal));
-        Assert.True(long.Parse(dropped.Split(' ')[1], null) > 0, dropped);
 
         process.Terminate();
         Assert.Equal(0, await process.WaitForExitAsync(Deadline));
+    }
+
+    [SkippableTheory]
+    [InlineData(true, Stuck)]
+    [InlineData(true, Full)]
+    [InlineData(false, Stuck)]
+    [InlineData(false, Full)]
+    public async Task A_process_that_cannot_print_its_error_ends_nevertheless(bool isNode, string shell)
+    {
+        Skip.IfNot(File.Exists("/dev/full"), "there is no /dev/full");
+        using var directory = new TempDirectory();
+        IReadOnlyList<string> program = isNode ? Programs.Silo : Programs.Gateway;
+        using ChildProcess process = ChildProcess.Start(
+            directory.Path, "quiet", ["/bin/sh", "-c", shell, "sh", .. program, "--Diststore:Http:Port=none"]);
+        Assert.Equal(1, await process.WaitForExitAsync(Deadline));
     }
 }

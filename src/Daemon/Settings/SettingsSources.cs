@@ -1,24 +1,17 @@
 using Microsoft.Extensions.Configuration;
-using Microsoft.Extensions.Logging;
 
 namespace Diststore.Settings;
 
 /// <summary>Reads all sources of settings. Later ones override earlier ones.</summary>
 public static class SettingsSources
 {
-    /// <summary>Returns the configuration. Every source overrides the program's <paramref name="logLevels"/>, by category.</summary>
+    /// <summary>Returns the configuration.</summary>
     /// <exception cref="ConfigurationException">A file cannot be read, or a section is misspelt.</exception>
-    public static IConfiguration Read(CommandLine line, IEnumerable<KeyValuePair<string, LogLevel>> logLevels)
+    public static IConfiguration Read(CommandLine line)
     {
         ArgumentNullException.ThrowIfNull(line);
         RefuseMisspeltEnvironment();
         return new ConfigurationBuilder()
-            .AddInMemoryCollection(logLevels
-                .Append(new("Diststore.Audit", LogLevel.Information))
-
-                // The programs report why a host did not start or stop. This category would add a stack trace.
-                .Append(new("Microsoft.Extensions.Hosting.Internal.Host", LogLevel.None))
-                .Select(static level => KeyValuePair.Create($"Logging:LogLevel:{level.Key}", (string?)level.Value.ToString())))
             .AddInMemoryCollection(ConfigFile.ReadIn(AppContext.BaseDirectory))
             .AddInMemoryCollection(ConfigFile.ReadIn(Environment.CurrentDirectory))
             .AddInMemoryCollection(line.Given.GetValueOrDefault(CommandLine.ConfigArgument) is { } file ? ConfigFile.Read(file) : [])

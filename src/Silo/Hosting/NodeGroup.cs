@@ -13,9 +13,9 @@ internal sealed class NodeGroup : IAsyncDisposable
     private volatile bool _hasGivenUp;
 
     /// <summary>
-    /// Opens the stores of the nodes. The caller disposes <paramref name="logs"/> and <paramref name="output"/> after the group.
+    /// Opens the stores of the nodes. The caller disposes <paramref name="logs"/> and <paramref name="console"/> after the group.
     /// </summary>
-    public NodeGroup(StartupOptions options, NodeLogs logs, Clustering clustering, LineOutput output)
+    public NodeGroup(StartupOptions options, NodeLogs logs, Clustering clustering, ConsoleLog console)
     {
         TimeProvider time = TimeProvider.System;
         var nodes = new List<NodeSupervisor>();
@@ -25,7 +25,7 @@ internal sealed class NodeGroup : IAsyncDisposable
             {
                 (ILoggerFactory loggers, EventLog events) = logs[number];
                 nodes.Add(new NodeSupervisor(
-                    settings, OpenStore(settings, time, loggers), events, clustering, options.Configuration, output,
+                    settings, OpenStore(settings, time, loggers), events, clustering, options.Configuration, console,
                     loggers.CreateLogger<NodeSupervisor>(), time));
             }
         }

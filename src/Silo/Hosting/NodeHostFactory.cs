@@ -20,11 +20,11 @@ internal static class NodeHostFactory
 
     /// <summary>Builds the host of the node. Just before it listens for HTTP, it stops <paramref name="outage"/>.</summary>
     public static async Task<WebApplication> BuildAsync(
-        SiloSettings settings, IStore store, EventLog events, Clustering clustering, IConfiguration configuration, LineOutput output,
+        SiloSettings settings, IStore store, EventLog events, Clustering clustering, IConfiguration configuration, ConsoleLog console,
         SiloFault fault, OutageServer outage)
     {
         // Hosted services start in this order and stop in reverse. Kestrel starts last and stops first.
-        WebApplicationBuilder builder = CreateBuilder(configuration, output);
+        WebApplicationBuilder builder = CreateBuilder(configuration, console);
         builder.Services.AddSingleton(events);
         builder.UseOrleans(silo => AddSilo(silo, settings, store, clustering, fault));
         AddNode(builder.Services, settings);
@@ -52,9 +52,9 @@ internal static class NodeHostFactory
     }
 
     /// <summary>Builds a host that only answers HTTP requests, while the node itself is down.</summary>
-    public static WebApplication BuildOutage(SiloSettings settings, IConfiguration configuration, LineOutput output, Func<string> reason)
+    public static WebApplication BuildOutage(SiloSettings settings, IConfiguration configuration, ConsoleLog console, Func<string> reason)
     {
-        WebApplicationBuilder builder = CreateBuilder(configuration, output);
+        WebApplicationBuilder builder = CreateBuilder(configuration, console);
         AddHttp(builder, settings);
         builder.Services.AddSingleton<IMeterFactory, UnreadMeters>();
         WebApplication app = builder.Build();
@@ -62,11 +62,11 @@ internal static class NodeHostFactory
         return app;
     }
 
-    private static WebApplicationBuilder CreateBuilder(IConfiguration configuration, LineOutput output)
+    private static WebApplicationBuilder CreateBuilder(IConfiguration configuration, ConsoleLog console)
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ApplicationName = "Diststore.Silo" });
         builder.Configuration.AddConfiguration(configuration);
-        builder.Logging.AddConfiguration(configuration.GetSection("Logging")).AddProvider(new LineLoggerProvider(output, TimeProvider.System));
+        console.AddTo(builder.Logging);
         AddLifetime(builder.Services);
         return builder;
     }

@@ -7,21 +7,19 @@ namespace Diststore.Silo;
 internal sealed record NodeLog(ILoggerFactory Loggers, EventLog Events);
 
 /// <summary>The logs of all nodes of the process. The first one is also that of the process.</summary>
-internal sealed class NodeLogs(StartupOptions options, LineOutput output) : IDisposable
+internal sealed class NodeLogs(StartupOptions options, ConsoleLog console) : IDisposable
 {
-    private readonly NodeLog[] _logs = [.. options.Nodes.Select(node => Create(options, node.NodeName, output))];
+    private readonly NodeLog[] _logs = [.. options.Nodes.Select(node => Create(node.NodeName, console))];
 
     public NodeLog this[int node] => _logs[node];
 
     public void Dispose() => Array.ForEach(_logs, static log => log.Loggers.Dispose());
 
-    private static NodeLog Create(StartupOptions options, string node, LineOutput output)
+    private static NodeLog Create(string node, ConsoleLog console)
     {
         var events = new EventLog(node, TimeProvider.System);
         return new NodeLog(
-            LoggerFactory.Create(logging => logging
-                .AddConfiguration(options.Configuration.GetSection("Logging"))
-                .AddProvider(new LineLoggerProvider(output, TimeProvider.System))
+            LoggerFactory.Create(logging => console.AddTo(logging)
                 .AddExporter(node)
                 .AddEvents(events)),
             events);

@@ -21,7 +21,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     private readonly SiloSettings _settings;
     private readonly Clustering _clustering;
     private readonly IConfiguration _configuration;
-    private readonly LineOutput _output;
+    private readonly ConsoleLog _console;
     private readonly ILogger<NodeSupervisor> _logger;
     private readonly TimeProvider _time;
     private readonly NodeStore _store; // owned; survives restarts of the host
@@ -35,13 +35,13 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     private volatile Node? _node; // null unless the host runs
 
     public NodeSupervisor(
-        SiloSettings settings, NodeStore store, EventLog events, Clustering clustering, IConfiguration configuration, LineOutput output,
+        SiloSettings settings, NodeStore store, EventLog events, Clustering clustering, IConfiguration configuration, ConsoleLog console,
         ILogger<NodeSupervisor> logger, TimeProvider time)
     {
         (_settings, _store, _events, _clustering, _configuration) = (settings, store, events, clustering, configuration);
-        (_output, _logger, _time) = (output, logger, time);
+        (_console, _logger, _time) = (console, logger, time);
         _notRunningReason = $"{settings.NodeName} is starting";
-        _outage = new OutageServer(settings, configuration, output, logger, () => _notRunningReason);
+        _outage = new OutageServer(settings, configuration, console, logger, () => _notRunningReason);
     }
 
     /// <summary>The reason why the node is not ready, or <see langword="null"/>. Thread-safe.</summary>
@@ -178,7 +178,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     private async Task StartHostAsync(CancellationToken stop)
     {
         await JoinAsync(stop);
-        _app = await NodeHostFactory.BuildAsync(_settings, _store.Current!, _events, _clustering, _configuration, _output, _fault, _outage);
+        _app = await NodeHostFactory.BuildAsync(_settings, _store.Current!, _events, _clustering, _configuration, _console, _fault, _outage);
 
         // A host also stops by itself if one of its services fails.
         _app.Lifetime.ApplicationStopping.Register(static fault => ((SiloFault)fault!).OnFatalException(null, "its host has stopped", null), _fault);

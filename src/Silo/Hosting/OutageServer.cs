@@ -8,7 +8,7 @@ namespace Diststore.Silo;
 /// ready, and the reason.
 /// </summary>
 internal sealed partial class OutageServer(
-    SiloSettings settings, IConfiguration configuration, LineOutput output, ILogger logger, Func<string> reason)
+    SiloSettings settings, IConfiguration configuration, ConsoleLog console, ILogger logger, Func<string> reason)
 {
     private WebApplication? _app;
 
@@ -20,7 +20,7 @@ internal sealed partial class OutageServer(
             return;
         }
 
-        WebApplication app = NodeHostFactory.BuildOutage(settings, configuration, output, reason);
+        WebApplication app = NodeHostFactory.BuildOutage(settings, configuration, console, reason);
         try
         {
             await app.StartAsync();

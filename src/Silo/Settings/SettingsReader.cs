@@ -76,27 +76,13 @@ internal static class SettingsReader
             return new StartupOptions([new SiloSettings()], new ConfigurationBuilder().Build(), offline, line.Warning);
         }
 
-        IConfiguration configuration = SettingsSources.Read(line, LogLevels(isTrial: line.Given.ContainsKey(NodesArgument)));
+        IConfiguration configuration = SettingsSources.Read(line);
         IReadOnlyList<SiloSettings> nodes = Read(configuration, line.Given.GetValueOrDefault(NodesArgument));
         return ChangesData(offline) && nodes.Count > 1
             ? throw new ConfigurationException(
                 "--restore, --source and --empty work on the data directory of one node. Remove --nodes.")
             : new StartupOptions(nodes, configuration, offline, line.WarningWith(nodes[0]));
     }
-
-    // Several nodes in one process are for trying Diststore. Their log would hide the lines to try.
-    private static Dictionary<string, LogLevel> LogLevels(bool isTrial) => new()
-    {
-        ["Default"] = LogLevel.Warning,
-        ["Diststore"] = isTrial ? LogLevel.Warning : LogLevel.Information,
-
-        // Diststore reports the faults of the cluster and of its storage itself. Orleans adds a stack trace for each call.
-        ["Orleans"] = LogLevel.Critical,
-
-        // Only this category reports that the machine or the process was paused for long.
-        ["Orleans.Runtime.MembershipService.LocalSiloHealthMonitor"] = LogLevel.Error,
-        ["Polly"] = LogLevel.None,
-    };
 
     private static OfflineRequest? ReadRequest(IReadOnlyDictionary<string, string?> given)
     {
