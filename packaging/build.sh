@@ -70,7 +70,7 @@ chmod 755 "$lib/createdump"
 install -m 755 "$root/docker/healthy.sh" "$lib/healthy"
 install -m 755 "$here/keep-place" "$lib/keep-place"
 
-# The programs print their own settings and help. For another architecture, the script runs a build for this machine.
+# The programs print their own help. For another architecture, the script runs a build for this machine.
 declare -A assemblies=([diststore]=Cli/diststore [diststored]=Silo/Diststore.Silo [diststore-gateway]=Gateway/Diststore.Gateway)
 ask() {
   local assembly=${assemblies[$1]}
@@ -85,8 +85,7 @@ if [[ $arch != "$machine" && -z ${PACKAGE_NO_BUILD:-} ]]; then
 fi
 
 say "settings, manual pages, notices"
-put etc/diststore/diststore.json <"$here/diststore.json"
-ask diststore-gateway --example-config | put etc/diststore/gateway.json
+for name in diststore gateway; do put "etc/diststore/$name.json" <"$here/$name.json"; done
 ask diststore completion bash | put usr/share/bash-completion/completions/diststore
 # shellcheck source=packaging/manual.sh
 . "$root/packaging/manual.sh"
@@ -99,6 +98,8 @@ page diststore-gateway 8 "the HTTP API of a Diststore cluster, from outside of i
 
 doc=usr/share/doc/diststore
 "$root/packaging/notices.sh" "$published" | zipped "$doc/THIRD-PARTY-NOTICES.gz"
+zipped "$doc/settings.md.gz" <"$root/docs/settings.md"
+put "$doc/examples/diststore.json" <"$root/docs/settings.example.json"
 zipped "$doc/CHANGELOG.md.gz" <"$root/CHANGELOG.md"
 filled copyright "COPYRIGHT=$(grep '^Copyright' "$root/LICENSE" | sed 's/ (c)//; s/^Copyright/Copyright:/')" \
   "LICENSE=$(sed -e '1,/^Copyright/d' -e 's/^$/./' -e 's/^/ /' "$root/LICENSE" | sed '1d')" | put "$doc/copyright"

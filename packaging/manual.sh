@@ -34,6 +34,12 @@ The settings of this machine's gateway.
 .TP
 .I /etc/diststore/secrets
 A folder for files with secrets.
+.TP
+.I /usr/share/doc/diststore/settings.md.gz
+All settings, with their defaults.
+.TP
+.I /usr/share/doc/diststore/examples/diststore.json
+A file with all settings of a node.
 .SH "SEE ALSO"
 .BR diststore (1),
 .BR diststored (8),

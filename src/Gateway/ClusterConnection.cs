@@ -73,7 +73,7 @@ internal sealed partial class ClusterConnection(
         builder.Services.AddSingleton(loggers);
         builder.UseOrleansClient(client =>
         {
-            client.Configure<ClusterOptions>(cluster => cluster.ServiceId = cluster.ClusterId = settings.ClusterId);
+            client.Configure<ClusterOptions>(cluster => cluster.ServiceId = cluster.ClusterId = settings.Cluster.Id);
             client.Configure<GatewayOptions>(gateway => gateway.GatewayListRefreshPeriod = GatewayListPeriod);
             client.Configure<ClientMessagingOptions>(messaging =>
             {

@@ -524,7 +524,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         ClusterStatus status = await AnyAsync(grain => grain.GetStatusAsync(), static _ => true) ?? new ClusterStatus(null, [], "", Availability);
         IEnumerable<string> own = _settings is null ? []
             : _settings.CurrentWarnings.Append(OpenGatewayCheck.FindProblem(_settings, status)).OfType<string>();
-        return status with { Warnings = [.. status.Warnings ?? [], .. own.Select(warning => $"gateway {_settings!.NodeName}: {warning}")] };
+        return status with { Warnings = [.. status.Warnings ?? [], .. own.Select(warning => $"gateway {_settings!.Node.Name}: {warning}")] };
     }
 
     /// <inheritdoc/>

@@ -12,9 +12,11 @@ internal sealed record GatewayCopies(CopyCache? Cache, string Name, TimeSpan Bou
 
     /// <summary>Creates the copies according to the settings.</summary>
     public static GatewayCopies Of(GatewaySettings settings, TimeProvider time) => new(
-        settings.CopiesMaxBytes == 0 ? null : new CopyCache(settings.CopiesMaxBytes, NodeSettings.CopiesTimeToLive, time),
-        settings.NodeName,
-        settings.MaxStaleness);
+        settings.Copies.MaxBytes.Bytes == 0
+            ? null
+            : new CopyCache(settings.Copies.MaxBytes.Bytes, NodeSettings.CopiesTimeToLive, time),
+        settings.Node.Name,
+        settings.Copies.MaxStaleness.Value);
 
     /// <summary>Publishes the metrics of the copies.</summary>
     public void Observe(IMeterFactory meters)

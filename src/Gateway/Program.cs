@@ -1,3 +1,5 @@
+using System.CommandLine;
+using System.CommandLine.Invocation;
 using System.Diagnostics.Metrics;
 using System.Net.Sockets;
 using System.Runtime.InteropServices;
@@ -7,16 +9,11 @@ using Diststore.Logging;
 using Diststore.Settings;
 
 // The stand-alone gateway: the HTTP API over an Orleans client.
-if (CommandLine.AsksForHelp(args))
+var command = new GatewayCommand();
+ParseResult arguments = command.ParseArguments(args);
+if (arguments.Action is not (null or ParseErrorAction))
 {
-    Console.WriteLine(GatewaySettings.Help());
-    return 0;
-}
-
-if (CommandLine.AsksForVersion(args))
-{
-    Console.WriteLine(GatewaySettings.Version());
-    return 0;
+    return arguments.Invoke(); // --help or --version
 }
 
 SocketCompletions.RunInline();
@@ -27,13 +24,13 @@ string? warning;
 ConsoleLog opened;
 try
 {
-    if (Printout.Of(args, GatewaySettings.Table.All, static rest => GatewaySettings.Read(rest).Settings) is { } text)
+    (settings, configuration, warning) = command.Read(arguments);
+    if (arguments.GetValue(command.Where))
     {
-        Console.WriteLine(text);
+        Console.WriteLine(settings.NameAndUrl);
         return 0;
     }
 
-    (settings, configuration, warning) = GatewaySettings.Read(args);
     opened = new ConsoleLog(configuration);
 }
 catch (ConfigurationException exception)
@@ -70,7 +67,7 @@ using var hangUp = PosixSignalRegistration.Create(PosixSignal.SIGHUP, signal =>
 var meters = app.Services.GetRequiredService<IMeterFactory>();
 app.Services.GetRequiredService<GatewayCopies>().Observe(meters);
 var store = app.Services.GetRequiredService<ClusterDiststore>();
-meters.CreateFor(settings.NodeName, GatewayCopies.MeterName).ObserveAvailability(NodeMeters.TagOf(settings.NodeName), () => store.Availability);
+meters.CreateFor(settings.Node.Name, GatewayCopies.MeterName).ObserveAvailability(NodeMeters.TagOf(settings.Node.Name), () => store.Availability);
 app.Use(static (context, next) => HttpMethods.IsPost(context.Request.Method) && context.Request.Path.StartsWithSegments("/v1/cluster", StringComparison.Ordinal)
     ? ForwardTokenAsync(context, next)
     : next(context));
@@ -88,7 +85,7 @@ catch (Exception exception) when (exception is IOException or SocketException)
 // Kestrel calls every port a URL.
 string urls = string.Join(' ', app.Urls.SkipLast(settings.RedisPorts.Count()));
 string banner = $"Diststore gateway {ProductVersion.Text} on {urls}{settings.RedisPortsText}, "
-    + $"cluster '{settings.ClusterId}'. Ctrl-C stops it.";
+    + $"cluster '{settings.Cluster.Id}'. Ctrl-C stops it.";
 log.PrintBanner(warning is null ? banner : $"{banner}\nWarning: {warning}");
 
 // The gateway is alive if the thread pool runs tasks.

@@ -8,26 +8,8 @@ public sealed class DiststoreHttpOptions
     /// <summary>Allows any host in <see cref="AllowedHosts"/>.</summary>
     public const string AnyHost = "*";
 
-    /// <summary>Describes the format of <see cref="TryParseHosts"/> in help texts.</summary>
-    public const string HostsFormat = "hosts without a port, separated by commas, or * for any";
-
-    /// <summary>The upper bound of <see cref="MaxConnections"/>.</summary>
-    public const int MaxConnectionsUpperBound = 1_000_000;
-
     /// <summary>The upper bound of <see cref="MaxChangeStreams"/>.</summary>
     public const int MaxStreamsUpperBound = 100_000;
-
-    /// <summary>The upper bound of <see cref="MaxValueBytes"/>, because one message carries an entire value.</summary>
-    public const int MaxValueBytesUpperBound = 64 << 20;
-
-    /// <summary>The lower bound of <see cref="MaxBytesInFlight"/>.</summary>
-    public const long BytesInFlightLowerBound = 1 << 20;
-
-    /// <summary>The upper bound of <see cref="MaxBytesInFlight"/>.</summary>
-    public const long BytesInFlightUpperBound = 1L << 40;
-
-    /// <summary>The minimum ratio of <see cref="MaxBytesInFlight"/> to <see cref="MaxValueBytes"/>.</summary>
-    public const int ValuesInFlight = 4;
 
     internal const string Localhost = "localhost";
 
@@ -128,11 +110,6 @@ public sealed class DiststoreHttpOptions
         hosts = parts;
         return parts.Length is >= 1 and <= MaxHosts && (parts is [AnyHost] || parts.All(IsHost));
     }
-
-    /// <summary>Returns the error message for a <see cref="MaxBytesInFlight"/> that is too low.</summary>
-    public static string BytesInFlightProblem(long bytes, int maxValueBytes) =>
-        $"Diststore:Limits:MaxBytesInFlight takes at least {ValuesInFlight} times Limits:MaxValueBytes, "
-        + $"not {bytes} bytes with values of up to {maxValueBytes} bytes.";
 
     private static bool IsHost(string host) =>
         IPAddress.TryParse(host.Trim('[', ']'), out _)

@@ -1,19 +1,16 @@
+using System.CommandLine;
+using System.CommandLine.Invocation;
 using System.Diagnostics.Metrics;
 using Diststore.Hosting;
 using Diststore.Logging;
 using Diststore.Settings;
 using Diststore.Silo;
 
-if (CommandLine.AsksForHelp(args))
+var command = new SiloCommand();
+ParseResult arguments = command.ParseArguments(args);
+if (arguments.Action is not (null or ParseErrorAction))
 {
-    Console.WriteLine(StartupBanner.Help());
-    return 0;
-}
-
-if (CommandLine.AsksForVersion(args))
-{
-    Console.WriteLine(StartupBanner.Version());
-    return 0;
+    return arguments.Invoke(); // --help or --version
 }
 
 FileRights.RestrictNewFilesToOwner();
@@ -22,13 +19,13 @@ using var signals = new StopSignals();
 using Meter version = ProductVersion.CreateMeter();
 try
 {
-    if (Printout.Of(args, SettingsReader.Table.All, static rest => SettingsReader.Read(rest).Nodes[0]) is { } text)
+    StartupOptions options = command.Read(arguments);
+    if (arguments.GetValue(command.Where))
     {
-        Console.WriteLine(text);
+        Console.WriteLine(options.Nodes[0].NameAndUrl);
         return 0;
     }
 
-    StartupOptions options = SettingsReader.Read(args);
     if (options.Offline is { } backup)
     {
         // Let a signal end the process at once. A partly restored directory does not count as a store.

@@ -30,7 +30,7 @@ public sealed class DatagramSocketsTests : IDisposable
         }
 
         HostedNodeSettings settings =
-            new SiloSettings { NodeName = "a", Address = _own.Address, SiloPort = _own.Port, MulticastEnabled = false }.ToHostedSettings();
+            new SiloSettings { Node = { Name = "a" }, Multicast = { Enabled = false } }.ToHostedSettings() with { Endpoint = _own };
         var membership = new Membership(("a", _own), ("b", (IPEndPoint)_peer.LocalEndPoint!));
         _sockets = new DatagramSockets(settings, new ClusterMembers(membership, membership, "a"), _services.GetRequiredService<IMeterFactory>());
         _sockets.Open();

@@ -22,9 +22,9 @@ public sealed class HttpsSettingsTests : IDisposable
     [Fact]
     public void Every_node_has_a_port_and_they_share_the_certificate()
     {
-        IReadOnlyList<SiloSettings> nodes = Read("3", ("Https:Port", "9443"));
-        Assert.Equal([9443, 9444, 9445], nodes.Select(static node => node.HttpsPort));
-        Assert.Single(nodes.Select(static node => node.Https).Distinct());
+        IReadOnlyList<SiloSettings> nodes = Read(3, ("Https:Port", "9443"));
+        Assert.Equal([9443, 9444, 9445], nodes.Select(static node => node.Https.Port));
+        Assert.Single(nodes.Select(static node => node.Certificate).Distinct());
         Assert.Equal("node-1 http://127.0.0.1:8181", nodes[0].NameAndUrl);
         Assert.Empty(nodes[0].ToNodeSettings().Warnings());
     }
@@ -48,16 +48,16 @@ public sealed class HttpsSettingsTests : IDisposable
     public void Invalid_combinations_are_refused()
     {
         Assert.Equal(
-            "Diststore:Https:CertificateFile is missing. It is required with Diststore:Http:Enabled=false.",
+            "Diststore:Https:CertificateFile is missing. Http:Enabled=false and the other files of Https need it.",
             Problem(("Https:CertificateFile", null), ("Https:KeyFile", null), ("Http:Enabled", "false")));
         Assert.Equal("Diststore:Https:KeyFile is missing.", Problem(("Https:KeyFile", null)));
         Assert.Equal("Diststore:Https:KeyFile names /nowhere/key, which does not exist.", Problem(("Https:KeyFile", "/nowhere/key")));
-        Assert.Equal("Diststore:Http:Port, Https:Port, Silo:Port and Silo:GatewayPort must differ.", Problem(("Https:Port", "8181")));
+        Assert.Equal("Diststore:Http:Port and Diststore:Https:Port must differ.", Problem(("Https:Port", "8181")));
 
         string Problem(params (string, string?)[] settings) => Assert.Throws<ConfigurationException>(() => Read(null, settings)).Message;
     }
 
-    private IReadOnlyList<SiloSettings> Read(string? nodes, params (string Name, string? Value)[] settings)
+    private IReadOnlyList<SiloSettings> Read(int? nodes, params (string Name, string? Value)[] settings)
     {
         var all = new Dictionary<string, string?>
         {
@@ -71,6 +71,6 @@ public sealed class HttpsSettingsTests : IDisposable
 
         IEnumerable<KeyValuePair<string, string?>> given = all.Where(static one => one.Value is not null)
             .Select(static one => KeyValuePair.Create($"Diststore:{one.Key}", one.Value));
-        return SettingsReader.Read(new ConfigurationBuilder().AddInMemoryCollection(given).Build(), nodes);
+        return SiloSettings.Read(new ConfigurationBuilder().AddInMemoryCollection(given).Build(), nodes);
     }
 }

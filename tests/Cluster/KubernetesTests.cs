@@ -77,19 +77,19 @@ public sealed partial class KubernetesTests
             : throw new InvalidOperationException("The page sets no tokens file.");
         IEnumerable<(string Name, string Value)> environment = Node.Env.Select(static variable => (variable.Name, Value(variable))).Append(tokens);
 
-        SiloSettings settings = Assert.Single(SettingsReader.Read(
+        SiloSettings settings = Assert.Single(SiloSettings.Read(
             new ConfigurationBuilder().AddInMemoryCollection(environment.Select(variable => KeyValuePair.Create(
                 variable.Name.Replace("__", ":", StringComparison.Ordinal), (string?)Mounted(variable.Value, secrets.Path)))).Build(),
-            nodes: null));
+            count: null));
 
-        Assert.Equal(("diststore-0", PodAddress), (settings.NodeName, $"{settings.Address}"));
+        Assert.Equal(("diststore-0", PodAddress), (settings.Node.Name, $"{settings.Address}"));
         Assert.Equal(
-            [("http", settings.HttpPort, "TCP"), ("silo", settings.SiloPort, "TCP"), ("datagrams", settings.SiloPort, "UDP"),
-                ("gateways", settings.GatewayPort, "TCP"), ("voter", settings.VoterPort, "TCP")],
+            [("http", settings.Http.Port, "TCP"), ("silo", settings.Silo.Port, "TCP"), ("datagrams", settings.Silo.Port, "UDP"),
+                ("gateways", settings.Silo.GatewayPort, "TCP"), ("voter", settings.Cluster.Port, "TCP")],
             Node.Ports.Select(static port => (port.Name, port.ContainerPort, port.Protocol ?? "TCP")));
         Assert.StartsWith(Node.VolumeMounts.Single(static mount => mount.Name == "data").MountPath + "/", settings.DataPath, StringComparison.Ordinal);
         Assert.Equal(
-            Enumerable.Range(0, Nodes.Spec.Replicas!.Value).Select(static pod => $"{Nodes.Metadata.Name}-{pod}.{Nodes.Spec.ServiceName}"), settings.Join);
+            Enumerable.Range(0, Nodes.Spec.Replicas!.Value).Select(static pod => $"{Nodes.Metadata.Name}-{pod}.{Nodes.Spec.ServiceName}"), settings.Cluster.Join);
     }
 
     [Fact]

@@ -22,7 +22,7 @@ public sealed partial class MetricsTests : IDisposable
     [Fact]
     public async Task A_silo_exports_the_metrics_of_its_nodes()
     {
-        StartupOptions options = SettingsReader.Read(
+        StartupOptions options = Startup.Read(
         [
             "--nodes", "2", "--Diststore:Multicast:Enabled=false",
             $"--Diststore:Node:Address={Base.Host}", $"--Diststore:Data:Path={_data.Path}",
@@ -85,7 +85,7 @@ public sealed partial class MetricsTests : IDisposable
             }
         };
         listener.Start();
-        var settings = new SiloSettings { NodeName = Node, HttpPort = 0 };
+        var settings = new SiloSettings { Node = { Name = Node }, Http = { Port = 0 } };
         IConfiguration configuration = new ConfigurationBuilder().Build();
         using var console = new ConsoleLog(configuration);
         await using WebApplication outage =

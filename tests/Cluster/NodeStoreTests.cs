@@ -15,7 +15,7 @@ public sealed class NodeStoreTests : IDisposable
     [Fact]
     public async Task After_an_error_while_it_takes_over_local_only_entries_the_next_attempt_opens_the_store()
     {
-        HostedNodeSettings settings = new SiloSettings { NodeName = "a", DataPath = _folder.Path }.ToHostedSettings();
+        HostedNodeSettings settings = new SiloSettings { Node = { Name = "a" }, Data = { Path = _folder.Path } }.ToHostedSettings();
         await using (NodeStore first = NodeStore.Open(settings, TimeProvider.System, NullLoggerFactory.Instance))
         {
             await first.Current!.PutLocalOnlyAsync(new Entry("here", [1], null, LogPosition.Zero));

@@ -15,7 +15,7 @@ public sealed class OfflineOperationsTests : IDisposable
     public OfflineOperationsTests()
     {
         string data = Path.Combine(_folder.Path, "data");
-        _settings = new SiloSettings { NodeName = "a", Join = ["127.0.0.1"], DataPath = data };
+        _settings = new SiloSettings { Node = { Name = "a" }, Cluster = { Join = ["127.0.0.1"] }, Data = { Path = data } };
     }
 
     private string FirstView => Path.Combine(_settings.VoterPath, "first-view.json");
@@ -69,7 +69,7 @@ public sealed class OfflineOperationsTests : IDisposable
     [Fact]
     public async Task A_cluster_does_not_begin_at_a_node_that_is_not_eligible()
     {
-        _settings.IsEligible = false;
+        _settings.Masters.Eligible = false;
         Assert.Contains("has Masters:Eligible=false", await RefuseAsync(OfflineAction.Source, "a"), StringComparison.Ordinal);
         Assert.Contains("has Masters:Eligible=false", await RefuseAsync(OfflineAction.Restore, _folder["backup"]), StringComparison.Ordinal);
         Assert.False(File.Exists(FirstView));

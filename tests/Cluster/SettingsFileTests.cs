@@ -1,5 +1,5 @@
-using System.Net;
 using System.Runtime.Versioning;
+using Diststore.Hosting;
 using Diststore.Settings;
 using Diststore.Silo;
 
@@ -34,10 +34,10 @@ public sealed class SettingsFileTests : IDisposable
         Environment.SetEnvironmentVariable(Environmental, "9012");
         try
         {
-            StartupOptions options = SettingsReader.Read(["--config", config, "--Diststore:Silo:GatewayPort=9023"]);
+            StartupOptions options = Startup.Read(["--config", config, "--Diststore:Silo:GatewayPort=9023"]);
             SiloSettings node = Assert.Single(options.Nodes);
-            Assert.Equal((9001, 9012, 9023), (node.HttpPort, node.SiloPort, node.GatewayPort));
-            Assert.Equal(["a", "b"], node.Tokens);
+            Assert.Equal((9001, 9012, 9023), (node.Http.Port, node.Silo.Port, node.Silo.GatewayPort));
+            Assert.Equal(["a", "b"], node.Security.Tokens);
             Assert.Equal("Error", options.Configuration["Logging:LogLevel:Default"]);
             Assert.Null(options.Warning);
         }
@@ -72,28 +72,20 @@ public sealed class SettingsFileTests : IDisposable
               },
             }
             """);
-        SiloSettings node = Assert.Single(SettingsReader.Read(["--config", config]).Nodes);
-        Assert.Equal(["store.example", "10.0.0.11"], node.AllowedHosts!);
-        Assert.Equal(["one", "two"], node.Tokens);
-        Assert.Equal(["10.0.0.11", "10.0.0.12", "10.0.0.13"], node.Join);
-        var expected = new SiloSettings
+        SiloSettings node = Assert.Single(Startup.Read(["--config", config]).Nodes);
+        Assert.Equal(["store.example", "10.0.0.11"], node.Http.AllowedHosts!);
+        Assert.Equal(["one", "two"], node.Security.Tokens);
+        Assert.Equal(["10.0.0.11", "10.0.0.12", "10.0.0.13"], node.Cluster.Join);
+        Assert.Equal(("a http://10.0.0.11:9181", "shop"), (node.NameAndUrl, node.Cluster.Id));
+        Assert.Equal((9111, 9300, true), (node.Silo.Port, node.Silo.GatewayPort, node.Security.AllowInsecure));
+        Assert.Equal((false, "239.1.2.3", 9983), (node.Multicast.Enabled, node.Multicast.Group, node.Multicast.Port));
+        HostedNodeSettings hosted = node.ToHostedSettings();
+        Assert.Equal(("/var/lib/shop", 1L << 30), (hosted.DataPath, hosted.DataCacheBytes));
+        NodeSettings expected = hosted.Node with
         {
-            Address = new IPAddress([10, 0, 0, 11]),
-            NodeName = "a",
-            HttpPort = 9181,
-            AllowedHosts = node.AllowedHosts,
-            SiloPort = 9111,
-            GatewayPort = 9300,
-            ClusterId = "shop",
-            Join = node.Join,
-            DataPath = "/var/lib/shop",
             DataMaxBytes = 20L << 30,
             LocalMaxBytes = 32 << 20,
-            DataCacheBytes = 1 << 30,
-            MulticastEnabled = false,
-            MulticastGroup = new IPAddress([239, 1, 2, 3]),
-            MulticastPort = 9983,
-            WhoHasMilliseconds = 50,
+            WhoHasTimeout = TimeSpan.FromMilliseconds(50),
             MinInSync = 2,
             TombstoneRetention = TimeSpan.FromHours(36),
             RestartGrace = TimeSpan.FromMinutes(5),
@@ -101,23 +93,20 @@ public sealed class SettingsFileTests : IDisposable
             ReplyTimeout = TimeSpan.FromSeconds(0.5),
             CopiesMaxBytes = 128 << 20,
             MaxStaleness = TimeSpan.FromSeconds(2),
-            ClusterKeys = node.ClusterKeys,
-            AllowInsecure = true,
-            Tokens = node.Tokens,
-            MaxValueBytes = 1 << 20,
-            MaxConnections = 500,
-            MaxBytesInFlight = 64 << 20,
-            MaxStreams = 50,
-            Warnings = node.Warnings,
         };
-        Assert.Equal(expected, node);
+        Assert.Equal(expected, hosted.Node);
+        var http = new DiststoreHttpOptions();
+        node.ApplyTo(http);
+        Assert.Equal((1 << 20, 500), (http.MaxValueBytes, http.MaxConnections));
+        Assert.Equal((64L << 20, 50), (http.MaxBytesInFlight, http.MaxChangeStreams));
         Assert.Equal(["not-a-secret-0123"], node.ClusterKeys);
     }
 
     [Theory]
     [InlineData("""{ "Diststore": { "Http": { "Prot": 1 } } }""", "There is no setting Diststore:Http:Prot")]
-    [InlineData("""{ "Diststore": { "Http": { "Port": "x" } } }""", "Diststore:Http:Port takes a port from 1 to 65535, not 'x'")]
-    [InlineData("""{ "Diststore": { "Security": { "Tokens": [] } } }""", "Diststore:Security:Tokens takes")]
+    [InlineData("""{ "Diststore": { "Http": { "Port": "x" } } }""", "Diststore:Http:Port is invalid")]
+    [InlineData("""{ "Diststore": { "Security": { "Tokens": [] } } }""", "Diststore:Security:Tokens is invalid")]
+    [InlineData("""{ "Diststore": { "Security": { "ClusterKey": top-secret } } }""", "is not valid JSON: see line 1.")]
     [InlineData("""{ "Distore": { "Http": { "Port": 1 } } }""", "the unknown section 'Distore'. Only Diststore and Logging are allowed")]
     [InlineData("""{ "Diststore": { "Http": { "Port": 1 """, "is not valid JSON")]
     [InlineData("""[]""", "is not valid JSON")]
@@ -137,16 +126,16 @@ public sealed class SettingsFileTests : IDisposable
     [InlineData(Key + "\r\n")]
     public void The_last_line_end_of_a_secret_file_is_ignored(string content)
     {
-        StartupOptions options = SettingsReader.Read([$"--Diststore:Security:ClusterKeyFile={Write("key", content)}"]);
+        StartupOptions options = Startup.Read([$"--Diststore:Security:ClusterKeyFile={Write("key", content)}"]);
         Assert.Equal([Key], options.Nodes[0].ClusterKeys);
         Assert.Null(options.Warning);
     }
 
     [Theory]
     [InlineData("", "which is empty")]
-    [InlineData("\n", "which is empty")]
+    [InlineData("\n", "at least 16 characters")]
     [InlineData("short\n", "at least 16 characters")]
-    [InlineData(null, "names /nowhere/key, which does not exist")]
+    [InlineData(null, "names a file that does not exist")]
     public void The_error_for_an_invalid_secret_file_does_not_contain_the_secret(string? content, string words)
     {
         string message = Refusal($"--Diststore:Security:ClusterKeyFile={(content is null ? "/nowhere/key" : Write("key", content))}");
@@ -158,8 +147,8 @@ public sealed class SettingsFileTests : IDisposable
     [Fact]
     public void The_length_of_a_secret_is_limited()
     {
-        string name = Write("key", new string('k', SecretFile.MaxBytes));
-        Assert.Equal(SecretFile.MaxBytes, SettingsReader.Read([$"--Diststore:Security:ClusterKeyFile={name}"]).Nodes[0].ClusterKeys[0].Length);
+        string name = Write("key", new string('k', CommonSettings.MaxKeyFileBytes));
+        Assert.Equal(CommonSettings.MaxKeyFileBytes, Startup.Read([$"--Diststore:Security:ClusterKeyFile={name}"]).Nodes[0].ClusterKeys[0].Length);
         File.AppendAllText(name, "k");
         Assert.Contains("is longer than", Refusal($"--Diststore:Security:ClusterKeyFile={name}"), StringComparison.Ordinal);
     }
@@ -172,8 +161,7 @@ public sealed class SettingsFileTests : IDisposable
     {
         foreach ((string path, string words) in new[]
         {
-            (_folder.Path, "is a folder."), ($"{_folder.Path}/no", "does not exist."), (Write("none", ""), "is empty."),
-            ("/dev/zero", "is longer than "),
+            (_folder.Path, "is a folder."), (Write("none", ""), "is empty."), ("/dev/zero", "is longer than "),
         })
         {
             Assert.Contains($"{setting} names {path}, which {words}", Refusal($"{argument}={path}"), StringComparison.Ordinal);
@@ -188,7 +176,7 @@ public sealed class SettingsFileTests : IDisposable
         string argument = $"--Diststore:Security:ClusterKeyFile={key}";
         if (Environment.IsPrivilegedProcess)
         {
-            Assert.Null(SettingsReader.Read([argument]).Warning); // root can read every file
+            Assert.Null(Startup.Read([argument]).Warning); // root can read every file
             return;
         }
 
@@ -205,7 +193,7 @@ public sealed class SettingsFileTests : IDisposable
         string key = Write("key", Key);
         File.SetUnixFileMode(key, (UnixFileMode)Convert.ToInt32(mode, 8));
         string expected = $"Diststore:Security:ClusterKeyFile names {key}, which other users can read or change. Run chmod 640 on it.";
-        Assert.Equal(isWarned ? expected : null, SettingsReader.Read([$"--Diststore:Security:ClusterKeyFile={key}"]).Warning);
+        Assert.Equal(isWarned ? expected : null, Startup.Read([$"--Diststore:Security:ClusterKeyFile={key}"]).Warning);
     }
 
     [Fact]
@@ -221,13 +209,13 @@ public sealed class SettingsFileTests : IDisposable
     [InlineData("Http:Port", "9000", false)]
     public void A_secret_on_the_command_line_causes_a_warning(string name, string value, bool isSecret)
     {
-        string? warning = SettingsReader.Read([$"--Diststore:{name}", value]).Warning;
+        string? warning = Startup.Read([$"--Diststore:{name}", value]).Warning;
         Assert.Equal(isSecret, warning is not null);
-        Assert.True(warning?.StartsWith($"Diststore:{name} ", StringComparison.Ordinal) != false, warning);
+        Assert.True(warning?.StartsWith("Diststore:Security:", StringComparison.Ordinal) != false, warning);
         Assert.DoesNotContain('\n', warning ?? "");
     }
 
-    private static string Refusal(params string[] arguments) => Assert.Throws<ConfigurationException>(() => SettingsReader.Read(arguments)).Message;
+    private static string Refusal(params string[] arguments) => Assert.Throws<ConfigurationException>(() => Startup.Read(arguments)).Message;
 
     private string Write(string name, string content)
     {

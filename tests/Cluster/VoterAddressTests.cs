@@ -26,7 +26,7 @@ public sealed class VoterAddressTests
             }
 
             VoterId[] now = (await voters.Register().GetAsync()).Voters.Members;
-            Assert.Equal(voters.SettingsOf(0).Join.Zip(ids, static (at, id) => new VoterId(at, id)), now);
+            Assert.Equal(voters.SettingsOf(0).Cluster.Join.Zip(ids, static (at, id) => new VoterId(at, id)), now);
         }
     }
 
@@ -46,13 +46,13 @@ public sealed class VoterAddressTests
         await using VoterGroup voters = await VoterGroup.StartAsync();
         SiloSettings settings = voters.SettingsOf(0);
         voters.Host = "localhost";
-        string[] names = [.. voters.SettingsOf(0).Join];
+        string[] names = [.. voters.SettingsOf(0).Cluster.Join];
         using var operate = new VoterOperator(settings.Voter, settings) { StartTimeout = TimeSpan.Zero };
         string before = ""; // on a busy machine, the first connections take too long
         await Eventually.TrueAsync(async () => !(before = await operate.RunAsync("show")).Contains("false", StringComparison.Ordinal));
-        string refused = await FailAsync($"replace {settings.Join[0]} {names[0]}");
-        Assert.Contains($"{settings.Join[0]} and {names[0]} are the same voter", refused, StringComparison.Ordinal);
-        Assert.Contains("are the same voter", await FailAsync($"replace {names[0]} {settings.Join[0]}"), StringComparison.Ordinal);
+        string refused = await FailAsync($"replace {settings.Cluster.Join[0]} {names[0]}");
+        Assert.Contains($"{settings.Cluster.Join[0]} and {names[0]} are the same voter", refused, StringComparison.Ordinal);
+        Assert.Contains("are the same voter", await FailAsync($"replace {names[0]} {settings.Cluster.Join[0]}"), StringComparison.Ordinal);
         Assert.Contains("There would be 2 voters", await FailAsync($"replace {names[0]} {names[1]}"), StringComparison.Ordinal);
         Assert.Equal(before, await operate.RunAsync($"add {names[1]}")); // it is one already
 
@@ -68,7 +68,7 @@ public sealed class VoterAddressTests
     public async Task Two_names_of_one_node_are_no_copied_folder()
     {
         await using VoterGroup voters = await VoterGroup.StartAsync();
-        string[] join = [.. voters.SettingsOf(0).Join];
+        string[] join = [.. voters.SettingsOf(0).Cluster.Join];
         string name = join[2].Replace("127.0.0.1", "localhost", StringComparison.Ordinal);
         await voters.StopAsync(2, losesDisk: true);
         await voters.StopAsync(1);

@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Net;
 using Diststore.Settings;
 using Diststore.Silo;
@@ -16,9 +15,9 @@ internal sealed class VoterGroup : IAsyncDisposable
     private readonly TempDirectory _folder = new(inMemory: true); // a write to a busy disk can take longer than voters wait for each other
     private readonly int[] _ports = Ports.Free(3, [IPAddress.Loopback, IPAddress.Parse("127.0.0.2")]);
     private readonly VoterProcess?[] _voters = new VoterProcess?[3];
-    private readonly string[] _keys;
+    private readonly string? _key;
 
-    private VoterGroup(string[] keys) => _keys = keys;
+    private VoterGroup(string? key) => _key = key;
 
     /// <summary>The address at which voters listen that start from now on.</summary>
     public string Address { get; set; } = "127.0.0.1";
@@ -29,12 +28,10 @@ internal sealed class VoterGroup : IAsyncDisposable
     /// <summary>The settings of a node that has one of the voters.</summary>
     public SiloSettings SettingsOf(int number) => new()
     {
-        NodeName = $"node-{number}",
-        Address = IPAddress.Parse(Address),
-        Join = [.. _ports.Select(port => string.Create(CultureInfo.InvariantCulture, $"{Host}:{port}"))],
-        VoterPort = _ports[number],
-        DataPath = Path.Combine(_folder.Path, $"{number}"),
-        ClusterKeys = _keys,
+        Node = { Name = $"node-{number}", Address = Address },
+        Cluster = { Join = [.. _ports.Select(port => $"{Host}:{port}")], Port = _ports[number] },
+        Data = { Path = Path.Combine(_folder.Path, $"{number}") },
+        Security = { ClusterKey = _key },
     };
 
     /// <summary>The register, through one of the voters.</summary>
@@ -49,7 +46,7 @@ internal sealed class VoterGroup : IAsyncDisposable
     /// <summary>Starts the voters. All of them answer when the task completes.</summary>
     public static async Task<VoterGroup> StartAsync(bool hasKey = true)
     {
-        var group = new VoterGroup(hasKey ? [Key] : []);
+        var group = new VoterGroup(hasKey ? Key : null);
         await Task.WhenAll(Enumerable.Range(0, group._voters.Length).Select(number => group.StartAsync(number)));
         return group;
     }
@@ -71,8 +68,8 @@ internal sealed class VoterGroup : IAsyncDisposable
     public async Task JoinAsync(int number, string[] join, string? key = Key)
     {
         SiloSettings settings = SettingsOf(number);
-        settings.Join = join;
-        settings.ClusterKeys = key is null ? [] : [key];
+        settings.Cluster.Join = [.. join];
+        settings.Security.ClusterKey = key;
         await using VoterProcess voter = await VoterProcess.StartAsync(settings.Voter, settings, NullLoggerFactory.Instance);
         await voter.JoinAsync(static reason => throw new RegisterUnavailableException(reason), CancellationToken.None);
     }

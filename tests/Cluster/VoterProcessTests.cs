@@ -102,7 +102,7 @@ public sealed class VoterProcessTests
     public async Task A_restored_voter_waits_for_the_others_and_learns_from_them()
     {
         await using VoterGroup voters = await VoterGroup.StartAsync();
-        string[] join = [.. voters.SettingsOf(0).Join];
+        string[] join = [.. voters.SettingsOf(0).Cluster.Join];
         await PutAsync(voters.Register(), "old");
         await StopAllAsync();
         var copies = Enumerable.Range(0, 2).SelectMany(number => Directory.GetFiles(voters.SettingsOf(number).VoterPath))
@@ -145,7 +145,7 @@ public sealed class VoterProcessTests
         await using VoterGroup voters = await VoterGroup.StartAsync();
         await voters.StopAsync(0);
         await voters.StopAsync(1);
-        await FailsAsync(voters.Register(2).GetAsync, voters.SettingsOf(0).Join[0], voters.SettingsOf(0).Join[1]);
+        await FailsAsync(voters.Register(2).GetAsync, voters.SettingsOf(0).Cluster.Join[0], voters.SettingsOf(0).Cluster.Join[1]);
     }
 
     [Fact, Trait("Category", "long")]
@@ -158,11 +158,11 @@ public sealed class VoterProcessTests
         string shown = await operate.RunAsync("show");
         Assert.Equal(3, shown.Split("\"role\":\"voter\",\"answers\":true").Length - 1);
 
-        var refused = await Assert.ThrowsAsync<ConfigurationException>(() => operate.RunAsync($"remove {settings.Join[2]}"));
+        var refused = await Assert.ThrowsAsync<ConfigurationException>(() => operate.RunAsync($"remove {settings.Cluster.Join[2]}"));
         Assert.Contains("There would be 2 voters", refused.Message, StringComparison.Ordinal);
-        shown = await operate.RunAsync($"remove {settings.Join[1]} {settings.Join[2]}");
+        shown = await operate.RunAsync($"remove {settings.Cluster.Join[1]} {settings.Cluster.Join[2]}");
         Assert.Equal(2, shown.Split("\"role\":\"none\"").Length - 1);
-        await operate.RunAsync($"replace {settings.Join[0]} {settings.Join[1]}");
+        await operate.RunAsync($"replace {settings.Cluster.Join[0]} {settings.Cluster.Join[1]}");
         await voters.StopAsync(0);
         Assert.Equal("kept", await ReadAsync(voters.Register(2)));
         await Assert.ThrowsAsync<ConfigurationException>(() => operate.RunAsync("new")); // one does not answer
@@ -187,7 +187,7 @@ public sealed class VoterProcessTests
         SiloSettings settings = voters.SettingsOf(0);
         Clustering clustering = voters.ClusteringOf(0);
         var views = new RegisterViewStorage(voters.Register(), TimeProvider.System);
-        var restored = new MasterId(settings.NodeName, Guid.NewGuid(), Guid.NewGuid());
+        var restored = new MasterId(settings.Node.Name, Guid.NewGuid(), Guid.NewGuid());
         var view = new MasterView(7, Guid.NewGuid(), restored, Other: null, OtherInSync: false, ClusterIdentity: Guid.NewGuid());
 
         VotersCluster.BeginWith(view, settings);
@@ -219,7 +219,7 @@ public sealed class VoterProcessTests
         async Task StoreAsync(MasterView view) => Assert.True(await views.TryReplaceAsync(
             await views.ReadAsync(), view, new CommittedLog(view.History, new LogPosition(7, 1), DateTimeOffset.UtcNow.AddHours(hours))));
         MasterView old = ViewOf("old");
-        MasterView restored = ViewOf(settings.NodeName);
+        MasterView restored = ViewOf(settings.Node.Name);
         Guid live = since == "a live master" ? old.Primary.StoreId : Guid.NewGuid();
         if (since != "a view in an empty register")
         {
@@ -274,12 +274,12 @@ public sealed class VoterProcessTests
         SiloSettings settings = voters.SettingsOf(0);
         using var operate = new VoterOperator(settings.Voter, settings);
         var refused = await Assert.ThrowsAsync<ConfigurationException>(
-            () => operate.RunAsync($"replace {settings.Join[2]} {others.SettingsOf(0).Join[0]}"));
+            () => operate.RunAsync($"replace {settings.Cluster.Join[2]} {others.SettingsOf(0).Cluster.Join[0]}"));
         Assert.Contains("belongs to another cluster", refused.Message, StringComparison.Ordinal);
 
         // If the others of its cluster are gone, it says so instead of waiting for them without a word.
         await Task.WhenAll(Enumerable.Range(0, 3).Select(number => others.StopAsync(number)));
-        string[] join = [.. settings.Join.Take(2), others.SettingsOf(2).Join[2]];
+        string[] join = [.. settings.Cluster.Join.Take(2), others.SettingsOf(2).Cluster.Join[2]];
         await FailsAsync(() => others.JoinAsync(2, join), "delete the folder voter in Data:Path");
     }
 
@@ -288,7 +288,7 @@ public sealed class VoterProcessTests
     {
         await using VoterGroup voters = await VoterGroup.StartAsync();
         await voters.StopAsync(2, losesDisk: true);
-        string[] join = [.. voters.SettingsOf(2).Join];
+        string[] join = [.. voters.SettingsOf(2).Cluster.Join];
         string others = string.Join(", ", join.Take(2).Order(StringComparer.Ordinal));
         await FailsAsync(() => voters.JoinAsync(2, join, key: null), $"{others} closed the connection. ", "--key-file");
     }
@@ -297,7 +297,7 @@ public sealed class VoterProcessTests
     public async Task Without_a_list_of_voters_the_operator_is_asked_for_the_settings()
     {
         var missing = await Assert.ThrowsAsync<ConfigurationException>(
-            () => OfflineOperations.RunAsync(new OfflineRequest(OfflineAction.Voters, "show"), new SiloSettings().Nodes(null)[0]));
+            () => OfflineOperations.RunAsync(new OfflineRequest(OfflineAction.Voters, "show"), new SiloSettings()));
         Assert.Contains("--config FILE", missing.Message, StringComparison.Ordinal);
     }
 

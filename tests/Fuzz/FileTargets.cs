@@ -45,10 +45,8 @@ internal static class FileTargets
     {
         try
         {
-            IConfiguration settings = new ConfigurationBuilder()
-                .AddInMemoryCollection(ConfigFile.Parse("settings.json", new MemoryStream(input)))
-                .Build();
-            Assert.Single(Silo.SettingsReader.Read(settings, nodes: null));
+            IConfiguration settings = ConfigFile.Parse("settings.json", new MemoryStream(input));
+            Assert.Single(Silo.SiloSettings.Read(settings, count: null));
             return true;
         }
         catch (ConfigurationException exception)

@@ -1,6 +1,5 @@
 using System.Net;
 using Diststore.Settings;
-using Diststore.Testing;
 using Microsoft.Extensions.Configuration;
 
 namespace Diststore.Gateway.Tests;
@@ -14,16 +13,16 @@ public sealed class GatewaySettingsTests
             "Node:Address=127.1.2.3", "Http:Port=81", "Cluster:Join=127.0.0.1:30000, localhost:30001,[::1]:30002",
             "Cluster:Id=x", "Limits:MaxValueBytes=1 KiB", "Security:Tokens=a,b", "Security:Tokens:0=c");
         Assert.Equal(IPAddress.Parse("127.1.2.3"), settings.Address);
-        Assert.Equal(81, settings.HttpPort);
+        Assert.Equal(81, settings.Http.Port);
         Assert.Equal(["127.0.0.1:30000", "localhost:30001", "[::1]:30002"], settings.Gateways.Select(endpoint => endpoint.ToString()));
-        Assert.Equal("x", settings.ClusterId);
-        Assert.Equal(1024, settings.MaxValueBytes);
-        Assert.Equal(["a", "b", "c"], settings.Tokens);
+        Assert.Equal("x", settings.Cluster.Id);
+        Assert.Equal(1024, settings.Limits.MaxValueBytes.Bytes);
+        Assert.Equal(["a", "b", "c"], settings.Security.Tokens);
         GatewaySettings defaults = Good();
-        Assert.Equal((10_000, 256L << 20, 1000), (defaults.MaxConnections, defaults.MaxBytesInFlight, defaults.MaxStreams));
-        Assert.Null(defaults.AllowedHosts);
-        Assert.Equal(["a", "b"], Good("Http:AllowedHosts=a, b").AllowedHosts);
-        Assert.Equal((8080, 4 << 20, "diststore"), (defaults.HttpPort, defaults.MaxValueBytes, defaults.ClusterId));
+        Assert.Equal((10_000, 256L << 20, 1000), (defaults.Limits.MaxConnections, defaults.Limits.MaxBytesInFlight.Bytes, defaults.Limits.MaxStreams));
+        Assert.Null(defaults.Http.AllowedHosts);
+        Assert.Equal(["a", "b"], Good("Http:AllowedHosts=a, b").Http.AllowedHosts);
+        Assert.Equal((8080, 4L << 20, "diststore"), (defaults.Http.Port, defaults.Limits.MaxValueBytes.Bytes, defaults.Cluster.Id));
         Assert.Equal(["127.0.0.1:30000"], defaults.Gateways.Select(endpoint => endpoint.ToString()));
     }
 
@@ -57,6 +56,9 @@ public sealed class GatewaySettingsTests
     [InlineData("Http:AllowedHosts", "a:80")]
     [InlineData("Http:Prot", "80")]
     [InlineData("Silo:Port", "80")]
+    [InlineData("Cluster:Port", "80")]
+    [InlineData("Copies:MaxBytes", "1")]
+    [InlineData("Security:ClusterKey", "short")]
     [InlineData("Security:Tokens", "")]
     [InlineData("Security:Tokens", ",")]
     [InlineData("Security:Tokens", "a,,b")]
@@ -72,27 +74,18 @@ public sealed class GatewaySettingsTests
     }
 
     [Fact]
-    public void Each_setting_accepts_its_bounds()
-    {
-        Setting<GatewaySettings>[] bounded = [.. GatewaySettings.Table.All.Where(static setting => setting.Declared.Bounds.Count > 0)];
-        foreach (Setting<GatewaySettings> setting in bounded)
-        {
-            Assert.All(setting.Declared.Bounds, value => Assert.True(setting.TryTake(new GatewaySettings(), value), $"{setting.Name}={value}"));
-        }
-
-        // Other tests start processes with these values.
-        Assert.Equal(
-            SettingBounds.Gateway.Order(), bounded.Select(static setting => (setting.Name, setting.Declared.Bounds[0], setting.Declared.Bounds[1])).Order());
-    }
+    public void Ports_and_copies_can_be_zero() =>
+        Assert.Equal("http://127.0.0.1:0", Good("Http:Port=0", "Https:Port=0", "Copies:MaxBytes=0").Url);
 
     [Theory]
-    [InlineData("--Http:Port=1", "Use --Diststore:Http:Port.")]
-    [InlineData("--Distore:Http:Port=1", "Use --Diststore:Http:Port.")]
+    [InlineData("--Http:Port=1", "Unknown argument '--Http:Port'")]
+    [InlineData("--Distore:Http:Port=1", "Unknown argument '--Distore:Http:Port'")]
     [InlineData("--nodes", "Unknown argument")]
+    [InlineData("--data=x", "Unknown argument")]
     [InlineData("--urls=http://+:1", "Unknown argument")]
-    [InlineData("x", "Unknown argument")]
+    [InlineData("x", "neither an option nor its value")]
     public void An_unknown_argument_is_refused(string argument, string words) =>
-        Assert.Contains(words, Assert.Throws<ConfigurationException>(() => GatewaySettings.Read([argument])).Message, StringComparison.Ordinal);
+        Assert.Contains(words, Assert.Throws<ConfigurationException>(() => Read([argument])).Message, StringComparison.Ordinal);
 
     [Fact]
     public void Settings_are_read_from_a_file()
@@ -100,32 +93,18 @@ public sealed class GatewaySettingsTests
         using var folder = new TempDirectory();
         string file = folder["file"];
         File.WriteAllText(file, """{ "Diststore": { "Http": { "Port": 81 }, }, }""");
-        Assert.Equal(81, GatewaySettings.Read(["--config", file]).Settings.HttpPort);
-        (GatewaySettings settings, _, string? warning) = GatewaySettings.Read(
+        Assert.Equal(81, Read(["--config", file]).Settings.Http.Port);
+        (GatewaySettings settings, _, string? warning) = Read(
             [$"--config={file}", "--Diststore:Http:Port=82", "--Diststore:Security:Tokens=a"]);
-        Assert.Equal(82, settings.HttpPort);
+        Assert.Equal(82, settings.Http.Port);
         Assert.StartsWith("Diststore:Security:Tokens on the command line", warning, StringComparison.Ordinal);
     }
 
-    [Fact]
-    public void The_example_file_contains_every_setting_with_its_description()
+    private static (GatewaySettings Settings, IConfiguration Configuration, string? Warning) Read(string[] arguments)
     {
-        string text = Printout.Of([ExampleFile.Argument], GatewaySettings.Table.All, static _ => new GatewaySettings())!;
-        Assert.All(GatewaySettings.Table.All, setting =>
-        {
-            Assert.Contains(setting.Declared.Text, text, StringComparison.Ordinal);
-            Assert.Contains($"\"{setting.Name.Split(':', 2)[1]}\": ", text, StringComparison.Ordinal);
-        });
+        var command = new GatewayCommand();
+        return command.Read(command.ParseArguments(arguments));
     }
-
-    [Fact]
-    public void Help_names_each_setting_as_it_has_to_be_written() =>
-        Assert.All(
-            GatewaySettings.Table.All,
-            static setting => Assert.Contains($"--Diststore:{setting.Name} ", GatewaySettings.Help(), StringComparison.Ordinal));
-
-    [Fact]
-    public void The_documentation_lists_every_setting() => SettingsDocument.CheckGateway(GatewaySettings.Table.All);
 
     private static GatewaySettings Good(params string[] settings) => GatewaySettings.Read(Configuration(settings));
 

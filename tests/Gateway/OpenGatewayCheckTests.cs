@@ -18,7 +18,8 @@ public sealed class OpenGatewayCheckTests
         nodes["a"].Answer = (method, _) => method != "GetStatusAsync" ? null : new ClusterStatus(
             null, [new NodeStatus("a", NodeRole.Copies, true, 0, default, default, 0, RequiresToken: nodesHaveTokens)], "a", Availability.Joined);
         var log = new Messages();
-        using var check = new OpenGatewayCheck(new GatewaySettings { Tokens = hasTokens ? ["t"] : [] }, nodes.Store, nodes.Time, log);
+        var settings = new GatewaySettings { Security = { Tokens = hasTokens ? ["t"] : null } };
+        using var check = new OpenGatewayCheck(settings, nodes.Store, nodes.Time, log);
         await check.StartAsync(CancellationToken.None);
         await check.ExecuteTask!.WaitAsync(Deadline);
         Assert.Equal(warns, log.Written.Any(static message => message.Contains("these nodes do: a.", StringComparison.Ordinal)));

@@ -1,7 +1,7 @@
 namespace Diststore.Testing;
 
 /// <summary>
-/// The smallest and the largest value of each setting with a range. Tests compare them with the tables of the programs and start
+/// The smallest and the largest value of each setting with a range. Tests compare them with the options of the programs and start
 /// processes with them.
 /// </summary>
 internal static class SettingBounds

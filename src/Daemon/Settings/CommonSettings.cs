@@ -1,170 +1,121 @@
 using System.Diagnostics.Metrics;
 using System.Net;
+using System.Text;
 using Diststore.Connections;
 using Diststore.Core;
 using Diststore.Core.Nodes;
 using Diststore.Redis;
 using Microsoft.AspNetCore.Builder;
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Settings;
 
-#pragma warning disable CS1591 // The declaration of a setting describes it.
-
-/// <summary>The settings that nodes and gateways share. The derived class of each program declares the abstract ones, and its own.</summary>
+/// <summary>The sections of settings that nodes and gateways share, and the files that they name.</summary>
 public abstract record CommonSettings
 {
-    /// <summary>The purpose of <see cref="HttpPort"/>.</summary>
-    protected const string HttpPortText = "The port of the HTTP API without TLS.";
+    /// <summary>The limit of a file with the cluster key, in bytes.</summary>
+    internal const int MaxKeyFileBytes = 64 * 1024;
 
-    /// <summary>The purpose of <see cref="HttpsPort"/>.</summary>
-    protected const string HttpsPortText = "The port of the HTTP API with TLS. Used with Https:CertificateFile.";
+#pragma warning disable CS1591 // The type of a section describes it.
+    public NodeOptions Node { get; init; } = new();
 
-    /// <summary>The purpose of the cluster key.</summary>
-    protected const string ClusterKeyText =
-        "The secret that nodes and gateways need to connect to each other. Required unless Node:Address is on loopback.";
+    public HttpOptions Http { get; init; } = new();
 
-    private const string Section = CommandLine.Section;
-    private const string RedisPortFormat = "a port from 1 to 65535, or 0 for none";
+    public HttpsOptions Https { get; init; } = new();
 
-    // The default is the full host name, because its first part may not be unique.
-    [Setting("Node:Name", "Unique in the cluster, and the same after every restart. Responses carry it.",
-        Default = "host name", Takes = NodeNames.Format, Parser = nameof(ParseName))]
-    public string NodeName { get; set; } = Dns.GetHostName();
+    public RedisOptions Redis { get; init; } = new();
 
-    public abstract IPAddress Address { get; set; }
+    public abstract ClusterOptions Cluster { get; }
 
-    public abstract int HttpPort { get; set; }
+    public CopiesOptions Copies { get; } = new();
 
-    public abstract int HttpsPort { get; set; }
+    public LimitsOptions Limits { get; } = new();
 
-    public abstract long CopiesMaxBytes { get; set; }
+    public SecurityOptions Security { get; } = new();
+#pragma warning restore CS1591
 
-    [Setting("Http:Enabled", "If false, the HTTP API is served with TLS only.")]
-    public bool HttpEnabled { get; set; } = true;
-
-    [Setting("Http:AllowedHosts", "Hosts that requests may name besides Node:Address; others get 421. Behind a proxy, add the public host.",
-        Default = "on loopback: localhost and Node:Name; else any", Takes = DiststoreHttpOptions.HostsFormat, Parser = nameof(ParseHosts))]
-    public IReadOnlyList<string>? AllowedHosts { get; set; }
-
-    [Setting("Https:CertificateFile", "Serves the HTTP API with TLS. Reloaded when it changes, like the next two.",
-        Takes = "a PEM file: the certificate, then its intermediate certificates")]
-    public string? CertificateFile { get; set; }
-
-    [Setting("Https:KeyFile", "Readable for the user of this process only. It can be the same file.",
-        Takes = "a PEM file with the key of Https:CertificateFile, without a passphrase")]
-    public string? KeyFile { get; set; }
-
-    [Setting("Https:ClientCaFile", "If set, HTTPS clients need a certificate of one of these CAs.", Takes = "a PEM file with one or more CAs")]
-    public string? ClientCaFile { get; set; }
-
-    [NumberSetting("Redis:Port", 0, IPEndPoint.MaxPort,
-        "The port of the Redis protocol, usually 6379. Reads return the newest value. Without tokens it listens on loopback only.", Takes = RedisPortFormat)]
-    public int RedisPort { get; set; }
-
-    [NumberSetting("Redis:CopiesPort", 0, IPEndPoint.MaxPort,
-        "The same, usually 6380, but reads return what this machine has, at most Copies:MaxStaleness old.", Takes = RedisPortFormat)]
-    public int RedisCopiesPort { get; set; }
-
-    [Setting("Redis:AllowFlush", "If true, admins may send FLUSHALL, and FLUSHDB in database 0. Both also delete the keys of HTTP clients.")]
-    public bool AllowsFlush { get; set; }
-
-    [Setting("Cluster:Id", "The name of the cluster. All its nodes and gateways need the same one.", Takes = NodeNames.Format, Parser = nameof(ParseName))]
-    public string ClusterId { get; set; } = "diststore";
-
-    // A timer can run for at most 49 days, and some timers add up several of these bounds.
-    [TimeSetting("Copies:MaxStaleness", "00:00:00.05", "1.00:00:00",
-        "Reads return nothing older unless the request allows it. Use the same value on all nodes.")]
-    public TimeSpan MaxStaleness { get; set; } = TimeSpan.FromSeconds(1);
-
-    [SizeSetting("Limits:MaxValueBytes", "The largest value. Use the same limit on all nodes and gateways.", 1, DiststoreHttpOptions.MaxValueBytesUpperBound)]
-    public int MaxValueBytes { get; set; } = 4 << 20;
-
-    [NumberSetting("Limits:MaxConnections", 1, DiststoreHttpOptions.MaxConnectionsUpperBound,
-        "Above it, the connection that has been idle longest is closed. If none is idle, the new one is closed.")]
-    public int MaxConnections { get; set; } = 10_000;
-
-    [SizeSetting("Limits:MaxBytesInFlight",
-        "Memory for request bodies and for responses to slow clients, at least 4 times Limits:MaxValueBytes. Above it, requests get 503.",
-        DiststoreHttpOptions.BytesInFlightLowerBound, DiststoreHttpOptions.BytesInFlightUpperBound)]
-    public long MaxBytesInFlight { get; set; } = 256L << 20;
-
-    [NumberSetting("Limits:MaxStreams", 1, DiststoreHttpOptions.MaxStreamsUpperBound,
-        "Concurrent watchers of changes, at most half of Limits:MaxConnections. Above it, new ones get 503.")]
-    public int MaxStreams { get; set; } = 1000;
-
-    [Setting("Security:AllowInsecure", "If true, no cluster key is required.")]
-    public bool AllowInsecure { get; set; }
-
-    [Setting("Security:Tokens", "Bearer tokens that allow everything. Without any token, the API is open. Put them into a file, see next.",
-        Takes = "one or more bearer tokens without spaces, separated by commas", Parser = nameof(ParseTokens))]
-    public IReadOnlyList<string> Tokens { get; set; } = [];
-
-    [Setting("Security:TokensFile", "Bearer tokens with roles. Reloaded when it changes.",
-        Takes = "a file with a line for each token: 'NAME read|write|admin SHA256-OF-THE-TOKEN [KEY-PREFIX]'", Parser = nameof(OpenTokens))]
-    public TokensFile? TokensFile { get; set; }
-
-    [Setting("Security:AuditWrites", "If true, the log has a line for each written key. Administrative and refused requests always have one.")]
-    public bool AuditWrites { get; set; }
+    /// <summary>The options of each section, by its name.</summary>
+    public virtual Dictionary<string, object> Sections => new(StringComparer.OrdinalIgnoreCase)
+    {
+        ["Node"] = Node,
+        ["Http"] = Http,
+        ["Https"] = Https,
+        ["Redis"] = Redis,
+        ["Cluster"] = Cluster,
+        ["Copies"] = Copies,
+        ["Limits"] = Limits,
+        ["Security"] = Security,
+    };
 
     /// <summary>The certificate of the HTTP API, or <see langword="null"/> if it is not served with TLS.</summary>
-    public CertificateFiles? Https { get; private set; }
+    public CertificateFiles? Certificate { get; private set; }
 
-    /// <summary>Whether the ports inside the cluster require a key.</summary>
-    public abstract bool HasClusterKey { get; }
-
-    /// <summary>Whether the HTTP API requires a token.</summary>
-    public bool HasTokens => Tokens.Count > 0 || TokensFile is not null;
+    /// <summary>The tokens of <c>Security:TokensFile</c>, or <see langword="null"/>.</summary>
+    public TokensFile? TokensFile { get; private set; }
 
     /// <summary>Warnings for the start, such as about secret files with loose permissions.</summary>
-    public IReadOnlyList<string> Warnings { get; set; } = [];
+    public List<string> Warnings { get; } = [];
 
-    /// <summary>Adds a warning that the program prints when it starts.</summary>
-    public void AddWarning(string warning) => Warnings = [.. Warnings, warning];
+    /// <summary>The address of <c>Node:Address</c>.</summary>
+    public IPAddress Address => IPAddress.Parse(Node.Address);
+
+    /// <summary>Whether the ports inside the cluster require a key.</summary>
+    public bool HasClusterKey => Security.ClusterKey is not null;
+
+    /// <summary>Whether the HTTP API requires a token.</summary>
+    public bool HasTokens => Security.Tokens is not null || TokensFile is not null;
 
     /// <summary>The URL of the HTTP API, without TLS if possible.</summary>
-    public string Url => HttpEnabled ? $"http://{new IPEndPoint(Address, HttpPort)}" : $"https://{new IPEndPoint(Address, HttpsPort)}";
+    public string Url => Http.Enabled
+        ? $"http://{new IPEndPoint(Address, Http.Port)}"
+        : $"https://{new IPEndPoint(Address, Https.Port)}";
 
     /// <summary>The address of the Redis protocol. Programs on the internet look for open ports of Redis, so others need a token.</summary>
     public IPAddress RedisAddress => HasTokens || IPAddress.IsLoopback(Address) ? Address : IPAddress.Loopback;
 
     /// <summary>The ports of the Redis protocol that are set, with the names of their settings.</summary>
     public IEnumerable<(string Name, int Port)> RedisPorts =>
-        new[] { ("Redis:Port", RedisPort), ("Redis:CopiesPort", RedisCopiesPort) }.Where(static one => one.Item2 != 0);
+        new[] { ("Redis:Port", Redis.Port), ("Redis:CopiesPort", Redis.CopiesPort) }
+            .Where(static one => one.Item2 != 0);
 
     /// <summary>The same for the lines that a program prints when it starts.</summary>
-    public string RedisPortsText =>
-        (RedisPort == 0 ? "" : $"  Redis {RedisAddress}:{RedisPort}") + (RedisCopiesPort == 0 ? "" : $"  Redis copies {RedisAddress}:{RedisCopiesPort}");
+    public string RedisPortsText => (Redis.Port == 0 ? "" : $"  Redis {RedisAddress}:{Redis.Port}")
+        + (Redis.CopiesPort == 0 ? "" : $"  Redis copies {RedisAddress}:{Redis.CopiesPort}");
 
     /// <summary>The name and the URL of the HTTP API, separated by a space.</summary>
-    public string NameAndUrl => $"{NodeName} {Url}";
+    public string NameAndUrl => $"{Node.Name} {Url}";
 
     /// <summary>The problems that an operator should act on now, such as an expiring certificate.</summary>
-    public IReadOnlyList<string> CurrentWarnings => [.. Https?.Warnings ?? [], .. TokensFile is { IsOutdated: true } ? TokensFile.Warnings : []];
+    public IReadOnlyList<string> CurrentWarnings =>
+        [.. Certificate?.Warnings ?? [], .. TokensFile is { IsOutdated: true } ? TokensFile.Warnings : []];
 
     /// <summary>Copies the settings of the HTTP API to its options.</summary>
     public void ApplyTo(DiststoreHttpOptions http)
     {
-        ArgumentNullException.ThrowIfNull(http);
-        (http.MaxValueBytes, http.Tokens, http.TokensFile, http.AuditsWrites) = (MaxValueBytes, Tokens, TokensFile, AuditWrites);
-        (http.Name, http.MaxConnections, http.MaxBytesInFlight) = (NodeName, MaxConnections, MaxBytesInFlight);
-        http.MaxChangeStreams = MaxStreams;
-        http.AllowedHosts = DiststoreHttpOptions.HostsOf(Address, NodeName, AllowedHosts);
+        http.Name = Node.Name;
+        http.AllowedHosts = DiststoreHttpOptions.HostsOf(Address, Node.Name, Http.AllowedHosts);
+        http.Tokens = Security.Tokens ?? [];
+        http.TokensFile = TokensFile;
+        http.AuditsWrites = Security.AuditWrites;
+        http.MaxValueBytes = (int)Limits.MaxValueBytes.Bytes;
+        http.MaxConnections = Limits.MaxConnections;
+        http.MaxBytesInFlight = Limits.MaxBytesInFlight.Bytes;
+        http.MaxChangeStreams = Limits.MaxStreams;
     }
 
     /// <summary>Serves the HTTP API from a host, with and without TLS as set.</summary>
     public void Listen(WebApplicationBuilder builder)
     {
-        ArgumentNullException.ThrowIfNull(builder);
-        if (HttpEnabled)
+        if (Http.Enabled)
         {
-            builder.ListenOn(Address, HttpPort);
+            builder.ListenOn(Address, Http.Port);
         }
 
-        if (Https is not null)
+        if (Certificate is not null)
         {
-            builder.ListenOn(Address, HttpsPort, Https);
+            builder.ListenOn(Address, Https.Port, Certificate);
         }
     }
 
@@ -173,98 +124,143 @@ public abstract record CommonSettings
     {
         foreach ((_, int port) in RedisPorts)
         {
-            builder.ListenForRedis(new RedisPort(new IPEndPoint(RedisAddress, port), port == RedisCopiesPort, Https, !HttpEnabled), store, AllowsFlush);
+            var endpoint = new IPEndPoint(RedisAddress, port);
+            builder.ListenForRedis(
+                new RedisPort(endpoint, port == Redis.CopiesPort, Certificate, !Http.Enabled), store, Redis.AllowFlush);
         }
     }
 
     /// <summary>Adds the guard of connections inside the cluster to a host.</summary>
     public void AddConnectionGuard(IServiceCollection services) => services.AddSingleton(provider => new ConnectionGuard(
-        ClusterId,
+        Cluster.Id,
         TimeProvider.System,
         provider.GetRequiredService<ILogger<ConnectionGuard>>(),
-        provider.GetRequiredService<IMeterFactory>().CreateFor(NodeName, ConnectionGuard.MeterName)));
+        provider.GetRequiredService<IMeterFactory>().CreateFor(Node.Name, ConnectionGuard.MeterName)));
 
-    /// <summary>Opens the certificate for HTTPS.</summary>
-    /// <exception cref="ConfigurationException">A file is missing or invalid.</exception>
-    internal void OpenCertificate()
+    /// <summary>Binds and validates the settings, and reads the files that they name.</summary>
+    /// <exception cref="ConfigurationException">A setting is unknown or invalid.</exception>
+    protected void Load(IConfiguration configuration)
     {
-        if ((CertificateFile ?? KeyFile ?? ClientCaFile) is null)
+        SettingsBinder.Bind(configuration, Sections);
+        ReadClusterKey();
+        if (Validate().FirstOrDefault() is { } problem)
         {
-            Https = HttpEnabled
-                ? null
-                : throw new ConfigurationException($"{Section}:Https:CertificateFile is missing. It is required with {Section}:Http:Enabled=false.");
+            throw new ConfigurationException($"Diststore:{problem}.");
+        }
+
+        OpenFiles();
+        if (RedisPorts.Any() && !RedisAddress.Equals(Address))
+        {
+            Warnings.Add(
+                $"the Redis protocol listens on {RedisAddress} only, and not on {Address}, because it needs no token. "
+                + "For clients on other machines, set Diststore:Security:TokensFile.");
+        }
+    }
+
+    /// <summary>Returns the problems that annotations cannot find. Each begins with the name of its setting.</summary>
+    protected virtual IEnumerable<string> Validate()
+    {
+        if (!IPAddress.TryParse(Node.Address, out IPAddress? address))
+        {
+            yield return "Node:Address takes an IP address";
+        }
+        else if (!HasClusterKey && !Security.AllowInsecure && !IPAddress.IsLoopback(address))
+        {
+            yield return "Security:ClusterKey is missing. "
+                + $"It is required because Diststore:Node:Address={address} is no loopback address. "
+                + "Set the same secret on every node, and what 'diststored --gateway-key NAME' prints on each gateway, "
+                + "or Diststore:Security:AllowInsecure=true";
+        }
+
+        if (Http.AllowedHosts is { } hosts && !DiststoreHttpOptions.TryParseHosts(hosts.ToString(), out _))
+        {
+            yield return "Http:AllowedHosts takes hosts without a port, separated by commas, or * for any";
+        }
+
+        if (Https.CertificateFile is null && (!Http.Enabled || (Https.KeyFile ?? Https.ClientCaFile) is not null))
+        {
+            yield return "Https:CertificateFile is missing. Http:Enabled=false and the other files of Https need it";
+        }
+
+        if (Https is { CertificateFile: not null, KeyFile: null })
+        {
+            yield return "Https:KeyFile is missing";
+        }
+
+        if (Redis.Port != 0 && Redis.Port == Redis.CopiesPort)
+        {
+            yield return "Redis:Port and Redis:CopiesPort must differ";
+        }
+
+        if (Copies.MaxBytes.Bytes is > 0 and < 1 << 20)
+        {
+            yield return "Copies:MaxBytes takes at least 1 MiB";
+        }
+
+        if (Limits.MaxBytesInFlight.Bytes < 4 * Limits.MaxValueBytes.Bytes)
+        {
+            yield return "Limits:MaxBytesInFlight takes at least 4 times Limits:MaxValueBytes";
+        }
+
+        if (Security.Tokens is { } tokens && !tokens.TrueForAll(IsToken))
+        {
+            yield return "Security:Tokens takes bearer tokens without spaces, separated by commas";
+        }
+    }
+
+    private static bool IsToken(string text) => text.Length > 0 && !text.ContainsAnyExceptInRange('!', '~');
+
+    // The error omits the value, because an operator may have given the secret in place of its file.
+    private static string ExistingFile(string setting, string path) => Path.Exists(path)
+        ? path
+        : throw new ConfigurationException($"{setting} names a file that does not exist, or is in a closed folder.");
+
+    private void ReadClusterKey()
+    {
+        const string Setting = "Diststore:Security:ClusterKeyFile";
+        if (Security.ClusterKeyFile is null)
+        {
             return;
         }
 
-        try
+        if (HasClusterKey)
         {
-            SettingFile? authorities = ClientCaFile is null ? null : new("Https:ClientCaFile", ClientCaFile);
-            Https = CertificateFiles.Open(Required("Https:CertificateFile", CertificateFile), Required("Https:KeyFile", KeyFile), authorities);
-        }
-        catch (InvalidDataException exception)
-        {
-            throw new ConfigurationException($"{Section}:{exception.Message}.");
+            throw new ConfigurationException($"Diststore:Security:ClusterKey and {Setting} are both set. Remove one.");
         }
 
-        static SettingFile Required(string name, string? path) => new(name, path ?? throw new ConfigurationException($"{Section}:{name} is missing."));
-    }
-
-    /// <summary>Checks settings that depend on each other, and the name if it is the host name.</summary>
-    /// <exception cref="ConfigurationException">A setting is invalid.</exception>
-    public void Check()
-    {
-        if (!NodeNames.IsValid(NodeName))
+        string path = ExistingFile(Setting, Security.ClusterKeyFile);
+        byte[] content = new byte[MaxKeyFileBytes + 1];
+        if (SmallFile.Read(path, MaxKeyFileBytes, content, out int length, out bool isExposed) is { } problem)
         {
-            throw new ConfigurationException(
-                $"{Section}:Node:Name takes {NodeNames.Format}. The host name '{NodeName}' is not valid, so set {Section}:Node:Name.");
+            throw new ConfigurationException($"{Setting} names {path}, {problem}.");
         }
 
-        if (MaxBytesInFlight < (long)DiststoreHttpOptions.ValuesInFlight * MaxValueBytes)
+        Security.ClusterKey = Encoding.UTF8.GetString(content, 0, length).Trim();
+        if (isExposed)
         {
-            throw new ConfigurationException(DiststoreHttpOptions.BytesInFlightProblem(MaxBytesInFlight, MaxValueBytes));
-        }
-
-        if (RedisPort != 0 && RedisPort == RedisCopiesPort)
-        {
-            throw new ConfigurationException($"{Section}:Redis:Port and Redis:CopiesPort must differ.");
-        }
-
-        if (!HasClusterKey && !AllowInsecure && !IPAddress.IsLoopback(Address))
-        {
-            throw new ConfigurationException(
-                $"{Section}:Security:ClusterKey is missing. It is required because {Section}:Node:Address={Address} is no loopback address. "
-                + $"Set the same secret on every node, and what 'diststored --gateway-key NAME' prints on each gateway, "
-                + $"or {Section}:Security:AllowInsecure=true.");
-        }
-
-        if (RedisPorts.Any() && !RedisAddress.Equals(Address))
-        {
-            AddWarning(
-                $"the Redis protocol listens on {RedisAddress} only, and not on {Address}, because it needs no token. "
-                + $"For clients on other machines, set {Section}:Security:TokensFile.");
+            Warnings.Add(SmallFile.Warning(Setting, path));
         }
     }
 
-    private static string? ParseName(string value) => NodeNames.IsValid(value) ? value : null;
-
-    private static IReadOnlyList<string>? ParseHosts(string value) => DiststoreHttpOptions.TryParseHosts(value, out IReadOnlyList<string> hosts) ? hosts : null;
-
-    // An empty list is invalid, because it would leave the API open.
-    private static string[]? ParseTokens(string value)
-    {
-        string[] tokens = value.Split(',', StringSplitOptions.TrimEntries);
-        return tokens.All(static token => token.Length > 0 && token.All(static c => c is > ' ' and < (char)127)) ? tokens : null;
-    }
-
-    private static TokensFile? OpenTokens(string path)
+    private void OpenFiles()
     {
         try
         {
-            return path.Length > 0 ? TokensFile.Open(path) : null;
+            if (Security.TokensFile is { } tokens)
+            {
+                TokensFile = TokensFile.Open(ExistingFile("Diststore:Security:TokensFile", tokens));
+            }
+
+            if (Https is { CertificateFile: { } certificate, KeyFile: { } key })
+            {
+                SettingFile? authorities = Https.ClientCaFile is { } path ? new("Https:ClientCaFile", path) : null;
+                Certificate = CertificateFiles.Open(
+                    new("Https:CertificateFile", certificate), new("Https:KeyFile", key), authorities);
+            }
         }
         catch (InvalidDataException exception)
         {
-            throw new ConfigurationException($"{Section}:{exception.Message}.");
+            throw new ConfigurationException($"Diststore:{exception.Message}.");
         }
     }
 }

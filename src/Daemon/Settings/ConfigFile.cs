@@ -6,49 +6,36 @@ namespace Diststore.Settings;
 /// <summary>Reads settings files: JSON with comments and trailing commas.</summary>
 internal static class ConfigFile
 {
-    /// <summary>The limit of a settings file. One with every setting has about a hundredth of it.</summary>
-    public const int MaxBytes = 1 << 20;
+    // A file with every setting has about a hundredth of it.
+    private const int MaxBytes = 1 << 20;
 
-    /// <summary>Reads the file that <c>--config</c> names. Unknown sections are errors.</summary>
-    public static IReadOnlyList<KeyValuePair<string, string?>> Read(string path) => Parse(path, Open($"--{CommandLine.ConfigArgument}", path));
-
-    /// <summary>Reads appsettings.json of a directory, if it exists. Other programs may have sections in it.</summary>
-    public static IReadOnlyList<KeyValuePair<string, string?>> ReadIn(string directory)
-    {
-        string path = Path.Combine(directory, "appsettings.json");
-        return File.Exists(path) ? Values(ParseJson(path, Open("This program", path))) : [];
-    }
-
-    /// <summary>Parses the content of a file, like <see cref="Read"/>.</summary>
-    internal static IReadOnlyList<KeyValuePair<string, string?>> Parse(string path, Stream json)
-    {
-        IConfiguration content = ParseJson(path, json);
-        return content.GetChildren().FirstOrDefault(static section => !CommandLine.IsSection(section.Key)) is { } unknown
-            ? throw new ConfigurationException($"{path} has the unknown section '{unknown.Key}'. Only {CommandLine.Sections} are allowed.")
-            : Values(content);
-    }
-
-    private static MemoryStream Open(string source, string path)
+    /// <summary>Reads a file, which can be a pipe.</summary>
+    /// <param name="source">The origin of the path, for messages.</param>
+    /// <param name="path">The file.</param>
+    public static IConfiguration Read(string source, string path)
     {
         byte[] content = new byte[MaxBytes + 1];
         return SmallFile.Read(path, MaxBytes, content, out int length, out _) is { } problem
             ? throw new ConfigurationException($"{source} names {path}, {problem}.")
-            : new MemoryStream(content, 0, length);
+            : Parse(path, new MemoryStream(content, 0, length));
     }
 
-    private static IConfiguration ParseJson(string path, Stream json)
+    /// <summary>Parses the content of a file.</summary>
+    public static IConfiguration Parse(string path, Stream json)
     {
         try
         {
             return new ConfigurationBuilder().AddJsonStream(json).Build();
         }
-        catch (Exception exception) when (exception is JsonException or FormatException or InvalidOperationException)
+        catch (JsonException exception)
         {
-            // The last type is for a text with half of a surrogate pair, like "\ud800".
+            // Its message can quote a secret.
+            throw new ConfigurationException($"{path} is not valid JSON: see line {exception.LineNumber + 1}.");
+        }
+        catch (Exception exception) when (exception is FormatException or InvalidOperationException)
+        {
+            // A repeated name, or half of a surrogate pair.
             throw new ConfigurationException($"{path} is not valid JSON: {exception.Message}");
         }
     }
-
-    private static IReadOnlyList<KeyValuePair<string, string?>> Values(IConfiguration content) =>
-        [.. content.AsEnumerable().Where(static setting => setting.Value is not null)];
 }

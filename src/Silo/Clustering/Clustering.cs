@@ -20,7 +20,7 @@ internal abstract class Clustering(RegisterClient register, Func<string?>? voter
     /// <param name="loggers">The logs of the voter.</param>
     /// <exception cref="ConfigurationException">Its port or its folder cannot be used.</exception>
     public static async Task<Clustering> OpenAsync(SiloSettings settings, ILoggerFactory loggers) =>
-        settings.Join.Count == 0 ? new LoneCluster(loggers) : await VotersCluster.StartAsync(settings, loggers);
+        settings.Cluster.Join.Count == 0 ? new LoneCluster(loggers) : await VotersCluster.StartAsync(settings, loggers);
 
     /// <summary>Waits until membership and view can be read, before the first node starts.</summary>
     /// <param name="storeId">The store of the first node.</param>

@@ -30,7 +30,7 @@ internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings)
     public static void BeginWith(MasterView view, SiloSettings settings)
     {
         // Root may run the restore, and the file must belong to the node's user.
-        OwnerImpersonation.Run(settings.DataPath!, () =>
+        OwnerImpersonation.Run(settings.DataPath, () =>
         {
             Directory.CreateDirectory(settings.VoterPath);
             string file = Path.Combine(settings.VoterPath, FirstViewName);
@@ -94,7 +94,7 @@ internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings)
         throw new ConfigurationException(
             $"A backup was restored here, but the cluster has newer data: {newer}. To keep that, run 'diststore restore --empty' here and "
             + "start this node, which then copies it. To lose it and use the backup, stop all nodes, run 'diststore restore --source "
-            + $"{settings.NodeName}' here and 'diststore restore --empty' on all others, then start all.");
+            + $"{settings.Node.Name}' here and 'diststore restore --empty' on all others, then start all.");
     }
 
     // A power loss must leave the former file or the new one. The node cannot start with a part of it.

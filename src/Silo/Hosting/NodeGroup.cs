@@ -88,7 +88,7 @@ internal sealed class NodeGroup : IAsyncDisposable
         }
         catch (StoreOpenException exception)
         {
-            throw new ConfigurationException($"{settings.NodeName} cannot start: {exception.Message} (Diststore:Data:Path).");
+            throw new ConfigurationException($"{settings.Node.Name} cannot start: {exception.Message} (Diststore:Data:Path).");
         }
     }
 

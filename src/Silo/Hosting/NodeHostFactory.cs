@@ -58,7 +58,7 @@ internal static class NodeHostFactory
         AddHttp(builder, settings);
         builder.Services.AddSingleton<IMeterFactory, UnreadMeters>();
         WebApplication app = builder.Build();
-        app.RunOutage(settings.NodeName, reason);
+        app.RunOutage(settings.Node.Name, reason);
         return app;
     }
 
@@ -80,23 +80,23 @@ internal static class NodeHostFactory
 
     private static void AddSilo(ISiloBuilder silo, SiloSettings settings, IStore store, Clustering clustering, SiloFault fault)
     {
-        silo.Configure<SiloOptions>(options => options.SiloName = settings.NodeName);
-        silo.Configure<ClusterOptions>(options => (options.ClusterId, options.ServiceId) = (settings.ClusterId, settings.ClusterId));
-        silo.ConfigureEndpoints(settings.Address, settings.SiloPort, settings.GatewayPort);
+        silo.Configure<SiloOptions>(options => options.SiloName = settings.Node.Name);
+        silo.Configure<ClusterOptions>(options => (options.ClusterId, options.ServiceId) = (settings.Cluster.Id, settings.Cluster.Id));
+        silo.ConfigureEndpoints(settings.Address, settings.Silo.Port, settings.Silo.GatewayPort);
         clustering.Configure(silo);
-        if (settings.Join.Count > 0)
+        if (settings.Cluster.Join.Count > 0)
         {
             silo.Configure<SiloMessagingOptions>(static options => options.ClientGatewayShutdownNotificationTimeout = s_gatewayDrainTime);
         }
 
-        PeerIdentity? identity = settings.HasClusterKey ? ClusterKey.IdentityOf(settings.ClusterKeys[0], PeerRole.Node, settings.NodeName) : null;
+        PeerIdentity? identity = settings.HasClusterKey ? ClusterKey.IdentityOf(settings.ClusterKeys[0], PeerRole.Node, settings.Node.Name) : null;
         if (identity is not null)
         {
             GuardPorts(silo.Services, settings, identity);
         }
 
         NodeSettings node = settings.ToNodeSettings() with { Voters = () => clustering.Voters, Down = () => clustering.Roster.Down };
-        silo.AddDiststoreGrains(node, settings.MaxValueBytes);
+        silo.AddDiststoreGrains(node, (int)settings.Limits.MaxValueBytes.Bytes);
         if (Telemetry.IsExported)
         {
             silo.AddRequestTracing();

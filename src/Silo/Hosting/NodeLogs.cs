@@ -9,7 +9,7 @@ internal sealed record NodeLog(ILoggerFactory Loggers, EventLog Events);
 /// <summary>The logs of all nodes of the process. The first one is also that of the process.</summary>
 internal sealed class NodeLogs(StartupOptions options, ConsoleLog console) : IDisposable
 {
-    private readonly NodeLog[] _logs = [.. options.Nodes.Select(node => Create(node.NodeName, console))];
+    private readonly NodeLog[] _logs = [.. options.Nodes.Select(node => Create(node.Node.Name, console))];
 
     public NodeLog this[int node] => _logs[node];
 

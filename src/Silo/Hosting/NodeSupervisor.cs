@@ -40,7 +40,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     {
         (_settings, _store, _events, _clustering, _configuration) = (settings, store, events, clustering, configuration);
         (_console, _logger, _time) = (console, logger, time);
-        _notRunningReason = $"{settings.NodeName} is starting";
+        _notRunningReason = $"{settings.Node.Name} is starting";
         _outage = new OutageServer(settings, configuration, console, logger, () => _notRunningReason);
     }
 
@@ -87,7 +87,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
         catch (Exception exception) when (exception is not (ConfigurationException or JoinRefusedException) && !stop.IsCancellationRequested)
         {
-            throw new ConfigurationException($"{_settings.NodeName} could not start: {Innermost(exception)}");
+            throw new ConfigurationException($"{_settings.Node.Name} could not start: {Innermost(exception)}");
         }
     }
 
@@ -107,12 +107,12 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
             }
 
             pause = NextPause(pause, _time.GetElapsedTime(startedAt));
-            _notRunningReason = $"{_settings.NodeName} is down and tries to start again at least every "
+            _notRunningReason = $"{_settings.Node.Name} is down and tries to start again at least every "
                 + $"{s_maxPause.TotalSeconds} s: {failure.Message}";
             if (_failures.OnFailure(failure.Message))
             {
-                LogFailed(_settings.NodeName, failure.Message);
-                LogStartingAgain(_settings.NodeName, pause.TotalSeconds, s_maxPause.TotalSeconds);
+                LogFailed(_settings.Node.Name, failure.Message);
+                LogStartingAgain(_settings.Node.Name, pause.TotalSeconds, s_maxPause.TotalSeconds);
             }
 
             await EndHostAsync(orderly: false);
@@ -143,7 +143,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
                 await StartHostAsync(stop);
                 if (_failures.OnSuccess())
                 {
-                    LogStarted(_settings.NodeName);
+                    LogStarted(_settings.Node.Name);
                 }
             }
 
@@ -164,14 +164,14 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
 
         Task joining = _clustering.JoinAsync(
-            _store.Current!.Id, reason => _notRunningReason = $"{_settings.NodeName} is waiting for the voters: {reason}", stop);
+            _store.Current!.Id, reason => _notRunningReason = $"{_settings.Node.Name} is waiting for the voters: {reason}", stop);
         if (await Task.WhenAny(joining, Task.Delay(s_minPause, _time, stop)) != joining)
         {
             await _outage.StartAsync();
         }
 
         await joining;
-        _notRunningReason = $"{_settings.NodeName} is starting";
+        _notRunningReason = $"{_settings.Node.Name} is starting";
         _hasJoined = true;
     }
 
@@ -201,7 +201,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     {
         if (await Task.WhenAny(starting, Task.Delay(s_slowStart, _time)) != starting)
         {
-            LogStillStarting(_settings.NodeName);
+            LogStillStarting(_settings.Node.Name);
         }
 
         await starting;
@@ -239,7 +239,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
         catch (Exception exception)
         {
-            LogDidNotStop(_settings.NodeName, Innermost(exception));
+            LogDidNotStop(_settings.Node.Name, Innermost(exception));
         }
     }
 

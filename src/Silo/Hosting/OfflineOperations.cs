@@ -33,7 +33,7 @@ internal static class OfflineOperations
     private static async Task<string> AskVotersAsync(SiloSettings settings, Func<VoterOperator, Task<string>> ask)
     {
         using var voters = new VoterOperator(settings.Voter, settings);
-        return settings.Join.Count > 0
+        return settings.Cluster.Join.Count > 0
             ? await ask(voters)
             : throw new ConfigurationException("Cluster:Join is not set, so the voters are unknown. Name the node's settings with --config FILE.");
     }
@@ -42,17 +42,17 @@ internal static class OfflineOperations
     private static string Begin(OfflineRequest request, SiloSettings settings)
     {
         string? backup = request.Action == OfflineAction.Restore ? request.Argument : null;
-        if (backup is null && request.Argument != settings.NodeName)
+        if (backup is null && request.Argument != settings.Node.Name)
         {
             throw new ConfigurationException(
-                $"Nothing was changed: this node is {settings.NodeName}, not {request.Argument}. "
+                $"Nothing was changed: this node is {settings.Node.Name}, not {request.Argument}. "
                 + "To delete its store, so that it takes its data from the others, run 'diststore restore --empty'.");
         }
 
-        if (!settings.IsEligible)
+        if (!settings.Masters.Eligible)
         {
             throw new ConfigurationException(
-                $"Nothing was changed: {settings.NodeName} has Masters:Eligible=false, so a cluster cannot begin there. Use another node.");
+                $"Nothing was changed: {settings.Node.Name} has Masters:Eligible=false, so a cluster cannot begin there. Use another node.");
         }
 
         if (request.IsDryRun)
@@ -65,7 +65,7 @@ internal static class OfflineOperations
         BegunCluster begun = BeginCluster(settings);
         string entries = begun.State.Entries.ToString("N0", CultureInfo.InvariantCulture);
         done += $" The new cluster starts with {entries} {(begun.State.Entries == 1 ? "key" : "keys")}.";
-        if (settings.Join.Count == 0)
+        if (settings.Cluster.Join.Count == 0)
         {
             return done;
         }
@@ -100,14 +100,14 @@ internal static class OfflineOperations
         {
             throw new ConfigurationException(
                 $"The data is ready, but the masters' view was not replaced: {exception.GetBaseException().Message.Split('\n')[0].Trim()} "
-                + $"To try again, run 'diststore restore --source {settings.NodeName}' here.");
+                + $"To try again, run 'diststore restore --source {settings.Node.Name}' here.");
         }
     }
 
     private static MasterView FirstView(SiloSettings settings, BegunCluster begun) => new(
         begun.State.HighestEpoch + 1,
         Guid.NewGuid(),
-        new MasterId(settings.NodeName, begun.StoreId, Guid.NewGuid()),
+        new MasterId(settings.Node.Name, begun.StoreId, Guid.NewGuid()),
         Other: null,
         OtherInSync: false,
         ClusterIdentity: begun.State.ClusterIdentity);
@@ -124,15 +124,15 @@ internal static class OfflineOperations
             return $"This deletes the store in {settings.DataPath}, with its local-only entries. Data without another copy is lost.";
         }
 
-        RocksStore.Wipe(settings.DataPath!);
-        return $"The store in {settings.DataPath} is deleted. Once started, {settings.NodeName} syncs from the others.";
+        RocksStore.Wipe(settings.DataPath);
+        return $"The store in {settings.DataPath} is deleted. Once started, {settings.Node.Name} syncs from the others.";
     }
 
     private static bool Exists(SiloSettings settings)
     {
         try
         {
-            return RocksStore.Exists(settings.DataPath!);
+            return RocksStore.Exists(settings.DataPath);
         }
         catch (StoreOpenException exception)
         {

@@ -29,7 +29,7 @@ internal sealed partial class OutageServer(
         catch (Exception exception) when (exception is IOException or SocketException)
         {
             // The port may be taken, or the address gone. The node tries to start nevertheless.
-            LogNotListening(settings.NodeName, settings.HttpPort, exception.Message);
+            LogNotListening(settings.Node.Name, settings.Http.Port, exception.Message);
             await app.DisposeAsync();
         }
     }

@@ -10,14 +10,14 @@ internal static class PortCheck
 {
     public static void Run(SiloSettings settings)
     {
-        if (settings.HttpEnabled)
+        if (settings.Http.Enabled)
         {
-            Try(settings, "Http:Port", settings.HttpPort, SocketType.Stream);
+            Try(settings, "Http:Port", settings.Http.Port, SocketType.Stream);
         }
 
-        if (settings.Https is not null)
+        if (settings.Certificate is not null)
         {
-            Try(settings, "Https:Port", settings.HttpsPort, SocketType.Stream);
+            Try(settings, "Https:Port", settings.Https.Port, SocketType.Stream);
         }
 
         foreach ((string name, int port) in settings.RedisPorts)
@@ -25,27 +25,27 @@ internal static class PortCheck
             Try(settings, name, port, SocketType.Stream, settings.RedisAddress);
         }
 
-        Try(settings, "Silo:Port", settings.SiloPort, SocketType.Stream);
-        Try(settings, "Silo:Port", settings.SiloPort, SocketType.Dgram);
-        Try(settings, "Silo:GatewayPort", settings.GatewayPort, SocketType.Stream);
-        if (settings.Join.Count > 0)
+        Try(settings, "Silo:Port", settings.Silo.Port, SocketType.Stream);
+        Try(settings, "Silo:Port", settings.Silo.Port, SocketType.Dgram);
+        Try(settings, "Silo:GatewayPort", settings.Silo.GatewayPort, SocketType.Stream);
+        if (settings.Cluster.Join.Count > 0)
         {
-            Try(settings, "Cluster:Port", settings.VoterPort, SocketType.Stream);
+            Try(settings, "Cluster:Port", settings.Cluster.Port, SocketType.Stream);
         }
 
-        if (!settings.MulticastEnabled)
+        if (settings.Group is not { } group)
         {
             return;
         }
 
         try
         {
-            DatagramSockets.OpenGroup(new IPEndPoint(settings.MulticastGroup, settings.MulticastPort), settings.Address).Dispose();
+            DatagramSockets.OpenGroup(group, settings.Address).Dispose();
         }
         catch (SocketException exception)
         {
             throw new ConfigurationException(
-                $"{settings.NodeName} cannot join the multicast group {settings.MulticastGroup}:{settings.MulticastPort} at {settings.Address}: "
+                $"{settings.Node.Name} cannot join the multicast group {group} at {settings.Address}: "
                 + $"{exception.Message}. Change Diststore:Multicast:Group and Port, or set Diststore:Multicast:Enabled=false.");
         }
     }
@@ -64,12 +64,12 @@ internal static class PortCheck
             throw exception.SocketErrorCode switch
             {
                 SocketError.AddressAlreadyInUse => new ConfigurationException(
-                    $"{settings.NodeName} cannot use {kind} port {port} on {address}: it is in use. "
+                    $"{settings.Node.Name} cannot use {kind} port {port} on {address}: it is in use. "
                     + $"Stop the other process, or change Diststore:{name}."),
                 SocketError.AddressNotAvailable => new ConfigurationException(
                     $"Diststore:Node:Address takes an IPv4 address of this machine, not {settings.Address}."),
                 _ => new ConfigurationException(
-                    $"{settings.NodeName} cannot use {kind} port {port} on {address} (Diststore:{name}): {exception.Message}."),
+                    $"{settings.Node.Name} cannot use {kind} port {port} on {address} (Diststore:{name}): {exception.Message}."),
             };
         }
     }

@@ -22,9 +22,9 @@ internal static class NodeFolders
     public static string[] Choose(int count, Func<string, SiloSettings> settingsOf)
     {
         string[] first = [.. Enumerable.Range(1, count).Select(NameOf)];
-        SiloSettings[] stored = [.. Enumerable.Range(1, SettingsReader.MaxNodes).Select(NameOf).Select(settingsOf)
-            .Where(static node => DataDirectory.ContainsStore(node.DataPath!))];
-        if (stored.All(node => first.Contains(node.NodeName)) || stored.Select(ReadState).MaxBy(static state => state?.View?.Epoch) is not { View: { } view })
+        SiloSettings[] stored = [.. Enumerable.Range(1, SiloSettings.MaxNodes).Select(NameOf).Select(settingsOf)
+            .Where(static node => DataDirectory.ContainsStore(node.DataPath))];
+        if (stored.All(node => first.Contains(node.Node.Name)) || stored.Select(ReadState).MaxBy(static state => state?.View?.Epoch) is not { View: { } view })
         {
             return first;
         }

@@ -1,6 +1,4 @@
-using System.Globalization;
 using System.Net;
-using System.Net.Sockets;
 using System.Text;
 using Diststore.Connections;
 using Diststore.Hosting;
@@ -13,166 +11,211 @@ namespace Diststore.Silo;
 /// <summary>The settings of one node.</summary>
 internal sealed record SiloSettings : CommonSettings
 {
+    /// <summary>The maximum of <c>--nodes</c>.</summary>
+    public const int MaxNodes = 32;
+
     private const string DataFolder = "data"; // relative to the working directory
+    private const int FirstTrialRedisPort = 6381;
 
-    private NodeSettings _node = new() { Name = "" }; // has the defaults of the protocol
+    public override NodeClusterOptions Cluster { get; } = new();
 
-    [Setting("Node:Address", "The address for HTTP, for the silo and for datagrams.",
-        Takes = "the IPv4 address of this machine that other nodes can reach", Parser = nameof(ParseAddress))]
-    public override IPAddress Address { get; set; } = IPAddress.Loopback;
+    public SiloPortOptions Silo { get; init; } = new();
 
-    [PortSetting("Http:Port", HttpPortText)]
-    public override int HttpPort { get; set; } = 8181;
+    public DataOptions Data { get; init; } = new();
 
-    [PortSetting("Https:Port", HttpsPortText)]
-    public override int HttpsPort { get; set; } = 8444;
+    public MulticastOptions Multicast { get; } = new();
 
-    [PortSetting("Silo:Port", "The port where other nodes reach this one: TCP for calls, UDP for datagrams.")]
-    public int SiloPort { get; set; } = 11111;
+    public MastersOptions Masters { get; } = new();
 
-    [PortSetting("Silo:GatewayPort", "The port where gateways reach this node.")]
-    public int GatewayPort { get; set; } = 30000;
-
-    [Setting("Cluster:Join", "The nodes that keep the membership and the masters' view, the same list everywhere. Without it, the process is a cluster.",
-        Takes = "1, 3 or 5 nodes with commas between them, each as host or host:port", Parser = nameof(ParseVoters))]
-    public IReadOnlyList<string> Join { get; set; } = [];
-
-    [PortSetting("Cluster:Port", "The port where a node of Cluster:Join answers the others. Entries without a port have this one.")]
-    public int VoterPort { get; set; } = 12111;
-
-    // Nodes() sets the full path.
-    [Setting("Data:Path", "Holds the data of this node only; created if missing. The disk must honour fsync.",
-        Default = "./data/NAME", Takes = "a directory; with --nodes, each node has a subdirectory")]
-    public string? DataPath { get; set; }
-
-    [SizeSetting("Data:MaxBytes", "Quota for replicated keys and values. Above it, writes get 507 and deletes still work. "
-        + "Redis commands get OOM from 90 % on.", 0, long.MaxValue,
-        Takes = "a size in bytes, KiB, MiB or GiB, or 0 for no limit")]
-    public long DataMaxBytes { get => _node.DataMaxBytes; set => _node = _node with { DataMaxBytes = value }; }
-
-    [SizeSetting("Data:LocalMaxBytes", "Quota for the local-only keys and values of this node. Above it, new ones get 507.", 0, long.MaxValue,
-        Takes = "a size in bytes, KiB, MiB or GiB, or 0 for no local-only entries")]
-    public long LocalMaxBytes { get => _node.LocalMaxBytes; set => _node = _node with { LocalMaxBytes = value }; }
-
-    [SizeSetting("Data:CacheBytes", "Cache for data on disk. A master needs more memory than this: docs/performance.md.", 1 << 20)]
-    public long DataCacheBytes { get; set; } = 64L << 20;
-
-    [Setting("Multicast:Enabled", "If false, queries and invalidations go to each node by unicast.")]
-    public bool MulticastEnabled { get; set; } = true;
-
-    [Setting("Multicast:Group", "The multicast group of the nodes.",
-        Takes = "an IPv4 multicast address, 224.0.0.0 to 239.255.255.255", Parser = nameof(ParseGroup))]
-    public IPAddress MulticastGroup { get; set; } = new([239, 192, 74, 1]);
-
-    [PortSetting("Multicast:Port", "The UDP port of the group.")]
-    public int MulticastPort { get; set; } = 4983;
-
-    [NumberSetting("Multicast:TimeoutMilliseconds", 1, 10_000, "Time to wait for answers to a who-has query before asking the primary.")]
-    public int WhoHasMilliseconds
+    public override Dictionary<string, object> Sections => new(base.Sections, StringComparer.OrdinalIgnoreCase)
     {
-        get => (int)_node.WhoHasTimeout.TotalMilliseconds;
-        set => _node = _node with { WhoHasTimeout = TimeSpan.FromMilliseconds(value) };
-    }
+        ["Silo"] = Silo,
+        ["Data"] = Data,
+        ["Multicast"] = Multicast,
+        ["Masters"] = Masters,
+    };
 
-    [Setting("Masters:Eligible", "If false, this node votes, keeps copies and answers, but does not become a master. For a small third machine.")]
-    public bool IsEligible { get => _node.IsEligible; set => _node = _node with { IsEligible = value }; }
+    /// <summary>The full path of the data directory.</summary>
+    public string DataPath => Path.GetFullPath(Data.Path ?? Path.Combine(DataFolder, Node.Name));
 
-    [NumberSetting("Masters:MinInSync", 1, 2, "With 2, writes are refused while only one master is in sync.", Takes = "1 or 2")]
-    public int MinInSync { get => _node.MinInSync; set => _node = _node with { MinInSync = value }; }
+    /// <summary>The key in use, and at most one other that is accepted too.</summary>
+    public IReadOnlyList<string> ClusterKeys => Security.ClusterKey?.Split(',', StringSplitOptions.TrimEntries) ?? [];
 
-    [TimeSetting("Masters:TombstoneRetention", "00:00:01", "366.00:00:00",
-        "Time to keep tombstones, for watchers of changes and for a master that comes back.")]
-    public TimeSpan TombstoneRetention { get => _node.TombstoneRetention; set => _node = _node with { TombstoneRetention = value }; }
-
-    [TimeSetting("Masters:RestartGrace", "00:00:00", "1.00:00:00",
-        "Time to reserve a master's place after an orderly stop. Until it is back, new writes are on one disk only.")]
-    public TimeSpan RestartGrace { get => _node.RestartGrace; set => _node = _node with { RestartGrace = value }; }
-
-    [TimeSetting("Masters:IdempotencyRetention", "00:00:01", "1.00:00:00",
-        "Minimum time during which a repeated write with the same Idempotency-Key is not applied again.")]
-    public TimeSpan IdempotencyRetention { get => _node.IdempotencyRetention; set => _node = _node with { IdempotencyRetention = value }; }
-
-    [TimeSetting("Masters:ReplyTimeout", "00:00:00.05", "00:00:04", "Time to wait for a reply of the other master before it counts as lost.")]
-    public TimeSpan ReplyTimeout { get => _node.ReplyTimeout; set => _node = _node with { ReplyTimeout = value }; }
-
-    [SizeSetting("Copies:MaxBytes", "Memory for copies.", 1 << 20)]
-    public override long CopiesMaxBytes { get => _node.CopiesMaxBytes; set => _node = _node with { CopiesMaxBytes = value }; }
-
-    // The key in use, and at most one other that is accepted too.
-    [Setting("Security:ClusterKey", ClusterKeyText, Takes = ClusterKey.Format, Parser = nameof(ParseKeys))]
-    [Setting("Security:ClusterKeyFile", "Use it instead of Security:ClusterKey.",
-        Takes = $"a file that holds only Security:ClusterKey, {ClusterKey.Format}", Parser = nameof(ParseKeys), FileOf = "Security:ClusterKey")]
-    public IReadOnlyList<string> ClusterKeys { get; set; } = [];
+    /// <summary>The multicast group, or <see langword="null"/> without multicast.</summary>
+    public IPEndPoint? Group => Multicast.Enabled ? new(IPAddress.Parse(Multicast.Group), Multicast.Port) : null;
 
     /// <summary>The folder for the state of the voter.</summary>
-    public string VoterPath => Path.Combine(DataPath!, "voter");
+    public string VoterPath => Path.Combine(DataPath, "voter");
 
     /// <summary>The settings of the voter.</summary>
-    public VoterOptions Voter => new(new IPEndPoint(Address, VoterPort), Join, VoterPath, ClusterKeys);
-
-    /// <inheritdoc/>
-    public override bool HasClusterKey => ClusterKeys.Count > 0;
+    public VoterOptions Voter => new(new IPEndPoint(Address, Cluster.Port), Cluster.Join, VoterPath, ClusterKeys);
 
     /// <summary>A warning if the ports inside the cluster are open, or <see langword="null"/>.</summary>
     public string? OpenPortsWarning => HasClusterKey
         ? null
-        : $"there is no Diststore:Security:ClusterKey, so every program that reaches {Address}:{SiloPort} can read and change all data.";
+        : $"there is no Diststore:Security:ClusterKey, so every program that reaches {Address}:{Silo.Port} can read and change all data.";
 
-    public NodeSettings ToNodeSettings() => _node with
+    /// <summary>Returns the settings of each node. <paramref name="count"/> is the value of <c>--nodes</c>.</summary>
+    /// <exception cref="ConfigurationException">A setting is unknown or invalid.</exception>
+    public static IReadOnlyList<SiloSettings> Read(IConfiguration configuration, int? count)
     {
-        Name = NodeName,
+        var settings = new SiloSettings();
+        if (count is null)
+        {
+            settings.Load(configuration);
+            settings.CheckPorts(1);
+            return [settings];
+        }
+
+        if (configuration["Diststore:Node:Name"] is not null)
+        {
+            throw new ConfigurationException(
+                "Diststore:Node:Name cannot be combined with --nodes, which names the nodes node-1, node-2 and so on.");
+        }
+
+        // A trial has Redis ports beside its usual HTTP ports. With other ones, a second trial may run on this machine.
+        if (configuration["Diststore:Http:Port"] is null)
+        {
+            settings.Redis.Port = FirstTrialRedisPort;
+            settings.Redis.CopiesPort = FirstTrialRedisPort + Math.Max(10, count.Value);
+        }
+
+        settings.Node.Name = NodeFolders.NameOf(1); // the host name may be invalid
+        settings.Load(configuration);
+        string[] names = NodeFolders.Choose(count.Value, name => settings.ForNode(name, 0));
+        if (settings.Cluster.Join.Count > 0 && names.Length > 1)
+        {
+            throw new ConfigurationException(
+                "Diststore:Cluster:Join cannot be combined with --nodes, which runs a whole cluster in one process.");
+        }
+
+        settings.CheckPorts(names.Length);
+        return [.. names.Select(settings.ForNode)];
+    }
+
+    public NodeSettings ToNodeSettings() => new()
+    {
+        Name = Node.Name,
         Url = Url,
         Warnings = () => CurrentWarnings,
         Version = ProductVersion.Text,
         RequiresToken = HasTokens,
         Commands = CommandEvaluator.Instance,
-        MaxStaleness = MaxStaleness,
         ClusterKeys = [.. ClusterKeys.Select(static key => (ReadOnlyMemory<byte>)Encoding.UTF8.GetBytes(key))],
+        DataMaxBytes = Data.MaxBytes.Bytes,
+        LocalMaxBytes = Data.LocalMaxBytes.Bytes,
+        CopiesMaxBytes = Copies.MaxBytes.Bytes,
+        MaxStaleness = Copies.MaxStaleness.Value,
+        WhoHasTimeout = TimeSpan.FromMilliseconds(Multicast.TimeoutMilliseconds),
+        IsEligible = Masters.Eligible,
+        MinInSync = Masters.MinInSync,
+        TombstoneRetention = Masters.TombstoneRetention.Value,
+        RestartGrace = Masters.RestartGrace.Value,
+        IdempotencyRetention = Masters.IdempotencyRetention.Value,
+        ReplyTimeout = Masters.ReplyTimeout.Value,
     };
 
     public HostedNodeSettings ToHostedSettings() => new()
     {
         Node = ToNodeSettings(),
-        ClusterId = ClusterId,
-        DataPath = DataPath!,
-        DataCacheBytes = DataCacheBytes,
-        Endpoint = new IPEndPoint(Address, SiloPort),
-        Group = MulticastEnabled ? new IPEndPoint(MulticastGroup, MulticastPort) : null,
+        ClusterId = Cluster.Id,
+        DataPath = DataPath,
+        DataCacheBytes = Data.CacheBytes.Bytes,
+        Endpoint = new IPEndPoint(Address, Silo.Port),
+        Group = Group,
     };
 
-    /// <summary>Returns these settings, or those of <paramref name="count"/> nodes with consecutive ports.</summary>
-    public IReadOnlyList<SiloSettings> Nodes(int? count) => count is null
-        ? [this with { DataPath = Path.GetFullPath(DataPath ?? Path.Combine(DataFolder, NodeName)) }]
-        : [.. NodeFolders.Choose(count.Value, Named).Select((name, i) => Named(name) with
-        {
-            HttpPort = HttpPort + i,
-            HttpsPort = HttpsPort + i,
-            SiloPort = SiloPort + i,
-            GatewayPort = GatewayPort + i,
-            RedisPort = RedisPort == 0 ? 0 : RedisPort + i,
-            RedisCopiesPort = RedisCopiesPort == 0 ? 0 : RedisCopiesPort + i,
-        })];
-
-    private SiloSettings Named(string name) => this with { NodeName = name, DataPath = Path.GetFullPath(Path.Combine(DataPath ?? DataFolder, name)) };
-
-    // The parser of .NET also accepts "1" and "1.2", which are most likely mistakes.
-    private static IPAddress? ParseAddress(string value) =>
-        value.Count(static c => c == '.') == 3 && IPAddress.TryParse(value, out IPAddress? address)
-        && address.AddressFamily == AddressFamily.InterNetwork && !address.Equals(IPAddress.Any) ? address : null;
-
-    private static IPAddress? ParseGroup(string value) => ParseAddress(value) is { } group && group.GetAddressBytes()[0] is >= 224 and <= 239 ? group : null;
-
-    private static string[]? ParseVoters(string value)
+    protected override IEnumerable<string> Validate()
     {
-        string[] entries = value.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
-        bool isValid = entries.Length is 0 or 1 or 3 or 5
-            && entries.Distinct(StringComparer.OrdinalIgnoreCase).Count() == entries.Length
-            && entries.All(static entry => HasPort(entry) || Uri.CheckHostName(entry) is UriHostNameType.Dns or UriHostNameType.IPv4);
-        return isValid ? entries : null;
+        if (ParseIPv4(Node.Address) is not { } address || address.Equals(IPAddress.Any))
+        {
+            yield return "Node:Address takes the IPv4 address of this machine that other nodes can reach";
+        }
 
-        static bool HasPort(string entry) => entry.LastIndexOf(':') is > 0 and int colon
-            && ushort.TryParse(entry[(colon + 1)..], NumberStyles.None, CultureInfo.InvariantCulture, out ushort port) && port > 0;
+        if (ParseIPv4(Multicast.Group)?.GetAddressBytes() is not [>= 224 and <= 239, ..])
+        {
+            yield return "Multicast:Group takes an IPv4 multicast address, 224.0.0.0 to 239.255.255.255";
+        }
+
+        if (Data.Path is { } path && (path.Length == 0 || path.Contains('\0')))
+        {
+            yield return "Data:Path takes a directory";
+        }
+
+        if (Http.Port == 0 || Https.Port == 0)
+        {
+            yield return $"{(Http.Port == 0 ? "Http" : "Https")}:Port can be 0 on a gateway only";
+        }
+
+        if (Copies.MaxBytes.Bytes == 0)
+        {
+            yield return "Copies:MaxBytes can be 0 on a gateway only";
+        }
+
+        if (Cluster.Join.Count == 0 && !Masters.Eligible)
+        {
+            yield return "Masters:Eligible=false needs Cluster:Join. Otherwise no node could become a master";
+        }
+
+        if (Security.ClusterKey is { } keys && !ClusterKey.TryParse(keys, out _))
+        {
+            yield return "Security:ClusterKey, or the file of Diststore:Security:ClusterKeyFile, takes "
+                + ClusterKey.Format;
+        }
+
+        foreach (string problem in base.Validate())
+        {
+            yield return problem;
+        }
     }
 
-    private static IReadOnlyList<string>? ParseKeys(string value) => ClusterKey.TryParse(value, out IReadOnlyList<string> keys) ? keys : null;
+    // The parser of .NET also accepts "1" and "1.2", which are most likely mistakes.
+    private static IPAddress? ParseIPv4(string text) =>
+        IPAddress.TryParse(text, out IPAddress? address) && text.Count('.') == 3 && !text.Contains(':')
+            ? address
+            : null;
+
+    // Returns the settings of one of several nodes. Their ports are consecutive.
+    private SiloSettings ForNode(string name, int index) => this with
+    {
+        Node = Node with { Name = name },
+        Data = Data with { Path = Path.Combine(Data.Path ?? DataFolder, name) },
+        Http = Http with { Port = Http.Port + index },
+        Https = Https with { Port = Https.Port + index },
+        Silo = Silo with { Port = Silo.Port + index, GatewayPort = Silo.GatewayPort + index },
+        Redis = Redis with
+        {
+            Port = Redis.Port == 0 ? 0 : Redis.Port + index,
+            CopiesPort = Redis.CopiesPort == 0 ? 0 : Redis.CopiesPort + index,
+        },
+    };
+
+    private void CheckPorts(int nodes)
+    {
+        List<(string Name, int Port)> ports =
+            [("Http:Port", Http.Port), ("Silo:Port", Silo.Port), ("Silo:GatewayPort", Silo.GatewayPort), .. RedisPorts];
+        if (Certificate is not null)
+        {
+            ports.Add(("Https:Port", Https.Port));
+        }
+
+        if (Cluster.Join.Count > 0)
+        {
+            ports.Add(("Cluster:Port", Cluster.Port));
+        }
+
+        foreach ((string name, int port) in ports)
+        {
+            if (port + nodes - 1 > IPEndPoint.MaxPort)
+            {
+                throw new ConfigurationException($"Diststore:{name} is too high for {nodes} nodes: each node adds 1.");
+            }
+
+            if (ports.Find(other => other.Name != name && Math.Abs(other.Port - port) < nodes).Name is { } near)
+            {
+                string distance = nodes > 1 ? $" by at least {nodes}, the number of nodes" : "";
+                throw new ConfigurationException($"Diststore:{name} and Diststore:{near} must differ{distance}.");
+            }
+        }
+    }
 }

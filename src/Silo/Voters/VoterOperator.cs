@@ -33,7 +33,7 @@ public sealed class VoterOperator : IDisposable
         _options = options;
         _services = services.BuildServiceProvider();
         _connections = new VoterConnections(
-            _services, options.Endpoint.Address, clusterKeys.Count > 0 ? ClusterKey.IdentityOf(clusterKeys[0], PeerRole.Node, settings.NodeName) : null);
+            _services, options.Endpoint.Address, clusterKeys.Count > 0 ? ClusterKey.IdentityOf(clusterKeys[0], PeerRole.Node, settings.Node.Name) : null);
     }
 
     /// <summary>The time in which new voters must answer. An operator has often just started them.</summary>

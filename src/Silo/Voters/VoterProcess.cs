@@ -54,7 +54,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         if (options.ClusterKeys.Count > 0)
         {
             settings.AddConnectionGuard(builder.Services);
-            identity = ClusterKey.IdentityOf(options.ClusterKeys[0], PeerRole.Node, settings.NodeName);
+            identity = ClusterKey.IdentityOf(options.ClusterKeys[0], PeerRole.Node, settings.Node.Name);
         }
 
         VoterServer.Listen(builder, options.Endpoint, options.ClusterKeys);

@@ -52,7 +52,7 @@ internal sealed class SeparateVoter : IDisposable
     public static async Task RunProgramAsync(string[] args)
     {
         var options = new VoterOptions(IPEndPoint.Parse(args[0]), [args[0]], args[1], args[3..]);
-        var settings = new VoterSettings { NodeName = Argument, ClusterId = args[2] };
+        var settings = new VoterSettings { Node = { Name = Argument }, Cluster = { Id = args[2] } };
         await using VoterProcess voter = await VoterProcess.StartAsync(options, settings, NullLoggerFactory.Instance);
         await voter.JoinAsync(static _ => { }, CancellationToken.None);
         await Console.Out.WriteLineAsync(Started);
@@ -91,14 +91,6 @@ internal sealed class SeparateVoter : IDisposable
 
     private sealed record VoterSettings : CommonSettings
     {
-        public override IPAddress Address { get; set; } = IPAddress.Loopback;
-
-        public override int HttpPort { get; set; }
-
-        public override int HttpsPort { get; set; }
-
-        public override long CopiesMaxBytes { get; set; }
-
-        public override bool HasClusterKey => true;
+        public override ClusterOptions Cluster { get; } = new();
     }
 }

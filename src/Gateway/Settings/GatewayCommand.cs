@@ -1,0 +1,18 @@
+using System.CommandLine;
+using Diststore.Settings;
+
+namespace Diststore.Gateway;
+
+/// <summary>The command line of <c>diststore-gateway</c>.</summary>
+internal sealed class GatewayCommand()
+    : DaemonCommand("diststore-gateway", "Serves the HTTP API of a cluster and forwards requests to its nodes.")
+{
+    /// <summary>Reads the settings, the configuration for logging, and a warning about exposed secrets.</summary>
+    /// <exception cref="ConfigurationException">An argument or a setting is unknown or invalid.</exception>
+    public (GatewaySettings Settings, IConfiguration Configuration, string? Warning) Read(ParseResult parsed)
+    {
+        IConfiguration configuration = ReadConfiguration(parsed);
+        GatewaySettings settings = GatewaySettings.Read(configuration);
+        return (settings, configuration, WarningOf(parsed, settings));
+    }
+}

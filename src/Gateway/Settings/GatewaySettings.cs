@@ -1,0 +1,57 @@
+using Diststore.Connections;
+using Diststore.Settings;
+
+namespace Diststore.Gateway;
+
+/// <summary>The settings of the gateway.</summary>
+internal sealed record GatewaySettings : CommonSettings
+{
+    public GatewaySettings()
+    {
+        Http.Port = 8080;
+        Https.Port = 8443;
+    }
+
+    public override GatewayClusterOptions Cluster { get; } = new();
+
+    /// <summary>The nodes of <c>Cluster:Join</c>; none if it is invalid.</summary>
+    public IReadOnlyList<GatewayEndpoint> Gateways =>
+        GatewayEndpoints.TryParse(Cluster.Join?.ToString() ?? "127.0.0.1") ?? [];
+
+    /// <summary>How the gateway identifies itself to the silos; <see langword="null"/> without a key.</summary>
+    public PeerIdentity? Identity => Security.ClusterKey is { } key ? ClusterKey.TryParseGateway(key, Node.Name) : null;
+
+    /// <summary>Reads the settings from a configuration.</summary>
+    /// <exception cref="ConfigurationException">A setting is unknown or invalid.</exception>
+    public static GatewaySettings Read(IConfiguration configuration)
+    {
+        var settings = new GatewaySettings();
+        settings.Load(configuration);
+        if (settings.Security.ClusterKey is { } key && !ClusterKey.IsGatewayKey(key))
+        {
+            settings.Warnings.Add("this gateway has the cluster key, which opens every port. "
+                + $"Give it {ClusterKey.GatewayFormat}.");
+        }
+
+        return settings;
+    }
+
+    protected override IEnumerable<string> Validate()
+    {
+        if (Gateways.Count == 0)
+        {
+            yield return "Cluster:Join takes nodes with commas between them, each as host or host:port";
+        }
+
+        if (HasClusterKey && Identity is null)
+        {
+            yield return "Security:ClusterKey, or the file of Diststore:Security:ClusterKeyFile, takes "
+                + ClusterKey.GatewayFormat;
+        }
+
+        foreach (string problem in base.Validate())
+        {
+            yield return problem;
+        }
+    }
+}

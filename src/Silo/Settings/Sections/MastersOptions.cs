@@ -1,0 +1,38 @@
+using System.ComponentModel.DataAnnotations;
+using Diststore.Settings;
+
+namespace Diststore.Silo;
+
+/// <summary>The section <c>Masters</c>.</summary>
+internal sealed record MastersOptions
+{
+    /// <summary>
+    /// If false, this node votes, keeps copies and answers, but does not become a master. For a small third machine.
+    /// </summary>
+    public bool Eligible { get; set; } = true;
+
+    /// <summary>With 2, writes are refused while only one master is in sync.</summary>
+    /// <value>1 or 2</value>
+    [Range(1, 2)]
+    public int MinInSync { get; set; } = 1;
+
+    /// <summary>Time to keep tombstones, for watchers of changes and for a master that comes back.</summary>
+    [Range(typeof(Duration), "00:00:01", "366.00:00:00")]
+    public Duration TombstoneRetention { get; set; } = new(TimeSpan.FromHours(1));
+
+    /// <summary>
+    /// Time to reserve a master's place after an orderly stop. Until it is back, new writes are on one disk only.
+    /// </summary>
+    [Range(typeof(Duration), "00:00:00", "1.00:00:00")]
+    public Duration RestartGrace { get; set; }
+
+    /// <summary>
+    /// Minimum time during which a repeated write with the same Idempotency-Key is not applied again.
+    /// </summary>
+    [Range(typeof(Duration), "00:00:01", "1.00:00:00")]
+    public Duration IdempotencyRetention { get; set; } = new(TimeSpan.FromMinutes(10));
+
+    /// <summary>Time to wait for a reply of the other master before it counts as lost.</summary>
+    [Range(typeof(Duration), "00:00:00.05", "00:00:04")]
+    public Duration ReplyTimeout { get; set; } = new(TimeSpan.FromSeconds(1));
+}

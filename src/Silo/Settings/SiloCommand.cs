@@ -1,0 +1,129 @@
+using System.CommandLine;
+using Diststore.Settings;
+
+namespace Diststore.Silo;
+
+/// <summary>The parsed arguments and settings of the process.</summary>
+/// <param name="Nodes">The settings of each node.</param>
+/// <param name="Configuration">The configuration for logging.</param>
+/// <param name="Offline">The operation to run instead of the nodes, or <see langword="null"/>.</param>
+/// <param name="Warning">A warning about exposed secrets, or <see langword="null"/>.</param>
+internal sealed record StartupOptions(IReadOnlyList<SiloSettings> Nodes, IConfiguration Configuration, OfflineRequest? Offline, string? Warning);
+
+/// <summary>Operations on backups, the data of a stopped node and the voters.</summary>
+internal enum OfflineAction
+{
+    /// <summary>Reads a backup completely.</summary>
+    Verify,
+
+    /// <summary>Replaces the data of the cluster with a backup.</summary>
+    Restore,
+
+    /// <summary>Starts a new cluster with the data of this node, which the request has to name.</summary>
+    Source,
+
+    /// <summary>Deletes the store of the node.</summary>
+    Empty,
+
+    /// <summary>Prints the key of a gateway.</summary>
+    GatewayKey,
+
+    /// <summary>Shows or replaces the voters.</summary>
+    Voters,
+
+    /// <summary>Removes a node that is down from the membership.</summary>
+    Forget,
+}
+
+/// <summary>An operation that the process runs instead of its nodes.</summary>
+/// <param name="Action">The operation.</param>
+/// <param name="Argument">The value of its option.</param>
+/// <param name="IsDryRun">Only check and describe what would change.</param>
+internal sealed record OfflineRequest(OfflineAction Action, string Argument, bool IsDryRun = false);
+
+/// <summary>The command line of <c>diststored</c>.</summary>
+internal sealed class SiloCommand : DaemonCommand
+{
+    private readonly Option<string> _nodes;
+    private readonly Option<bool> _dryRun;
+    private readonly Dictionary<OfflineAction, Option> _operations;
+
+    public SiloCommand()
+        : base("diststored", "Runs one node of a cluster. For an operation, add its option to the node's command.")
+    {
+        AddShortForm("--data", "DIRECTORY", "Data:Path");
+        _nodes = AddOption("--nodes", "N", "Run N nodes (1 to 32) in one process, with consecutive names and ports.");
+        _operations = new()
+        {
+            [OfflineAction.Verify] = AddOption("--verify", "FILE", "Read a backup completely and describe it as JSON."),
+            [OfflineAction.Restore] = AddOption("--restore", "FILE", "Replace the data of the cluster with a backup."),
+            [OfflineAction.Source] = AddOption("--source", "NODE", "Start a new cluster with the data of this node."),
+            [OfflineAction.Empty] = AddFlag("--empty", "Delete the node's store, which then syncs from the others."),
+            [OfflineAction.GatewayKey] = AddOption("--gateway-key", "NAME", "Print a gateway's Security:ClusterKey."),
+            [OfflineAction.Voters] = AddOption(
+                "--voters", "REQUEST", "Ask the voters: show, new, add HOST..., remove HOST..., replace HOST HOST."),
+            [OfflineAction.Forget] = AddOption("--forget", "NODE", "Stop reporting a node that will not come back."),
+        };
+        _dryRun = AddFlag("--dry-run", "With --restore, --source or --empty: only check, and say what would change.");
+    }
+
+    /// <summary>Reads the arguments and the settings.</summary>
+    /// <exception cref="ConfigurationException">An argument or a setting is unknown or invalid.</exception>
+    public StartupOptions Read(ParseResult parsed)
+    {
+        IConfiguration arguments = ReadArguments(parsed);
+        OfflineRequest? offline = ReadRequest(parsed);
+        if (offline is { Action: OfflineAction.Verify })
+        {
+            // Reading a backup does not depend on the settings of the node.
+            return new StartupOptions([new SiloSettings()], arguments, offline, Warning: null);
+        }
+
+        int? count = parsed.GetValue(_nodes) is { } text ? ParseNodes(text) : null;
+        IConfiguration configuration = ReadConfiguration(parsed);
+        IReadOnlyList<SiloSettings> nodes = SiloSettings.Read(configuration, count);
+        if (ChangesData(offline) && nodes.Count > 1)
+        {
+            throw new ConfigurationException(
+                "--restore, --source and --empty work on the data directory of one node. Remove --nodes.");
+        }
+
+        return new StartupOptions(nodes, configuration, offline, WarningOf(parsed, nodes[0]));
+    }
+
+    private static bool ChangesData(OfflineRequest? request) =>
+        request?.Action is OfflineAction.Restore or OfflineAction.Source or OfflineAction.Empty;
+
+    private static int ParseNodes(string text) =>
+        int.TryParse(text, out int count) && count is >= 1 and <= SiloSettings.MaxNodes
+            ? count
+            : throw new ConfigurationException($"--nodes takes 1 to {SiloSettings.MaxNodes}.");
+
+    private OfflineRequest? ReadRequest(ParseResult parsed)
+    {
+        bool isDryRun = parsed.GetValue(_dryRun);
+        OfflineRequest? request = null;
+        foreach ((OfflineAction action, Option option) in _operations)
+        {
+            if (parsed.GetResult(option) is not { Implicit: false } given)
+            {
+                continue;
+            }
+
+            if (request is not null)
+            {
+                throw new ConfigurationException(
+                    $"{_operations[request.Action].Name} and {option.Name} cannot be combined.");
+            }
+
+            request = new OfflineRequest(action, given.Tokens is [var value] ? value.Value : "", isDryRun);
+        }
+
+        if (isDryRun && !ChangesData(request))
+        {
+            throw new ConfigurationException("--dry-run needs --restore, --source or --empty.");
+        }
+
+        return request;
+    }
+}
