@@ -72,6 +72,9 @@ public sealed class DiststoreClientOptions
     /// <summary>Creates a handler for tests. The client disposes it. It must not retry requests.</summary>
     public Func<HttpMessageHandler>? CreateHandler { get; set; }
 
+    /// <summary>Called before the client retries a call. It must not block or throw.</summary>
+    public Action<RetryInfo>? OnRetry { get; set; }
+
     /// <summary>The clock.</summary>
     public TimeProvider TimeProvider { get; set; } = TimeProvider.System;
 

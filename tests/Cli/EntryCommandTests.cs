@@ -2,7 +2,6 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text;
 using Diststore.Http.Tests;
-using Microsoft.Extensions.Logging;
 
 namespace Diststore.Cli.Tests;
 
@@ -186,11 +185,11 @@ public sealed class EntryCommandTests : IAsyncLifetime
     {
         using var error = new StringWriter();
         using var terminal = new Terminal(Stream.Null, Stream.Null, TextWriter.Null, error);
-        using var notice = new RetryNotice(terminal, ["a", "b"]);
+        var notice = new RetryNotice(terminal, ["a", "b"]);
         foreach (long passed in (long[])[0, 1_999, 2_000, 3_000])
         {
-            KeyValuePair<string, object?>[] attempt = [new("Elapsed", passed), new("Failure", $"refused after {passed}")];
-            notice.Log(LogLevel.Debug, default, attempt, null, static (_, _) => "");
+            TimeSpan elapsed = TimeSpan.FromMilliseconds(passed);
+            notice.OnRetry(new Client.RetryInfo { Elapsed = elapsed, Reason = $"refused after {passed}" });
         }
 
         Assert.Equal("diststore: still trying a, b: refused after 2000\n", error.ToString());

@@ -1,42 +1,20 @@
-using Microsoft.Extensions.Logging;
+using Diststore.Client;
 
 namespace Diststore.Cli;
 
-/// <summary>Reports once that a call is still being retried, based on the client's log.</summary>
-internal sealed class RetryNotice(Terminal terminal, string[] addresses) : ILoggerFactory, ILogger
+/// <summary>Reports once that a call is still being retried. Thread-safe.</summary>
+internal sealed class RetryNotice(Terminal terminal, string[] addresses)
 {
-    private const long DelayMilliseconds = 2_000;
+    private static readonly TimeSpan Delay = TimeSpan.FromSeconds(2);
 
-    private int _isReported;
+    private bool _isReported;
 
-    /// <inheritdoc/>
-    public ILogger CreateLogger(string categoryName) => this;
-
-    /// <inheritdoc/>
-    public IDisposable? BeginScope<TState>(TState state)
-        where TState : notnull => null;
-
-    /// <inheritdoc/>
-    public bool IsEnabled(LogLevel logLevel) => true;
-
-    /// <inheritdoc/>
-    public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
+    /// <summary>Reports the first retry of a call that has run for some time.</summary>
+    public void OnRetry(RetryInfo retry)
     {
-        // Only the log message of a retry has this value.
-        if (state is IReadOnlyList<KeyValuePair<string, object?>> values
-            && values.FirstOrDefault(static value => value.Key == "Elapsed").Value is >= DelayMilliseconds
-            && Interlocked.Exchange(ref _isReported, 1) == 0)
+        if (retry.Elapsed >= Delay && !Interlocked.Exchange(ref _isReported, true))
         {
-            object? failure = values.First(static value => value.Key == "Failure").Value;
-            terminal.Report($"still trying {string.Join(", ", addresses)}: {failure}");
+            terminal.Report($"still trying {string.Join(", ", addresses)}: {retry.Reason}");
         }
-    }
-
-    /// <inheritdoc/>
-    public void AddProvider(ILoggerProvider provider) => throw new NotSupportedException();
-
-    /// <inheritdoc/>
-    public void Dispose()
-    {
     }
 }

@@ -114,6 +114,7 @@ internal sealed class SharedOptions
             Token = Token(parsed.GetValue(_tokenFile) ?? terminal.Environment("DISTSTORE_TOKEN_FILE")),
             CaFile = parsed.GetValue(_caFile) ?? terminal.Environment("DISTSTORE_CA_FILE"),
             CertificateFile = parsed.GetValue(_certificateFile) ?? terminal.Environment("DISTSTORE_CERT_FILE"),
+            OnRetry = defaultSeconds is null ? new RetryNotice(terminal, addresses).OnRetry : null,
         };
         try
         {
@@ -122,7 +123,7 @@ internal sealed class SharedOptions
                 : TimeSpan.FromSeconds(defaultSeconds ?? DefaultSeconds);
             options.AttemptTimeout = options.Timeout / MaxSilentAddresses > MinPerAddress ? options.Timeout / MaxSilentAddresses : MinPerAddress;
             options.AddAddresses(addresses);
-            return new DiststoreClient(options, defaultSeconds is null ? new RetryNotice(terminal, addresses) : null);
+            return new DiststoreClient(options);
         }
         catch (Exception e) when (e is ArgumentException or FormatException or OverflowException)
         {

@@ -109,6 +109,7 @@ internal sealed partial class CallRunner : IDisposable
                     operation.Retried(failure);
                     long elapsed = (long)clock.Elapsed.TotalMilliseconds;
                     LogRetry(call.Operation, (long)delay.TotalMilliseconds, attempt, _endpoints[current], elapsed, failure.Text);
+                    _options.OnRetry?.Invoke(new RetryInfo { Elapsed = clock.Elapsed, Reason = failure.Text });
                     await Task.Delay(delay, Time, CancellationToken.None).WaitAsync(cancellation).ConfigureAwait(false); // ends on the canceling thread
                     remaining = timeout - clock.Elapsed;
 

@@ -1,0 +1,11 @@
+namespace Diststore.Client;
+
+/// <summary>A failed attempt of a call that the client will retry.</summary>
+public sealed class RetryInfo
+{
+    /// <summary>The time since the start of the call.</summary>
+    public required TimeSpan Elapsed { get; init; }
+
+    /// <summary>The reason why the attempt failed, for people.</summary>
+    public required string Reason { get; init; }
+}
