@@ -15,8 +15,8 @@ public delegate bool OperatorCheck(string? authorization);
 /// key of the port.
 /// </summary>
 internal sealed partial class CallerFilter(
-    NodeSettings node, ILogger<CallerFilter> logger, OperatorCheck? operators = null, IMeterFactory? meters = null)
-    : IIncomingGrainCallFilter
+    NodeSettings node, EventRecorder events, ILogger<CallerFilter> logger, OperatorCheck? operators = null,
+    IMeterFactory? meters = null) : IIncomingGrainCallFilter
 {
     /// <summary>The name of the meter.</summary>
     public const string MeterName = "Diststore.Calls";
@@ -86,6 +86,7 @@ internal sealed partial class CallerFilter(
             if (_logged.Count < MaxLogged && _logged.Add(call))
             {
                 LogRefused(call, context.SourceId);
+                events.CallRefused(call);
             }
         }
 

@@ -15,6 +15,7 @@ internal sealed partial class MasterRegistryGrain(
     NodeSettings settings,
     ClusterMembers members,
     TimeProvider time,
+    EventRecorder events,
     ILogger<MasterRegistry> logger) : Grain, IMasterRegistryGrain, IMembersGrain
 {
     private MasterRegistry _registry = null!; // grain scheduler only; created on activation
@@ -27,7 +28,7 @@ internal sealed partial class MasterRegistryGrain(
     public override Task OnActivateAsync(CancellationToken cancellationToken)
     {
         var rules = new RegistrySettings(settings.MinInSync, settings.RestartGrace);
-        _registry = new MasterRegistry(views, transport, time, new Random(), logger, rules);
+        _registry = new MasterRegistry(views, transport, time, new Random(), logger, rules, events);
 
         // The period begins when a tick ends, so ticks never overlap. Calls can run between their steps.
         this.RegisterGrainTimer(

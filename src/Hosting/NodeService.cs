@@ -11,8 +11,8 @@ internal delegate void NodeFailureHandler(Exception exception);
 /// transfer its role.
 /// </summary>
 internal sealed partial class NodeService(
-    Node node, DatagramSockets sockets, DuplicateNodeCheck check, HostedNodeSettings settings, NodeFailureHandler onFailed, ILogger<NodeService> logger)
-    : IHostedService, IDisposable
+    Node node, DatagramSockets sockets, DuplicateNodeCheck check, HostedNodeSettings settings,
+    NodeFailureHandler onFailed, EventRecorder events, ILogger<NodeService> logger) : IHostedService, IDisposable
 {
     private readonly CancellationTokenSource _stopping = new();
     private Task _watch = Task.CompletedTask;
@@ -24,6 +24,7 @@ internal sealed partial class NodeService(
         if (await node.JoinAsync().WaitAsync(cancellationToken) is { } problem)
         {
             LogRefused(node.Name, problem);
+            events.JoinRefused(problem);
             throw new JoinRefusedException(
                 $"{node.Name} cannot join the cluster '{settings.ClusterId}': {problem}. "
                 + "Either this node or the cluster may have the newer data, so first copy this node's directory "

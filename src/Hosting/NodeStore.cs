@@ -17,11 +17,13 @@ internal sealed partial class NodeStore : IAsyncDisposable
     private readonly TimeProvider _time;
     private readonly ILogger<RocksStore> _storeLogger;
     private readonly ILogger<NodeStore> _logger;
+    private readonly EventRecorder _events;
     private bool _isClosed; // closed and not reopened yet
 
-    private NodeStore(HostedNodeSettings settings, TimeProvider time, ILoggerFactory loggers)
+    private NodeStore(HostedNodeSettings settings, TimeProvider time, ILoggerFactory loggers, EventRecorder events)
     {
         (_settings, _time) = (settings, time);
+        _events = events;
         (_storeLogger, _logger) = (loggers.CreateLogger<RocksStore>(), loggers.CreateLogger<NodeStore>());
         try
         {
@@ -41,7 +43,9 @@ internal sealed partial class NodeStore : IAsyncDisposable
 
     /// <summary>Opens the store. If the disk is full, <see cref="ReopenAsync"/> can open it later.</summary>
     /// <exception cref="StoreOpenException">The store cannot be opened. Nothing was overwritten.</exception>
-    public static NodeStore Open(HostedNodeSettings settings, TimeProvider time, ILoggerFactory loggers) => new(settings, time, loggers);
+    public static NodeStore Open(
+        HostedNodeSettings settings, TimeProvider time, ILoggerFactory loggers, EventRecorder events) =>
+        new(settings, time, loggers, events);
 
     public static RocksStoreOptions OptionsOf(HostedNodeSettings settings, TimeProvider time, ILogger<RocksStore>? logger)
     {
@@ -76,7 +80,7 @@ internal sealed partial class NodeStore : IAsyncDisposable
 
     private RocksStore Open()
     {
-        RocksStoreOptions options = OptionsOf(_settings, _time, _storeLogger);
+        RocksStoreOptions options = OptionsOf(_settings, _time, _storeLogger) with { Events = _events };
         using var kept = new KeptStores(options);
         try
         {
@@ -132,7 +136,9 @@ internal sealed partial class NodeStore : IAsyncDisposable
         {
             kept.KeepDamaged(exception.Message);
             RocksStore empty = RocksStore.Open(options);
-            LogKept(_logger, _settings.Name, kept.PathOf(kept.All[^1]), exception.Message);
+            string folder = kept.PathOf(kept.All[^1]);
+            LogKept(_logger, _settings.Name, folder, exception.Message);
+            _events.StoreDamaged(exception.Message, folder);
             return empty;
         }
     }

@@ -486,6 +486,7 @@ public sealed partial class RocksStore : IStore, IKeptStores
         }
 
         LogFailed(_options.Logger, failure, _options.Path);
+        _options.Events.StoreFailed(failure.GetBaseException().Message);
     }
 
     [LoggerMessage(1, LogLevel.Information, "Opened the store in {Path}: id {Id}, {Entries} entries, applied {Applied}, new: {IsNew}")]

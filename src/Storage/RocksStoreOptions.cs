@@ -27,6 +27,9 @@ public sealed record RocksStoreOptions
     /// <summary>The logger.</summary>
     public ILogger<RocksStore> Logger { get; init; } = NullLogger<RocksStore>.Instance;
 
+    /// <summary>Records a failure of the store.</summary>
+    public EventRecorder Events { get; init; } = EventRecorder.None;
+
     internal long HotBytes => CacheBytes / 3;
 
     internal long BlockBytes => CacheBytes - HotBytes;

@@ -1,6 +1,5 @@
 using Diststore.Contracts;
 using Diststore.Grains;
-using Microsoft.Extensions.Logging;
 
 namespace Diststore.Cluster.Tests;
 
@@ -73,15 +72,6 @@ public sealed class EventLogTests
         Assert.EndsWith("\U0001F600…", cut.Detail, StringComparison.Ordinal);
         Assert.Throws<ArgumentException>(() => EventDraft.Check([cut with { Id = new string('x', EventDraft.MaxLength + 1) }]));
         Assert.ThrowsAny<ArgumentException>(() => EventDraft.Check([.. Enumerable.Repeat(cut, IClusterEvents.MaxEvents + 1)]));
-    }
-
-    [Fact]
-    public void Events_do_not_depend_on_the_levels_of_the_log()
-    {
-        using ILoggerFactory loggers = LoggerFactory.Create(
-            logging => logging.SetMinimumLevel(LogLevel.None).AddFilter("Diststore", LogLevel.None).AddEvents(_log));
-        loggers.CreateLogger<Node>().ReceivedRole("b");
-        Assert.Equal("b handed the primary role to a", Assert.Single(_log.Latest(10)).Text);
     }
 
     private static ClusterEvent Event(string id, DateTimeOffset time, string kind) => new(id, time, "b", kind, EventLevel.Info, id);

@@ -51,6 +51,7 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
         if (hasApplied == false)
         {
             context.Log.WritesLost(applied, view.Primary.Name);
+            context.Events.WritesLost(applied, view.Primary.Name);
             context.KeepStore(KeptReason.LostWrites, LossText(view, applied));
         }
         else if (hasApplied == true)
@@ -59,6 +60,7 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
             if (dropped.Length > 0)
             {
                 context.Log.DroppingWrites(dropped[0].Version, dropped[^1].Version, view.Primary.Name);
+                context.Events.DroppingWrites(dropped[0].Version, dropped[^1].Version, view.Primary.Name);
             }
 
             (_checked, _unconfirmed) = (view.Primary, []);
@@ -82,6 +84,7 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
                     return false;
                 case false:
                     context.Log.WritesLost(damaged.Applied, view.Primary.Name);
+                    context.Events.WritesLost(damaged.Applied, view.Primary.Name);
                     kept.Describe(damaged with { Reason = KeptReason.LostWrites, Text = $"{LossText(view, damaged.Applied)}; also {damaged.Text}" });
                     break;
             }

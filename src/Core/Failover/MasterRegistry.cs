@@ -41,13 +41,15 @@ public sealed class MasterRegistry : IRegistry
     /// <param name="random">The source of history ids and cluster identities.</param>
     /// <param name="log">The log.</param>
     /// <param name="settings">The registry's settings; the defaults if <see langword="null"/>.</param>
+    /// <param name="events">Records the registry's events; optional.</param>
     public MasterRegistry(
-        IViewStorage storage, ITransport transport, TimeProvider time, Random random, ILogger<MasterRegistry> log, RegistrySettings? settings = null)
+        IViewStorage storage, ITransport transport, TimeProvider time, Random random, ILogger<MasterRegistry> log,
+        RegistrySettings? settings = null, EventRecorder? events = null)
     {
         _transport = transport;
         _time = time;
         _random = random;
-        _log = new MasterRegistryLog(log);
+        _log = new MasterRegistryLog(log, events ?? EventRecorder.None);
         _storage = new CheckedViewStorage(storage, () => _detector.Committed, time, _log);
         _settings = settings ?? new RegistrySettings();
         _startedAt = time.GetTimestamp();

@@ -3,10 +3,10 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Core.Failover;
 
 /// <summary>
-/// The registry's log messages, with the event ids 100 to 199, whose meaning never changes. Repeated failures are
-/// logged once for each reason, and their end once. Registry scheduler only.
+/// The registry's events and log messages. The messages have the event ids 100 to 199, whose meaning never changes.
+/// Repeated failures are reported once for each reason, and their end once. Registry scheduler only.
 /// </summary>
-internal sealed partial class MasterRegistryLog(ILogger log)
+internal sealed partial class MasterRegistryLog(ILogger log, EventRecorder events)
 {
     private readonly RetryLog _elections = new();
     private readonly RetryLog _recoveries = new();
@@ -16,6 +16,7 @@ internal sealed partial class MasterRegistryLog(ILogger log)
     public void NewView(MasterView? former, MasterView view, string reason)
     {
         LogNewView(view, reason, former);
+        events.NewView(former, view, reason);
         _elections.OnSuccess();
         _recoveries.OnSuccess();
     }
@@ -26,6 +27,7 @@ internal sealed partial class MasterRegistryLog(ILogger log)
         if (_elections.OnFailure(reason))
         {
             LogNotElected(reason);
+            events.NotElected(reason);
         }
     }
 
@@ -35,6 +37,7 @@ internal sealed partial class MasterRegistryLog(ILogger log)
         if (_recoveries.OnFailure($"{remembered} {missing}"))
         {
             LogWaitingForMaster(remembered, missing);
+            events.WaitingForMaster(missing.Name);
         }
     }
 
@@ -44,6 +47,7 @@ internal sealed partial class MasterRegistryLog(ILogger log)
         if (_storage.OnFailure(reason))
         {
             LogStorageFailed(reason);
+            events.ViewStorageFailed(reason);
         }
     }
 
@@ -53,6 +57,7 @@ internal sealed partial class MasterRegistryLog(ILogger log)
         if (_storage.OnSuccess())
         {
             LogStorageRecovered();
+            events.ViewStorageRecovered();
         }
     }
 

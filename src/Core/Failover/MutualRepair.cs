@@ -60,6 +60,7 @@ internal sealed class MutualRepair(NodeContext context, ViewTracker views, Clust
     private async Task RepairAsync(KeptStore damaged, string[] nodes)
     {
         context.Log.Repairing(damaged.Name, string.Join(", ", nodes));
+        context.Events.Repairing();
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(context.Stopping);
         Task<(RepairAttempt Attempt, bool IsUsed)> repair = context.KeptStores.RepairAsync(
             damaged, new RepairSource(context, versions, nodes, stop.Token), stop.Token);
@@ -79,10 +80,12 @@ internal sealed class MutualRepair(NodeContext context, ViewTracker views, Clust
             if (attempt.IsComplete)
             {
                 context.Log.Repaired(damaged.Name);
+                context.Events.Repaired();
             }
             else
             {
                 context.Log.RepairedInPart(damaged.Name, attempt.Lost);
+                context.Events.RepairedInPart(attempt.Lost);
             }
 
             if (isUsed)

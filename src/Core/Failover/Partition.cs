@@ -81,7 +81,9 @@ internal sealed class Partition
     {
         if (_lostPrimary is { } lost)
         {
-            _context.Log.TookOver(lost.Name, lost.AliveAt.Age(_context.Time));
+            TimeSpan waited = lost.AliveAt.Age(_context.Time);
+            _context.Log.TookOver(lost.Name, waited);
+            _context.Events.TookOver(lost.Name, waited);
             _lostPrimary = null;
         }
 
@@ -163,6 +165,7 @@ internal sealed class Partition
         if (role == NodeRole.Secondary && Learner is { } learner)
         {
             _context.Log.InSync(view.Primary.Name, learner.Age, learner.EntriesTaken);
+            _context.Events.InSync(learner.EntriesTaken, learner.Age);
         }
         else if (role == NodeRole.Primary && formerRole is (NodeRole.Secondary or NodeRole.Learner))
         {
@@ -213,6 +216,7 @@ internal sealed class Partition
         if (view.InSyncSet.Contains(former))
         {
             _context.Log.ReceivedRole(former.Name);
+            _context.Events.ReceivedRole(former.Name);
         }
         else
         {

@@ -63,6 +63,7 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> act)
             if (ConflictingView?.History != view.History)
             {
                 context.Log.ConflictingHistory(view, known);
+                context.Events.ConflictingHistory();
             }
 
             _conflictingView = view;

@@ -218,10 +218,12 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
         if (_now.IsStoreFull)
         {
             context.Log.StoreIsFull(_now.Reason!);
+            context.Events.StoreIsFull(_now.Reason!);
         }
         else
         {
             context.Log.StoreHasRoom();
+            context.Events.StoreHasRoom();
         }
     }
 
@@ -235,6 +237,7 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
         if (_outageRounds == RoundsBeforeOutage && before < RoundsBeforeOutage && views.Newest is { } view)
         {
             context.Log.WritesRefused(view.Epoch, view.Primary.Name, _now.Reason!);
+            context.Events.WritesRefused(view.Epoch, view.Primary.Name, _now.Reason!);
         }
         else if (_outageRounds == 0 && before == RoundsBeforeOutage)
         {

@@ -54,6 +54,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     /// <param name="random">Creates ids. Node scheduler only.</param>
     /// <param name="logger">The node's log.</param>
     /// <param name="meters">Creates the node's meter. Without it the node records no metrics.</param>
+    /// <param name="events">Records the node's events; optional.</param>
     public Node(
         NodeSettings settings,
         IStore store,
@@ -62,7 +63,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         TimeProvider time,
         Random random,
         ILogger<Node> logger,
-        IMeterFactory? meters = null)
+        IMeterFactory? meters = null,
+        EventRecorder? events = null)
     {
         ArgumentNullException.ThrowIfNull(settings);
         ArgumentNullException.ThrowIfNull(store);
@@ -75,6 +77,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
             Time = time,
             Random = random,
             Log = logger,
+            Events = events ?? EventRecorder.None,
             Instruments = new NodeInstruments(settings.Name, meters),
             Self = new MasterId(settings.Name, store.Id, RandomIds.Create(random)),
             Fail = reason => FailOnScheduler(() => OnFailure(reason)),

@@ -39,6 +39,8 @@ internal sealed class NodeContext
 
     public required ILogger Log { get; init; }
 
+    public required EventRecorder Events { get; init; }
+
     public required NodeInstruments Instruments { get; init; }
 
     /// <summary>The node's name, store id and incarnation id.</summary>

@@ -51,6 +51,7 @@ internal sealed class RelaySelector(NodeContext context, ViewTracker views)
         {
             context.Relay = null;
             context.Log.RelayEnded(primary);
+            context.Events.RelayEnded();
         }
 
         if (primary == context.Self.Name)
@@ -77,11 +78,13 @@ internal sealed class RelaySelector(NodeContext context, ViewTracker views)
             context.Relay = new Relay(working, primary);
             context.EndEarlierCallsTo(primary);
             context.Log.Relaying(primary, working);
+            context.Events.Relaying(primary, working);
         }
         else if (isDirect && context.Relay is not null && !keepsRelay)
         {
             context.Relay = null;
             context.Log.RelayEnded(primary);
+            context.Events.RelayEnded();
         }
     }
 

@@ -62,6 +62,7 @@ internal sealed class Scrubber(NodeContext context, Partition partition)
             if (result.Difference is { } difference)
             {
                 context.Log.NotWhole(result.Applied, difference);
+                context.Events.NotWhole(difference);
             }
             else
             {
@@ -92,6 +93,7 @@ internal sealed class Scrubber(NodeContext context, Partition partition)
         if (_differs && !differed && partition.Views.Active is { } view)
         {
             context.Log.Differs(view.Primary.Name, mine.Position);
+            context.Events.Differs(view.Primary.Name);
             Request();
             context.RunInBackground(context.CallAsync(view.Primary.Name, static peer => peer.ScrubAsync(), context.Settings.ReplyTimeout));
         }
@@ -180,6 +182,7 @@ internal sealed class Scrubber(NodeContext context, Partition partition)
         if (partition.Role != NodeRole.Primary && partition.Views.Active?.InSyncSet.Contains(whole) == true)
         {
             context.Log.GivingUpStore(whole.Name, difference);
+            context.Events.GivingUpStore(whole.Name);
             context.KeepStore(KeptReason.Damaged, difference);
         }
     }

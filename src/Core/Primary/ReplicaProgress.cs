@@ -39,6 +39,7 @@ internal sealed class ReplicaProgress(NodeContext context, Partition partition, 
         if (State == ReplicaState.Dropping && _dropReason is { } reason && !view.OtherInSync)
         {
             context.Log.Dropped(_link!.Peer, reason, view.Epoch);
+            context.Events.OutOfSync(_link.Peer.Name, reason, view.Epoch);
         }
 
         TransitionTo(ReplicaState.None);

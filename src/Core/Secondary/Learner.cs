@@ -76,6 +76,7 @@ internal sealed class Learner(NodeContext context, Partition partition, MasterVi
         if (_restarts.OnFailure($"{reply.Kind}"))
         {
             context.Log.Syncing(view.Primary, reply.Kind, state.SyncPosition);
+            context.Events.Syncing(view.Primary.Name, reply.Kind);
         }
 
         if (!IsWanted || !await context.Store.StartSyncAsync(view.Epoch, reply.Kind, view.History))

@@ -1,5 +1,6 @@
 using System.Diagnostics.Metrics;
 using System.Net;
+using Diststore.Core.Monitoring;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.Extensions.Logging;
 
@@ -30,6 +31,7 @@ public sealed partial class ConnectionGuard
     private readonly TimeProvider _time;
     private readonly ILogger<ConnectionGuard> _logger;
     private readonly Counter<long>? _refused;
+    private readonly EventRecorder? _events;
     private readonly Lock _lock = new();
     private readonly List<OpeningConnection> _pending = []; // of clients, oldest first; guarded by _lock
     private readonly Dictionary<(IPAddress, string Problem), long> _logged = []; // when it was last logged; guarded by _lock
@@ -39,9 +41,13 @@ public sealed partial class ConnectionGuard
     /// <param name="time">The clock.</param>
     /// <param name="logger">The log for failures.</param>
     /// <param name="meter">Counts refused connections; optional.</param>
-    public ConnectionGuard(string clusterId, TimeProvider time, ILogger<ConnectionGuard> logger, Meter? meter = null)
+    /// <param name="events">Records refused connections; optional.</param>
+    public ConnectionGuard(
+        string clusterId, TimeProvider time, ILogger<ConnectionGuard> logger, Meter? meter = null,
+        EventRecorder? events = null)
     {
         (_clusterId, _time, _logger) = (clusterId, time, logger);
+        _events = events;
         _refused = meter?.CreateCounter<long>("diststore.connections.refused", description: "Connections without a valid handshake.");
     }
 
@@ -57,6 +63,7 @@ public sealed partial class ConnectionGuard
                 if (FirstOfPeriod(connection, problem) is { } address)
                 {
                     LogRefused(address, port, problem);
+                    _events?.ConnectionRefused(address, problem);
                 }
 
                 connection.Abort(new ConnectionAbortedException(problem));

@@ -3,6 +3,7 @@ using System.Net;
 using System.Text;
 using Diststore.Connections;
 using Diststore.Core;
+using Diststore.Core.Monitoring;
 using Diststore.Core.Nodes;
 using Diststore.Redis;
 using Microsoft.AspNetCore.Builder;
@@ -135,7 +136,8 @@ public abstract record CommonSettings
         Cluster.Id,
         TimeProvider.System,
         provider.GetRequiredService<ILogger<ConnectionGuard>>(),
-        provider.GetRequiredService<IMeterFactory>().CreateFor(Node.Name, ConnectionGuard.MeterName)));
+        provider.GetRequiredService<IMeterFactory>().CreateFor(Node.Name, ConnectionGuard.MeterName),
+        provider.GetService<EventRecorder>()));
 
     /// <summary>Binds and validates the settings, and reads the files that they name.</summary>
     /// <exception cref="ConfigurationException">A setting is unknown or invalid.</exception>

@@ -44,7 +44,7 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
         KeyValuePair<string, object?> node = NodeMeters.TagOf(log.Node);
         meters?.CreateFor(log.Node, "Diststore.Events").CreateObservableGauge<double>(
             "diststore.backup.last_time",
-            () => log.LatestOf(EventLines.Backup) is { } last ? [new(last.ToUnixTimeMilliseconds() / 1000.0, node)] : [],
+            () => log.LatestOf(EventRecorder.Backup) is { } last ? [new(last.ToUnixTimeMilliseconds() / 1000.0, node)] : [],
             "s",
             "When the last complete backup was sent, as Unix time.");
     }
@@ -61,7 +61,7 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
     /// <inheritdoc/>
     public ValueTask ReportAsync(OperatorRequest request)
     {
-        _log.Record(EventLines.Of(request));
+        _log.Recorder.Requested(request);
         return ValueTask.CompletedTask;
     }
 

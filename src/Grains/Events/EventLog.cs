@@ -27,7 +27,15 @@ public sealed class EventLog
     /// <summary>Creates an empty log.</summary>
     /// <param name="node">The node's name.</param>
     /// <param name="time">The clock.</param>
-    public EventLog(string node, TimeProvider time) => (Node, _time) = (node, time);
+    public EventLog(string node, TimeProvider time)
+    {
+        Node = node;
+        Recorder = new EventRecorder(node, Record);
+        _time = time;
+    }
+
+    /// <summary>Records the events of this node.</summary>
+    public EventRecorder Recorder { get; }
 
     /// <summary>The node's name.</summary>
     internal string Node { get; }

@@ -3,20 +3,11 @@ using Microsoft.Extensions.Logging;
 
 namespace Diststore.Grains;
 
-/// <summary>Logs which nodes join the cluster, leave it or are lost. Every node observes that itself.</summary>
+/// <summary>Reports which nodes join the cluster, leave it or are lost. Every node observes that itself.</summary>
 internal sealed partial class MembershipEvents(
-    IClusterMembershipService membership, ILocalSiloDetails local, ILogger<MembershipEvents> logger)
-    : BackgroundService
+    IClusterMembershipService membership, ILocalSiloDetails local, EventRecorder events,
+    ILogger<MembershipEvents> logger) : BackgroundService
 {
-    /// <summary>The event id for a node that joined.</summary>
-    public const int Joined = 2060;
-
-    /// <summary>The event id for a node that stopped in an orderly way.</summary>
-    public const int Left = 2061;
-
-    /// <summary>The event id for a node that was declared dead.</summary>
-    public const int Lost = 2062;
-
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         // Nodes that were there before are no news, except for this one.
@@ -42,24 +33,27 @@ internal sealed partial class MembershipEvents(
         {
             case (not SiloStatus.Active, SiloStatus.Active):
                 LogJoined(member.Name, silo);
+                events.Joined(member.Name, silo);
                 break;
             case (SiloStatus.Active, SiloStatus.ShuttingDown):
                 LogLeft(member.Name, silo);
+                events.Left(member.Name, silo);
                 break;
             case (SiloStatus.Active or SiloStatus.Stopping, SiloStatus.Dead):
                 LogLost(member.Name, silo);
+                events.Lost(member.Name, silo);
                 break;
             default:
                 break;
         }
     }
 
-    [LoggerMessage(Joined, LogLevel.Information, "{Node} joined the cluster ({Silo})")]
+    [LoggerMessage(2060, LogLevel.Information, "{Node} joined the cluster ({Silo})")]
     private partial void LogJoined(string node, string silo);
 
-    [LoggerMessage(Left, LogLevel.Information, "{Node} leaves the cluster ({Silo})")]
+    [LoggerMessage(2061, LogLevel.Information, "{Node} leaves the cluster ({Silo})")]
     private partial void LogLeft(string node, string silo);
 
-    [LoggerMessage(Lost, LogLevel.Warning, "{Node} is lost: it stopped answering ({Silo})")]
+    [LoggerMessage(2062, LogLevel.Warning, "{Node} is lost: it stopped answering ({Silo})")]
     private partial void LogLost(string node, string silo);
 }

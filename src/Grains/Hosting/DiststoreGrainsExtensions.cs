@@ -36,7 +36,8 @@ public static class DiststoreGrainsExtensions
             provider.GetRequiredService<TimeProvider>(),
             new Random(),
             provider.GetRequiredService<ILogger<Node>>(),
-            provider.GetService<IMeterFactory>()));
+            provider.GetService<IMeterFactory>(),
+            provider.GetRequiredService<EventRecorder>()));
         services.AddSingleton(provider => new ClusterMembers(
             provider.GetRequiredService<IClusterMembershipService>(), provider.GetRequiredService<ILocalSiloDetails>(), settings.Name));
         services.AddSingleton<ITransport, GrainTransport>();
@@ -64,9 +65,7 @@ public static class DiststoreGrainsExtensions
     private static void AddEvents(this IServiceCollection services, string node)
     {
         services.TryAddSingleton(provider => new EventLog(node, provider.GetRequiredService<TimeProvider>()));
-        services.AddSingleton<ILoggerProvider>(static provider =>
-            new EventLoggerProvider(new Lazy<EventLog>(provider.GetRequiredService<EventLog>)));
-        services.AddLogging(static logging => logging.AddEventFilter());
+        services.AddSingleton(static provider => provider.GetRequiredService<EventLog>().Recorder);
         services.AddSingleton<ClusterEvents>();
         services.AddSingleton<IClusterEvents>(static provider => provider.GetRequiredService<ClusterEvents>());
         services.AddHostedService(static provider => provider.GetRequiredService<ClusterEvents>());

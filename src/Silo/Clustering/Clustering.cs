@@ -18,9 +18,11 @@ internal abstract class Clustering(RegisterClient register, Func<string?>? voter
     /// <summary>Starts the voter of this process.</summary>
     /// <param name="settings">The settings.</param>
     /// <param name="loggers">The logs of the voter.</param>
+    /// <param name="events">Records connections that the voter refuses; optional.</param>
     /// <exception cref="ConfigurationException">Its port or its folder cannot be used.</exception>
-    public static async Task<Clustering> OpenAsync(SiloSettings settings, ILoggerFactory loggers) =>
-        settings.Cluster.Join.Count == 0 ? new LoneCluster(loggers) : await VotersCluster.StartAsync(settings, loggers);
+    public static async Task<Clustering> OpenAsync(
+        SiloSettings settings, ILoggerFactory loggers, EventRecorder? events = null) =>
+        settings.Cluster.Join.Count == 0 ? new LoneCluster(loggers) : await VotersCluster.StartAsync(settings, loggers, events);
 
     /// <summary>Waits until membership and view can be read, before the first node starts.</summary>
     /// <param name="storeId">The store of the first node.</param>

@@ -20,8 +20,9 @@ internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings)
 
     /// <summary>Starts the voter of this process.</summary>
     /// <exception cref="Settings.ConfigurationException">Its port or its folder cannot be used.</exception>
-    public static async Task<VotersCluster> StartAsync(SiloSettings settings, ILoggerFactory loggers) =>
-        new(await VoterProcess.StartAsync(settings.Voter, settings, loggers), settings);
+    public static async Task<VotersCluster> StartAsync(
+        SiloSettings settings, ILoggerFactory loggers, EventRecorder? events) =>
+        new(await VoterProcess.StartAsync(settings.Voter, settings, loggers, events), settings);
 
     /// <summary>
     /// Makes the next start of this node replace the masters' view. The voters keep it, and while all nodes are stopped there is no

@@ -25,8 +25,8 @@ internal sealed class NodeGroup : IAsyncDisposable
             {
                 (ILoggerFactory loggers, EventLog events) = logs[number];
                 nodes.Add(new NodeSupervisor(
-                    settings, OpenStore(settings, time, loggers), events, clustering, options.Configuration, console,
-                    loggers.CreateLogger<NodeSupervisor>(), time));
+                    settings, OpenStore(settings, time, loggers, events), events, clustering, options.Configuration,
+                    console, loggers.CreateLogger<NodeSupervisor>(), time));
             }
         }
         catch (ConfigurationException)
@@ -80,11 +80,12 @@ internal sealed class NodeGroup : IAsyncDisposable
         await first;
     }
 
-    private static NodeStore OpenStore(SiloSettings settings, TimeProvider time, ILoggerFactory loggers)
+    private static NodeStore OpenStore(
+        SiloSettings settings, TimeProvider time, ILoggerFactory loggers, EventLog events)
     {
         try
         {
-            return NodeStore.Open(settings.ToHostedSettings(), time, loggers);
+            return NodeStore.Open(settings.ToHostedSettings(), time, loggers, events.Recorder);
         }
         catch (StoreOpenException exception)
         {

@@ -19,9 +19,7 @@ internal sealed class NodeLogs(StartupOptions options, ConsoleLog console) : IDi
     {
         var events = new EventLog(node, TimeProvider.System);
         return new NodeLog(
-            LoggerFactory.Create(logging => console.AddTo(logging)
-                .AddExporter(node)
-                .AddEvents(events)),
+            LoggerFactory.Create(logging => console.AddTo(logging).AddExporter(node)),
             events);
     }
 }

@@ -112,6 +112,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
             if (_failures.OnFailure(failure.Message))
             {
                 LogFailed(_settings.Node.Name, failure.Message);
+                _events.Recorder.Failed(failure.Message);
                 LogStartingAgain(_settings.Node.Name, pause.TotalSeconds, s_maxPause.TotalSeconds);
             }
 

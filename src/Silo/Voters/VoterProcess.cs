@@ -45,11 +45,12 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     private readonly ILogger<VoterProcess> _logger;
     private Task _keeping = Task.CompletedTask;
 
-    private VoterProcess(VoterOptions options, CommonSettings settings, VoterFolder folder, ILoggerFactory loggers)
+    private VoterProcess(
+        VoterOptions options, CommonSettings settings, VoterFolder folder, ILoggerFactory loggers, EventRecorder events)
     {
         (_folder, _address, _logger) = (folder, $"{options.Endpoint}", loggers.CreateLogger<VoterProcess>());
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ApplicationName = "Diststore.Voters" });
-        builder.Services.AddSingleton(loggers).AddMetrics();
+        builder.Services.AddSingleton(loggers).AddSingleton(events).AddMetrics();
         PeerIdentity? identity = null;
         if (options.ClusterKeys.Count > 0)
         {
@@ -75,7 +76,8 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
 
     /// <summary>Starts to answer other voters.</summary>
     /// <exception cref="ConfigurationException">The folder or the port cannot be used.</exception>
-    public static async Task<VoterProcess> StartAsync(VoterOptions options, CommonSettings settings, ILoggerFactory loggers)
+    public static async Task<VoterProcess> StartAsync(
+        VoterOptions options, CommonSettings settings, ILoggerFactory loggers, EventRecorder? events = null)
     {
         ArgumentNullException.ThrowIfNull(options);
         ArgumentNullException.ThrowIfNull(settings);
@@ -90,7 +92,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
             throw new ConfigurationException($"The voter's folder {options.Folder} cannot be used: {exception.Message}");
         }
 
-        var process = new VoterProcess(options, settings, folder, loggers);
+        var process = new VoterProcess(options, settings, folder, loggers, events ?? EventRecorder.None);
         if (folder.WasDamaged)
         {
             process.LogDamaged(options.Folder);

@@ -1,11 +1,11 @@
-namespace Diststore.Grains;
+namespace Diststore.Core.Monitoring;
 
 /// <summary>An event before a node records it.</summary>
 /// <param name="Kind">The kind, for programs.</param>
 /// <param name="Level">The importance.</param>
 /// <param name="Text">A short sentence without a final period.</param>
 /// <param name="Detail">The reason or the consequences, if known.</param>
-internal sealed record EventDraft(string Kind, EventLevel Level, string Text, string? Detail = null)
+public sealed record EventDraft(string Kind, EventLevel Level, string Text, string? Detail = null)
 {
     /// <summary>The maximum length of a text or a detail. Longer ones are cut.</summary>
     public const int MaxLength = 500;
