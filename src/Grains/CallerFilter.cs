@@ -23,15 +23,6 @@ internal sealed partial class CallerFilter(
 
     private const int MaxLogged = 100;
 
-    // Every Orleans client reads the cluster's manifest. The interface is internal to Orleans.
-    private const string ManifestInterface = "IClusterManifestSystemTarget";
-
-    // Orleans cancels a call through it. The interface is internal to Orleans.
-    private const string CancellationInterface = "IGrainCallCancellationExtension";
-
-    // Exists only in the silos of Orleans' test clusters.
-    private const string TestInterface = "ITestHooks";
-
     private static readonly FrozenSet<MethodInfo> OperatorCalls = new[] { typeof(INodeGrain), typeof(INamedNode) }
         .SelectMany(static type => type.GetMethods()).Where(static call => call.IsDefined(typeof(OperatorCallAttribute))).ToFrozenSet();
 
@@ -71,11 +62,13 @@ internal sealed partial class CallerFilter(
     }
 
     // Nodes call from a client too, the one that Orleans hosts in each silo.
-    private static bool IsGateway(GrainId? caller) => caller is { } id && id.IsClient() && !id.Key.AsSpan().StartsWith("hosted-"u8);
+    private static bool IsGateway(GrainId? caller) =>
+        caller is { } id && id.IsClient() && !id.Key.AsSpan().StartsWith(OrleansInternals.HostedClientPrefix);
 
     private static bool IsForGateways(Type type) =>
         type == typeof(INodeGrain) || type == typeof(INamedNode) || type == typeof(IMembersGrain)
-        || type.Name is ManifestInterface or CancellationInterface or TestInterface;
+        || type.FullName is OrleansInternals.ManifestInterface or OrleansInternals.CancellationInterface
+            or OrleansInternals.TestInterface;
 
     private Task Refuse(IIncomingGrainCallContext context)
     {

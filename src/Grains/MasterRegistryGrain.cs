@@ -7,7 +7,7 @@ using Orleans.Runtime.Placement;
 namespace Diststore.Grains;
 
 /// <summary>Runs the registry on one node of the cluster. Core decides, and the voters hold the view.</summary>
-[Reentrant, KeepAlive, Immovable, RegistryPlacement]
+[GrainType(TypeName), Reentrant, KeepAlive, Immovable, RegistryPlacement]
 internal sealed partial class MasterRegistryGrain(
     IViewStorage views,
     ITransport transport,
@@ -18,12 +18,14 @@ internal sealed partial class MasterRegistryGrain(
     EventRecorder events,
     ILogger<MasterRegistry> logger) : Grain, IMasterRegistryGrain, IMembersGrain
 {
+    private const string TypeName = "masterregistry";
+
     private MasterRegistry _registry = null!; // grain scheduler only; created on activation
     private readonly RetryLog _tickLog = new();
 
     /// <summary>The id of the only registry grain.</summary>
     public static GrainId Id { get; } =
-        GrainId.Create(GrainType.Create("masterregistry"), GrainIdKeyExtensions.CreateIntegerKey(0));
+        GrainId.Create(GrainType.Create(TypeName), GrainIdKeyExtensions.CreateIntegerKey(0));
 
     public override Task OnActivateAsync(CancellationToken cancellationToken)
     {

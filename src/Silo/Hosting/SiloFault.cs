@@ -1,3 +1,5 @@
+using Diststore.Grains;
+
 namespace Diststore.Silo;
 
 /// <summary>
@@ -6,9 +8,6 @@ namespace Diststore.Silo;
 /// </summary>
 internal sealed class SiloFault : IFatalErrorHandler
 {
-    // How the reason of Orleans begins if the cluster has declared the silo dead. The whole membership follows.
-    private const string DeclaredDead = "I have been told I am dead";
-
     private readonly TaskCompletionSource<Exception> _reason = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <summary>Completes with the reason when the silo has failed.</summary>
@@ -19,7 +18,9 @@ internal sealed class SiloFault : IFatalErrorHandler
     public void OnFatalException(object? sender, string? context, Exception? exception)
     {
         exception ??= new OrleansException(context ?? "unknown error");
-        _reason.TrySetResult(exception.Message.StartsWith(DeclaredDead, StringComparison.Ordinal)
+
+        // The message of Orleans goes on with the whole membership.
+        _reason.TrySetResult(exception.Message.StartsWith(OrleansInternals.DeclaredDead, StringComparison.Ordinal)
             ? new OrleansException("the other nodes declared it dead, because it did not answer for too long")
             : exception);
     }
