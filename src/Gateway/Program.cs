@@ -50,6 +50,8 @@ settings.AddConnectionGuard(builder.Services);
 builder.Services.AddSingleton<NodePool>().AddSingleton<ClusterDiststore>();
 builder.Services.AddSingleton<IClusterActivity>(static provider =>
     new SharedActivity(provider.GetRequiredService<ClusterDiststore>(), TimeProvider.System));
+builder.Services.AddSingleton<IDiststore>(static provider => provider.GetRequiredService<ClusterDiststore>());
+builder.Services.AddSingleton<INodeAccess>(static provider => provider.GetRequiredService<ClusterDiststore>());
 builder.Services.AddSingleton<IClusterEvents>(static provider => provider.GetRequiredService<ClusterDiststore>());
 builder.Services.AddHostedService<ClusterConnection>();
 builder.Services.AddHostedService<OpenGatewayCheck>();
@@ -71,7 +73,7 @@ meters.CreateFor(settings.Node.Name, GatewayCopies.MeterName).ObserveAvailabilit
 app.Use(static (context, next) => HttpMethods.IsPost(context.Request.Method) && context.Request.Path.StartsWithSegments("/v1/cluster", StringComparison.Ordinal)
     ? ForwardTokenAsync(context, next)
     : next(context));
-app.RunDiststore(store, store);
+app.UseDiststore();
 try
 {
     await app.StartAsync();

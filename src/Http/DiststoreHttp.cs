@@ -4,10 +4,11 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Routing;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 
@@ -49,21 +50,36 @@ public static class DiststoreHttp
             // Saves a switch of threads for each request and response. It is unsafe only for code that blocks.
             sockets.UnsafePreferInlineScheduling = true;
         });
+        services.TryAddSingleton(TimeProvider.System);
+        services.AddSingleton(Options);
         services.AddSingleton(static provider => new MemoryLimiter(Options(provider).MaxBytesInFlight, Time(provider)));
         services.AddSingleton(static provider => new ConnectionLimit(
             Options(provider).MaxConnections, Time(provider), provider.GetRequiredService<ILogger<ConnectionLimit>>()));
         services.AddSingleton(static _ => new HttpScheduler());
-        services.AddSingleton(static provider =>
-            new RequestActivity(
-                provider.GetRequiredService<ConnectionLimit>(), Options(provider), Time(provider), provider.GetRequiredService<IMeterFactory>()));
+        services.AddSingleton<RequestActivity>();
         services.AddSingleton<IRequestActivity>(static provider => provider.GetRequiredService<RequestActivity>());
-        services.AddSingleton(static provider => new TokenAuthenticator(Options(provider)));
-        services.AddSingleton(static provider => new FileWatcher(Time(provider), provider.GetRequiredService<ILogger<FileWatcher>>()));
-        services.AddSingleton(static provider => new AuditLog(Options(provider), Time(provider), provider.GetRequiredService<ILoggerFactory>()));
-        services.AddSingleton(static provider => new TlsRefusals(Time(provider), provider.GetRequiredService<ILogger<TlsRefusals>>()));
-        services.AddLogging(logging => logging
+        services.AddSingleton<IdempotentWriter>();
+        services.AddSingleton<FileWatcher>();
+        services.AddSingleton<AuditLog>();
+        services.AddSingleton<TlsRefusals>();
+
+        services.AddRoutingCore();
+        services.AddSingleton<ExactMatcherPolicy>();
+        services.AddSingleton<MatcherPolicy>(static provider => provider.GetRequiredService<ExactMatcherPolicy>());
+        services.AddHealthChecks().AddCheck<HealthRoutes>("ready");
+
+        // AddAuthentication would add data protection, which writes keys into the home directory.
+        services.AddSingleton<TokenAuthenticator>();
+        services.AddTransient<TokenAuthenticationHandler>();
+        services.AddAuthenticationCore(static options =>
+            options.AddScheme<TokenAuthenticationHandler>(TokenAuthenticationHandler.Scheme, displayName: null));
+        services.AddAuthorization(RolePolicies.Configure);
+
+        services.AddLogging(static logging => logging
             // At any other level this category creates an unused activity and a log scope for each request.
-            .AddFilter("Microsoft.AspNetCore.Hosting.Diagnostics", LogLevel.None));
+            .AddFilter("Microsoft.AspNetCore.Hosting.Diagnostics", LogLevel.None)
+            // It would log each probe of a node that is not ready. The node logs the reason once.
+            .AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.None));
         services.AddTelemetry(static provider => Options(provider).Name);
         return services;
     }
@@ -117,39 +133,30 @@ public static class DiststoreHttp
         services.GetRequiredService<TokenAuthenticator>().IsAdmin(authorization);
 
     /// <summary>
-    /// Adds the API as a terminal middleware, so later middleware is never called. It parses the raw request target,
-    /// because ASP.NET's routing would treat <c>a%2Fb</c> and <c>a%252Fb</c> as the same key and remove <c>..</c>. The
-    /// host must have an <see cref="IClusterActivity"/> and <see cref="IClusterEvents"/>.
+    /// Adds the middleware and the routes of the API. The host must have the services <see cref="IDiststore"/>,
+    /// <see cref="INodeAccess"/>, <see cref="IClusterActivity"/> and <see cref="IClusterEvents"/>.
     /// </summary>
-    public static void RunDiststore(this IApplicationBuilder app, IDiststore diststore, INodeAccess nodes)
+    public static void UseDiststore(this WebApplication app)
     {
         ArgumentNullException.ThrowIfNull(app);
-        ArgumentNullException.ThrowIfNull(diststore);
-        ArgumentNullException.ThrowIfNull(nodes);
-        IServiceProvider services = app.ApplicationServices;
-        CancellationToken stopping = services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
-        stopping.UnsafeRegister(static limit => ((ConnectionLimit)limit!).OnStopping(), services.GetRequiredService<ConnectionLimit>());
+        IServiceProvider services = app.Services;
+        app.Lifetime.ApplicationStopping.Register(services.GetRequiredService<ConnectionLimit>().OnStopping);
         if (Options(services).TokensFile is { } tokens)
         {
             services.GetRequiredService<FileWatcher>().Add(tokens);
         }
 
-        var api = new HttpApi(
-            diststore,
-            nodes,
-            services.GetRequiredService<IClusterActivity>(),
-            services.GetRequiredService<RequestActivity>(),
-            services.GetRequiredService<IClusterEvents>(),
-            Options(services),
-            services.GetRequiredService<MemoryLimiter>(),
-            services.GetRequiredService<ConnectionLimit>(),
-            services.GetRequiredService<TokenAuthenticator>(),
-            services.GetRequiredService<AuditLog>(),
-            Metrics(app),
-            Time(services),
-            services.GetRequiredService<ILogger<HttpApi>>(),
-            stopping);
-        app.Run(api.InvokeAsync);
+        app.Use(RestoreRawPath);
+        app.UseRouting();
+        app.UseMiddleware<TrackingMiddleware>();
+        app.UseMiddleware<AuditMiddleware>();
+        app.UseMiddleware<ErrorMiddleware>();
+        app.UseMiddleware<RequestCheckMiddleware>();
+        app.UseAuthentication();
+        app.UseAuthorization();
+        app.UseMiddleware<AccessMiddleware>();
+        app.UseMiddleware<MemoryWaitMiddleware>();
+        Routes.Map(app);
     }
 
     /// <summary>
@@ -159,20 +166,42 @@ public static class DiststoreHttp
     /// <param name="app">The host.</param>
     /// <param name="node">The node's name.</param>
     /// <param name="reason">Returns the reason. Called from any thread.</param>
-    public static void RunOutage(this IApplicationBuilder app, string node, Func<string> reason)
+    public static void UseOutage(this WebApplication app, string node, Func<string> reason)
     {
         ArgumentNullException.ThrowIfNull(app);
-        app.Run(new OutageApi(node, reason, Options(app.ApplicationServices)).InvokeAsync);
+        app.Use(RestoreRawPath);
+        app.UseRouting();
+        app.UseMiddleware<RequestCheckMiddleware>();
+        app.UseAuthorization();
+        app.MapHealthChecks("/health/live", HealthRoutes.Liveness)
+            .WithMetadata(new HttpMethodMetadata(Routes.GetOrHead))
+            .AllowAnonymous();
+        app.MapFallback("{**path}", RefuseAsync).AllowAnonymous();
+
+        Task RefuseAsync(HttpContext context)
+        {
+            string type = context.Request.IsRead() ? ProblemType.NotKnown : ProblemType.NothingDone;
+            var problem = new ApiProblem(StatusCodes.Status503ServiceUnavailable, type, reason(), Node: node, Closes: true);
+            return Problems.WriteAsync(context, problem);
+        }
+    }
+
+    // Kestrel decodes the path and removes "..". Routing would then lead a key to the route of another path.
+    private static Task RestoreRawPath(HttpContext context, RequestDelegate next)
+    {
+        ReadOnlySpan<char> raw = RequestTarget.Of(context).Path;
+        if (!raw.SequenceEqual(context.Request.Path.Value))
+        {
+            context.Request.Path = new PathString(raw.ToString());
+        }
+
+        return next(context);
     }
 
     private static DiststoreHttpOptions Options(IServiceProvider services) =>
         services.GetRequiredService<IOptions<DiststoreHttpOptions>>().Value;
 
-    private static TimeProvider Time(IServiceProvider services) => services.GetService<TimeProvider>() ?? TimeProvider.System;
-
-    // A separate branch, so that other requests skip it.
-    private static RequestDelegate Metrics(IApplicationBuilder app) =>
-        app.New().UseOpenTelemetryPrometheusScrapingEndpoint(static _ => true).Build();
+    private static TimeProvider Time(IServiceProvider services) => services.GetRequiredService<TimeProvider>();
 
     private static void Limit(KestrelServerOptions kestrel, IOptions<DiststoreHttpOptions> http)
     {

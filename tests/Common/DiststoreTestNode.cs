@@ -51,8 +51,9 @@ public sealed class DiststoreTestNode : IAsyncDisposable
         builder.Services.AddSingleton(time);
         builder.Services.AddSingleton<IClusterActivity>(static services => new SingleNodeActivity(Name, services.GetRequiredService<IRequestActivity>()));
         builder.Services.AddSingleton<IClusterEvents>(new NoEvents(Name));
+        builder.Services.AddSingleton<IDiststore>(node).AddSingleton<INodeAccess>(node);
         WebApplication app = builder.Build();
-        app.RunDiststore(node, node);
+        app.UseDiststore();
         node.Start();
         try
         {

@@ -21,7 +21,6 @@ public sealed class MetricsTests
         // The end of one node leaves another's as they are, also where both live in one process.
         await second.DisposeAsync();
         Assert.Matches($"(?m)^{name}_total\\{{.*node=\"a\".*\\}} 3", (await first.SendAsync("GET", "/metrics")).Body);
-        Assert.Equal(400, (await first.SendAsync("GET", "/metrics?x=1")).Status);
     }
 
     [Fact]

@@ -39,11 +39,15 @@ public sealed class TestServer : IAsyncDisposable
 
     /// <summary>Starts a server. With <paramref name="outage"/>, the reason why its node is down.</summary>
     public static async Task<TestServer> StartAsync(
-        Action<DiststoreHttpOptions>? configure = null, TimeProvider? time = null, CertificateFiles? certificates = null, string? outage = null)
+        Action<DiststoreHttpOptions>? configure = null,
+        TimeProvider? time = null,
+        CertificateFiles? certificates = null,
+        string? outage = null,
+        Action<WebApplication>? addRoutes = null)
     {
         WebApplicationBuilder builder = WebApplication.CreateSlimBuilder();
         var log = new TestLog();
-        builder.Logging.ClearProviders().AddProvider(log);
+        builder.Logging.ClearProviders().AddProvider(log).AddFilter("Microsoft.AspNetCore", LogLevel.Warning);
         builder.Services.AddDiststoreHttp(options =>
         {
             options.Name = FakeStore.Name;
@@ -53,15 +57,16 @@ public sealed class TestServer : IAsyncDisposable
         builder.Services.AddSingleton<IClusterActivity>(static services => new FakeActivity(services.GetRequiredService<IRequestActivity>()));
         builder.ListenOn(IPAddress.Loopback, 0, certificates);
         var store = new FakeStore();
-        builder.Services.AddSingleton<IClusterEvents>(store);
+        builder.Services.AddSingleton<IClusterEvents>(store).AddSingleton<IDiststore>(store).AddSingleton<INodeAccess>(store);
         WebApplication app = builder.Build();
         if (outage is null)
         {
-            app.RunDiststore(store, store);
+            app.UseDiststore();
+            addRoutes?.Invoke(app);
         }
         else
         {
-            app.RunOutage(FakeStore.Name, () => outage);
+            app.UseOutage(FakeStore.Name, () => outage);
         }
 
         await app.StartAsync();

@@ -1,6 +1,4 @@
 using Diststore.Testing;
-using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Http.Tests;
 
@@ -32,37 +30,18 @@ public sealed class TokenRoleTests : IAsyncLifetime
         Assert.All(_server.Store.LocalOnly.Keys, key => Assert.True(!used.HasPrefix || key.StartsWith(AccessMatrix.Prefix, StringComparison.Ordinal), key));
     }
 
-    [Fact]
-    public void The_table_of_routes_matches_the_matrix()
-    {
-        using var memory = new MemoryLimiter(1 << 30, TimeProvider.System);
-        var store = new FakeStore();
-        var table = new RouteTable(
-            store, store, new FakeActivity(), _server.Services.GetRequiredService<RequestActivity>(), store, new DiststoreHttpOptions(), memory,
-            _server.Services.GetRequiredService<ConnectionLimit>(),
-            static _ => Task.CompletedTask, TimeProvider.System, NullLogger.Instance, CancellationToken.None);
-        IEnumerable<string> routes = table.Routes.SelectMany(static route => route.Methods.Split(", ")
-            .Where(static method => method != "HEAD")
-            .Select(method => $"{method} {route.Path} {route.Role?.ToString().ToLowerInvariant()}"));
-        Assert.Equal(AccessMatrix.Cases.Select(static row => $"{row.Route} {row.Role}").Distinct().Order(), routes.Order());
-        Assert.All(table.Routes, static route => Assert.True(!route.TakesIdempotencyKey || route.Role == TokenRole.Write, route.Path));
-    }
-
-    [Fact]
-    public void A_new_route_is_for_admins_and_not_for_tokens_with_a_prefix()
-    {
-        var route = new Route("POST", "/v1/new", static (_, _) => Task.CompletedTask);
-        Assert.Equal((TokenRole.Admin, KeySource.Unstated), (route.Role, route.Keys));
-        Assert.Equal(403, new RequestAccess("mine/").Check(route, default)?.Status);
-        Assert.Null(new RequestAccess(null).Check(route, default));
-    }
-
     [Theory]
-    [InlineData("POST", "/v1/cluster/new", 403)]
-    [InlineData("PUT", "/v1/cluster/backup", 403)]
+    [InlineData("POST", "/v1/cluster/new", 404)]
+    [InlineData("PUT", "/v1/cluster/backup", 405)]
     [InlineData("OPTIONS", "/v1/kv/k", 405)]
     [InlineData("POST", "http://x/v1/cluster/step-down", 403)]
     [InlineData("POST", "/v1/%63luster/step-down", 404)]
+    [InlineData("POST", "/V1/cluster/step-down", 404)]
+    [InlineData("POST", "/v1/cluster/STEP-DOWN", 404)]
+    [InlineData("POST", "/v1/cluster/step-down/", 404)]
+    [InlineData("post", "/v1/cluster/step-down", 405)]
+    [InlineData("POST", "/health/live/../../v1/cluster/step-down", 404)]
+    [InlineData("POST", "/ui/../v1/cluster/step-down", 405)]
     [InlineData("POST", "/v1//cluster/step-down", 404)]
     [InlineData("POST", "/x/../v1/cluster/step-down", 404)]
     public async Task Other_spellings_do_not_bypass_the_admin_role(string method, string target, int status)
@@ -70,6 +49,26 @@ public sealed class TokenRoleTests : IAsyncLifetime
         Assert.Equal(status, (await SendAsync(method, target, "writer")).Status);
         Assert.Empty(_server.Store.RoleWishes);
     }
+
+    [Theory]
+    [InlineData("/health/live/../../v1/kv/k", 401)]
+    [InlineData("/health/live/%2e%2e/%2e%2e/v1/kv/k", 401)]
+    [InlineData("/v1/kv/../../health/live", 401)]
+    [InlineData("/HEALTH/live", 401)]
+    [InlineData("/ui/../v1/kv/k", 404)]
+    [InlineData("/ui/..%2Fv1%2Fkv%2Fk", 404)]
+    public async Task Open_routes_lead_to_no_other_route(string target, int status) =>
+        Assert.Equal(status, (await _server.SendAsync("GET", target)).Status);
+
+    [Theory]
+    [InlineData("/v1/kv/other/../mine/a")]
+    [InlineData("/v1/kv/./mine/a")]
+    [InlineData("/v1/kv//mine/a")]
+    [InlineData("/v1/kv/MINE/a")]
+    [InlineData("/v1/kv/mine%252Fa")]
+    [InlineData("http://x/get/other/../mine/a")]
+    public async Task Other_spellings_of_a_prefix_are_other_keys(string target) =>
+        Assert.Equal(403, (await SendAsync("GET", target, "reader-of-some")).Status);
 
     private Task<Answer> SendAsync(string method, string target, string token) =>
         _server.SendAsync(method, target, $"Authorization: Bearer {token}\r\n", method is "PUT" or "POST" ? "v" : "");

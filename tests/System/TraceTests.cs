@@ -20,14 +20,14 @@ public sealed class TraceTests
         SiloProcess[] others = [.. cluster.Nodes.Where(node => !view.Masters.Contains(node.Name))];
 
         Span[] put = await TraceAsync(HttpMethod.Put, "/v1/kv/key", others[0], 201, "apply");
-        Span request = put.Single(static span => span.Name == "PUT /v1/kv/{key}");
+        Span request = put.Single(static span => span.Name == "PUT /v1/kv/{**key}");
         Assert.Equal(others[0].Name, request.Process);
         Span commit = put.Single(static span => span.Name == "commit");
         Assert.Equal([view.Primary!, view.Secondary!], put.Where(span => span.Name == "persist" && span.Parent == commit.Id).Select(static span => span.Node));
         Assert.All(put.Where(static span => span.Name is "order" or "commit" or "apply"), span => Assert.Equal(view.Primary, span.Process));
 
         // The masters have the key, and the node that wrote it.
-        Span[] get = await TraceAsync(HttpMethod.Get, "/v1/kv/key", others[1], 200, "GET /v1/kv/{key}");
+        Span[] get = await TraceAsync(HttpMethod.Get, "/v1/kv/key", others[1], 200, "GET /v1/kv/{**key}");
         Span search = get.Single(static span => span.Name == "who-has");
         Span fetch = get.Single(static span => span.Name == "fetch");
         Assert.Equal((others[1].Name, search.Id), (fetch.Process, fetch.Parent));
@@ -37,13 +37,13 @@ public sealed class TraceTests
                 : $"no span of {fetch.Node} among {string.Join<Span>('\n', get)}"),
             Eventually.Timeout);
 
-        Span[] missing = await TraceAsync(HttpMethod.Get, "/v1/kv/missing", others[1], 404, "GET /v1/kv/{key}");
+        Span[] missing = await TraceAsync(HttpMethod.Get, "/v1/kv/missing", others[1], 404, "GET /v1/kv/{**key}");
         Assert.Equal(view.Primary, missing.Single(static span => span.Name == "ask primary").Node);
 
         // The client's decision not to record holds at all nodes. The loops that the first requests started belong to no trace.
         var quiet = ActivityTraceId.CreateRandom();
         Assert.Equal(200, await SendAsync(HttpMethod.Get, "/v1/kv/first", others[0], $"00-{quiet}-{ActivitySpanId.CreateRandom()}-00"));
-        await TraceAsync(HttpMethod.Get, "/v1/kv/first", others[1], 200, "GET /v1/kv/{key}");
+        await TraceAsync(HttpMethod.Get, "/v1/kv/first", others[1], 200, "GET /v1/kv/{**key}");
         Assert.DoesNotContain(receiver.Spans, span => span.Trace == quiet.ToString());
         Assert.DoesNotContain(receiver.Spans, static span => span.Name.EndsWith("GetInvalidationsAsync", StringComparison.Ordinal));
 

@@ -1,6 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Http.Endpoints;
@@ -14,12 +15,12 @@ internal sealed partial class ChangeRoutes(
     DiststoreHttpOptions options,
     ConnectionLimit connections,
     TimeProvider time,
-    ILogger logger,
-    CancellationToken stopping)
+    ILogger<ChangeRoutes> logger,
+    IHostApplicationLifetime lifetime)
 {
     private const string LastEventId = "Last-Event-ID";
 
-    private readonly ChangeFeed _feed = new(diststore, options, time, stopping);
+    private readonly ChangeFeed _feed = new(diststore, options, time, lifetime.ApplicationStopping);
 
     private int _open; // running streams; interlocked
 
@@ -107,7 +108,7 @@ internal sealed partial class ChangeRoutes(
 
     private async Task ServeAsync(HttpContext context, ResumeToken since, ChangeFilter filter, bool isLive)
     {
-        using var ended = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, stopping);
+        using var ended = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, lifetime.ApplicationStopping);
         var watcher = new ChangeWatcher(ended, filter);
         try
         {

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Text;
 using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Hosting;
 
 namespace Diststore.Http.Endpoints;
 
@@ -9,7 +10,7 @@ namespace Diststore.Http.Endpoints;
 /// Each page reserves memory in the <see cref="MemoryLimiter"/>, which disconnects slow clients when memory is scarce.
 /// </summary>
 internal sealed class NodeKeyRoutes(
-    INodeAccess nodes, DiststoreHttpOptions options, MemoryLimiter memory, TimeProvider time, CancellationToken stopping)
+    INodeAccess nodes, DiststoreHttpOptions options, MemoryLimiter memory, TimeProvider time, IHostApplicationLifetime lifetime)
 {
     // Memory for a page of 1 MiB of keys: 2 MiB of strings, and the lines made of them.
     private const long PageBytes = 3 << 20;
@@ -56,7 +57,7 @@ internal sealed class NodeKeyRoutes(
 
     private async Task ServeAsync(HttpContext context, string? node)
     {
-        using var ended = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, stopping);
+        using var ended = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, lifetime.ApplicationStopping);
         var sink = new StreamSink(context.Response.BodyWriter, options.ChangeReadTimeout, time, ended.Token);
         bool isFirst = true;
         string? after = null;

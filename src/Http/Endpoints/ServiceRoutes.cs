@@ -1,35 +1,18 @@
-using System.Text;
 using Microsoft.AspNetCore.Http;
 
 namespace Diststore.Http.Endpoints;
 
-/// <summary>Health checks, metrics, the state of the cluster and the API's description.</summary>
-internal sealed class ServiceRoutes(INodeAccess nodes, RequestDelegate metrics, TimeProvider time)
+/// <summary>The state of the cluster, the rights of a token, and the API's description.</summary>
+internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
 {
-    private static readonly byte[] Ok = "ok\n"u8.ToArray();
     private static readonly byte[] OpenApi = ReadOpenApi();
 
     // Each status asks all nodes. Callers that accept a recent one share it, so that many open pages cost little.
     private readonly SharedResult<ClusterStatus> _recent = new(() => nodes.GetStatusAsync().AsTask(), TimeSpan.FromMilliseconds(500), time);
     private readonly SharedBody<ClusterStatus> _recentBody = new(Json);
 
-    public static Task OpenApiAsync(HttpContext context, RequestTarget target) =>
+    public static Task OpenApiAsync(HttpContext context) =>
         ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, OpenApi, isFree: true);
-
-    public static Task LiveAsync(HttpContext context, RequestTarget target) =>
-        ResponseWriter.WriteBodyAsync(context, KnownHeaders.PlainText, Ok, isFree: true);
-
-    public Task ReadyAsync(HttpContext context, RequestTarget target)
-    {
-        if (nodes.NotReadyBecause is { } reason)
-        {
-            return ResponseWriter.WriteUnavailable(context, ProblemType.NotKnown, reason);
-        }
-
-        // A cluster without writes still serves reads, so load balancers must keep the node.
-        byte[] body = nodes.Availability.Reason is { } because ? Encoding.UTF8.GetBytes($"ok, but not writable: {because}\n") : Ok;
-        return ResponseWriter.WriteBodyAsync(context, KnownHeaders.PlainText, body, isFree: true);
-    }
 
     /// <summary>Returns the masters' view and all live nodes. <c>Cache-Control: max-age=1</c> accepts a recent status.</summary>
     public Task ClusterAsync(HttpContext context, RequestTarget target) => RejectParameters(context, target)
@@ -40,14 +23,12 @@ internal sealed class ServiceRoutes(INodeAccess nodes, RequestDelegate metrics, 
     /// <summary>Returns what the request's token allows. Without tokens everybody is an administrator.</summary>
     public static Task AccessAsync(HttpContext context, RequestTarget target) => RejectParameters(context, target) ?? ShowAccessAsync(context);
 
-    public Task MetricsAsync(HttpContext context, RequestTarget target) => RejectParameters(context, target) ?? metrics(context);
-
     private static Task? RejectParameters(HttpContext context, RequestTarget target) =>
         target.TryGetNoParameters(out string? problem) ? null : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
 
     private static Task ShowAccessAsync(HttpContext context)
     {
-        TokenPrincipal? principal = context.Features.Get<TokenPrincipal>();
+        var principal = context.User as TokenPrincipal;
         byte[] body = JsonText.Of(new { principal?.Name, Role = principal?.Role ?? TokenRole.Admin, principal?.Prefix });
         return ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, body, isFree: true);
     }

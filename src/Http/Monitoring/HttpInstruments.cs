@@ -36,7 +36,7 @@ internal sealed class HttpInstruments
     }
 
     /// <summary>Records a request that has ended.</summary>
-    public void OnEnded(HttpContext context, Route? route, TimeSpan duration)
+    public void OnEnded(HttpContext context, Endpoint route, TimeSpan duration)
     {
         // Each method that a client invents would be a time series.
         string method = context.Request.Method;
@@ -44,7 +44,7 @@ internal sealed class HttpInstruments
             duration.TotalSeconds,
             _node,
             new("http.request.method", method is "GET" or "HEAD" or "POST" or "PUT" or "DELETE" or "PATCH" or "OPTIONS" ? method : "_OTHER"),
-            new("http.route", route?.Path),
+            new("http.route", route.DisplayName),
             new("http.response.status_code", Statuses[context.Response.StatusCode]));
     }
 }

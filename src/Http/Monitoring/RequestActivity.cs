@@ -64,24 +64,6 @@ internal sealed class RequestActivity : IRequestActivity
         }
     }
 
-    /// <summary>Counts an admitted request.</summary>
-    /// <param name="connection">Its connection.</param>
-    /// <param name="request">The request, with its route.</param>
-    /// <param name="target">Its target.</param>
-    /// <param name="token">The name of its token; null without one.</param>
-    public CountedRequest Admit(ConnectionActivity connection, in CountedRequest request, RequestTarget target, string? token)
-    {
-        RequestKind kind = request.Route!.Kind;
-        if (kind == RequestKind.Uncounted)
-        {
-            return request;
-        }
-
-        SetToken(connection, token);
-        int weight = (kind == RequestKind.Write ? _writeRate : _readRate).Next();
-        return request with { Kind = kind, Target = target, Weight = weight };
-    }
-
     /// <summary>Counts the further requests of a connection for a token; null for none.</summary>
     public void SetToken(ConnectionActivity connection, string? token)
     {
@@ -152,18 +134,21 @@ internal sealed class RequestActivity : IRequestActivity
     }
 
     /// <summary>Counts a request that has ended.</summary>
-    public void End(TrackedConnection connection, in CountedRequest request, HttpContext context)
+    public void End(TrackedConnection connection, HttpContext context, Endpoint route, long startedAt)
     {
-        TimeSpan duration = _time.GetElapsedTime(request.StartedAt, connection.LastEndedAt);
-        _instruments.OnEnded(context, request.Route, duration);
-        if (request.Kind == RequestKind.Uncounted)
+        TimeSpan duration = _time.GetElapsedTime(startedAt, connection.LastEndedAt);
+        _instruments.OnEnded(context, route, duration);
+        RequestKind kind = route.GetRequestKind();
+        int status = context.Response.StatusCode;
+        if (kind == RequestKind.Uncounted || Problems.IsRefusal(status))
         {
             return;
         }
 
+        SetToken(connection.Activity, TokenPrincipal.NameOf(context));
         OnEnded(connection);
-        int status = context.Response.StatusCode;
-        if (request.Kind == RequestKind.Write)
+        bool isWrite = kind == RequestKind.Write;
+        if (isWrite)
         {
             connection.Activity.AddWrite();
 
@@ -180,9 +165,11 @@ internal sealed class RequestActivity : IRequestActivity
             connection.Activity.AddError();
         }
 
-        if (request.Weight > 0)
+        int weight = (isWrite ? _writeRate : _readRate).Next();
+        if (weight > 0)
         {
-            Record(request, status, duration);
+            bool hasReadKey = !isWrite && status is < StatusCodes.Status400BadRequest or StatusCodes.Status404NotFound;
+            Record(isWrite, hasReadKey ? RequestAccess.KeyInPath(context) : null, weight, duration);
         }
     }
 
@@ -205,15 +192,6 @@ internal sealed class RequestActivity : IRequestActivity
                 _keyReads / _keyWindow.Seconds,
                 withKeys ? TopKeys() : []);
         }
-    }
-
-    private void Record(in CountedRequest request, int status, TimeSpan latency)
-    {
-        bool isWrite = request.Kind == RequestKind.Write;
-
-        // A refused key may be of any length.
-        string? key = !isWrite && status is < 400 or 404 && request.Target.KeyStart >= 0 && request.Target.TryGetKey(out string read, out _) ? read : null;
-        Record(isWrite, key, request.Weight, latency);
     }
 
     private void Record(bool isWrite, string? key, int weight, TimeSpan latency)

@@ -70,7 +70,7 @@ internal static class IdempotencyKeys
         byte[] fingerprint = hash.GetHashAndReset();
 
         // Each principal has its own keys, and keeps them when its token is replaced.
-        Append(hash, request.HttpContext.Features.Get<TokenPrincipal>() is { } principal ? principal.Id : []);
+        Append(hash, request.HttpContext.User is TokenPrincipal principal ? principal.Id : []);
         Append(hash, Encoding.UTF8.GetBytes(key));
         return new IdempotencyToken(InternalKeys.IdempotencyRecord(hash.GetHashAndReset()), fingerprint, ReadLifetime(request.Headers));
     }

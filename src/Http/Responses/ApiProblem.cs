@@ -33,8 +33,13 @@ internal sealed record ApiProblem(
     public static ApiProblem NoRoute { get; } =
         new(StatusCodes.Status404NotFound, ProblemType.NoSuchRoute, "there is no such route; /openapi/v1.json lists them");
 
-    public static ApiProblem Method(string allow) =>
-        new(StatusCodes.Status405MethodNotAllowed, ProblemType.MethodNotAllowed, $"this route supports {allow}", allow);
+    public static ApiProblem Method(string[] allowed)
+    {
+        string allow = string.Join(", ", allowed);
+        return new(StatusCodes.Status405MethodNotAllowed, ProblemType.MethodNotAllowed, $"this route supports {allow}", allow);
+    }
+
+    public static ApiProblem Forbidden(string detail) => new(StatusCodes.Status403Forbidden, ProblemType.Forbidden, detail);
 
     public static ApiProblem TooLarge(int maxValueBytes) => new(
         StatusCodes.Status413PayloadTooLarge, ProblemType.TooLarge, $"the value is longer than the limit of {maxValueBytes} bytes", Closes: true);

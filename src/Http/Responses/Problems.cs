@@ -1,7 +1,8 @@
 using System.Globalization;
+using System.Net.Mime;
 using System.Text;
 using Microsoft.AspNetCore.Http;
-using Microsoft.AspNetCore.Http.Features;
+using Microsoft.AspNetCore.Mvc;
 using Microsoft.AspNetCore.WebUtilities;
 
 namespace Diststore.Http.Responses;
@@ -21,26 +22,34 @@ internal static class Problems
 
         response.Clear();
         response.StatusCode = error.Status;
-        RequestAccess.Of(context)?.Problem = error.Type;
-        byte[] body = Describe(error, response.Headers, IsV1(context));
-        response.ContentLength = body.Length;
+        context.Features.Set(error); // for the audit log
+        bool isJson = context.Request.Path.StartsWithSegments("/v1", StringComparison.Ordinal);
+        SetHeaders(response.Headers, error, isJson);
         if (error.Closes && !Http2Requests.Includes(context.Request))
         {
             // Otherwise Kestrel would read the rest of the body before the next request. HTTP/2 has no such header.
             response.Headers.Connection = "close";
         }
 
+        byte[] body = isJson
+            ? JsonText.Of(ToDetails(error))
+            : Encoding.UTF8.GetBytes(error.Detail.ReplaceLineEndings(" ") + "\n");
+        response.ContentType = isJson ? MediaTypeNames.Application.ProblemJson : KnownHeaders.PlainText;
+        response.ContentLength = body.Length;
         return context.Request.IsHead() ? Task.CompletedTask : response.BodyWriter.WriteAsync(body).AsTask();
     }
 
-    // Sets the headers of an error response and returns its body.
-    private static byte[] Describe(ApiProblem error, IHeaderDictionary headers, bool json)
+    /// <summary>Returns whether a status refuses a request for its token, its host or its origin.</summary>
+    public static bool IsRefusal(int status) => status is StatusCodes.Status401Unauthorized
+        or StatusCodes.Status403Forbidden
+        or StatusCodes.Status421MisdirectedRequest;
+
+    private static void SetHeaders(IHeaderDictionary headers, ApiProblem error, bool json)
     {
         headers.XContentTypeOptions = KnownHeaders.NoSniff;
 
         // As with stored values. Otherwise a page of another origin could tell a missing key from an existing one.
         headers[KnownHeaders.ResourcePolicy] = KnownHeaders.SameOrigin;
-        headers.ContentType = json ? "application/problem+json" : KnownHeaders.PlainText;
         switch (error.Status)
         {
             case StatusCodes.Status401Unauthorized:
@@ -74,30 +83,22 @@ internal static class Problems
         {
             NodeHeaders.Set(headers, error.Node);
         }
-
-        return json ? Json(error) : Encoding.UTF8.GetBytes(error.Detail.ReplaceLineEndings(" ") + "\n");
     }
 
-    private static bool IsV1(HttpContext context)
+    private static ProblemDetails ToDetails(ApiProblem error)
     {
-        string raw = context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
-
-        // Even a target that is refused has a path.
-        _ = RequestTarget.TryParse(raw, out RequestTarget target, out _);
-        return target.Path is "/v1" || target.Path.StartsWith("/v1/");
-    }
-
-    private static byte[] Json(ApiProblem error) => JsonText.Object(json =>
-    {
-        json.WriteString("type", ProblemType.Namespace + error.Type);
-        json.WriteString("title", ReasonPhrases.GetReasonPhrase(error.Status));
-        json.WriteNumber("status", error.Status);
-        json.WriteString("detail", error.Detail);
-        if (error.Failed is { } failed)
+        var details = new ProblemDetails
         {
-            json.WriteStartArray("failed");
-            Array.ForEach(failed, json.WriteNumberValue);
-            json.WriteEndArray();
+            Type = ProblemType.Namespace + error.Type,
+            Title = ReasonPhrases.GetReasonPhrase(error.Status),
+            Status = error.Status,
+            Detail = error.Detail,
+        };
+        if (error.Failed is not null)
+        {
+            details.Extensions["failed"] = error.Failed;
         }
-    });
+
+        return details;
+    }
 }

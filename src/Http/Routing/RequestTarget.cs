@@ -1,5 +1,8 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Text;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+using Microsoft.AspNetCore.Routing;
 
 namespace Diststore.Http.Routing;
 
@@ -28,7 +31,7 @@ internal readonly struct RequestTarget
     public int KeyStart { get; init; }
 
     /// <summary>The path. It starts with a slash.</summary>
-    public ReadOnlySpan<char> Path => _pathStart < 0 ? "/" : _raw.AsSpan(_pathStart, _pathEnd - _pathStart);
+    public ReadOnlySpan<char> Path => _pathEnd <= 0 || _pathStart < 0 ? "/" : _raw.AsSpan(_pathStart, _pathEnd - _pathStart);
 
     /// <summary>The host and the optional port of an absolute target; empty if the target is only a path.</summary>
     public ReadOnlySpan<char> Authority
@@ -41,7 +44,19 @@ internal readonly struct RequestTarget
     }
 
     /// <summary>The text after the first question mark.</summary>
-    public ReadOnlySpan<char> Query => _pathEnd < _raw.Length ? _raw.AsSpan(_pathEnd + 1) : default;
+    public ReadOnlySpan<char> Query => _pathEnd < _raw?.Length ? _raw.AsSpan(_pathEnd + 1) : default;
+
+    /// <summary>Returns the target of a request. A target without a path counts as <c>/</c>.</summary>
+    public static RequestTarget Of(HttpContext context)
+    {
+        // RequestCheckMiddleware refuses invalid targets.
+        _ = TryParse(context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget, out RequestTarget target, out _);
+        string pattern = (context.GetEndpoint() as RouteEndpoint)?.RoutePattern.RawText ?? "";
+        return target with { KeyStart = pattern.IndexOf('{', StringComparison.Ordinal) };
+    }
+
+    /// <summary>Binds a parameter of a route's handler. ASP.NET calls it.</summary>
+    public static ValueTask<RequestTarget> BindAsync(HttpContext context) => new(Of(context));
 
     /// <summary>Splits a raw target.</summary>
     public static bool TryParse(string raw, out RequestTarget target, [NotNullWhen(false)] out string? problem)

@@ -13,7 +13,8 @@ internal sealed partial class AuditLog(DiststoreHttpOptions options, TimeProvide
     /// <summary>The category of all lines.</summary>
     public const string Category = "Diststore.Audit";
 
-    private const string None = "-";
+    /// <summary>Stands for a missing token, route or key.</summary>
+    public const string None = "-";
 
     private static readonly TimeSpan RefusalPeriod = TimeSpan.FromSeconds(1);
 
@@ -24,22 +25,12 @@ internal sealed partial class AuditLog(DiststoreHttpOptions options, TimeProvide
     public bool IncludesWrites => options.AuditsWrites;
 
     /// <summary>Returns whether successful requests are logged too.</summary>
-    public bool Includes(Route route) => route.Role == TokenRole.Admin || (IncludesWrites && route.Role == TokenRole.Write);
-
-    /// <summary>Logs a request that has been served, if that is due.</summary>
-    public void Record(HttpContext context, Route route, RequestTarget target, TokenPrincipal? principal, RequestAccess access)
+    public bool Includes(Endpoint route) => RolePolicies.Of(route) switch
     {
-        int status = context.Response.StatusCode;
-        bool isRefused = status is StatusCodes.Status401Unauthorized or StatusCodes.Status403Forbidden or StatusCodes.Status421MisdirectedRequest;
-        if (isRefused || (route.Path.Length > 0 && Includes(route)))
-        {
-            // The parameters of an administrative request say what it does.
-            string query = !isRefused && route.Role == TokenRole.Admin && !target.Query.IsEmpty ? $"?{Visible(target.Query)}" : "";
-            string outcome = access.Problem is null ? $"{status}" : $"{status}/{access.Problem}";
-            IPAddress address = context.Connection.RemoteIpAddress ?? IPAddress.None;
-            Record(address, principal, context.Request.Method, route.Path.Length > 0 ? route.Path + query : None, access.Keys, outcome, isRefused);
-        }
-    }
+        RolePolicies.Admin => true,
+        RolePolicies.Write => IncludesWrites,
+        _ => false,
+    };
 
     /// <summary>Logs a line for each of the encoded keys. Of refusals, logs one a second for each address.</summary>
     public void Record(IPAddress address, TokenPrincipal? principal, string method, string route, IReadOnlyList<string> keys, string outcome, bool isRefused)
@@ -71,8 +62,6 @@ internal sealed partial class AuditLog(DiststoreHttpOptions options, TimeProvide
             LogSuppressed(address, suppressed);
         }
     }
-
-    private static string Visible(ReadOnlySpan<char> query) => string.Concat(query.ToArray().Select(static c => c is > ' ' and <= '~' ? c : '?'));
 
     [LoggerMessage(
         1030, LogLevel.Information, "token={Token} address={Address} method={Method} route={Route} key={Key} outcome={Outcome}")]

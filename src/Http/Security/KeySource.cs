@@ -13,7 +13,7 @@ internal enum KeySource
     Path = 2,
 
     /// <summary>
-    /// The keys are in the query, in the body or in the response. The route passes them to <see cref="RequestAccess"/>.
+    /// The keys are in the query, in the body or in the response. The handler passes them to <see cref="RequestAccess"/>.
     /// </summary>
-    Route = 3,
+    Handler = 3,
 }

@@ -9,7 +9,7 @@ namespace Diststore.Http.Security;
 /// <param name="prefix">The prefix of the request's token; null if there is none.</param>
 internal sealed class RequestAccess(string? prefix)
 {
-    private static readonly ApiProblem NotForPrefixes = Forbidden("a token with a prefix cannot use this route");
+    private static readonly ApiProblem NotForPrefixes = ApiProblem.Forbidden("a token with a prefix cannot use this route");
 
     /// <summary>
     /// The keys for the audit log: the written ones, or the refused one. They are percent-encoded, so they contain
@@ -17,14 +17,22 @@ internal sealed class RequestAccess(string? prefix)
     /// </summary>
     public IReadOnlyList<string> Keys { get; private set; } = [];
 
-    /// <summary>The <see cref="ProblemType"/> of the response; null if it is not an error.</summary>
-    public string? Problem { get; set; }
-
     /// <summary>Returns a key as the audit log has it.</summary>
     public static string Encode(string key) => Uri.EscapeDataString(key).Replace("%2F", "/", StringComparison.Ordinal);
 
     /// <summary>Returns the access of a request; null if it can use all keys and is not audited.</summary>
     public static RequestAccess? Of(HttpContext context) => context.Features.Get<RequestAccess>();
+
+    /// <summary>Returns the key in the path of a request; null if its route has none, or if the key is invalid.</summary>
+    public static string? KeyInPath(HttpContext context)
+    {
+        if (context.GetEndpoint()?.GetKeySource() != KeySource.Path)
+        {
+            return null;
+        }
+
+        return RequestTarget.Of(context).TryGetKey(out string key, out _) ? key : null;
+    }
 
     /// <summary>Returns the prefix to which the response is limited; null for none.</summary>
     public static string? PrefixOf(HttpContext context) => Of(context)?.Prefix;
@@ -74,14 +82,18 @@ internal sealed class RequestAccess(string? prefix)
     /// <summary>
     /// Returns the error if the request's token cannot use the route, or the key in the path. Otherwise returns null.
     /// </summary>
-    public ApiProblem? Check(Route route, RequestTarget target) =>
-        route.Keys == KeySource.Path && target.TryGetKey(out string key, out _) ? Check([key], isRecorded: true)
-        : route.Keys == KeySource.Unstated && Prefix is not null ? NotForPrefixes
-        : null;
+    public ApiProblem? CheckRoute(HttpContext context)
+    {
+        if (KeyInPath(context) is { } key)
+        {
+            return Check([key], isRecorded: true);
+        }
+
+        bool isUnstated = context.GetEndpoint()!.GetKeySource() == KeySource.Unstated;
+        return isUnstated && prefix is not null ? NotForPrefixes : null;
+    }
 
     private string? Prefix => prefix;
-
-    private static ApiProblem Forbidden(string detail) => new(StatusCodes.Status403Forbidden, ProblemType.Forbidden, detail);
 
     private ApiProblem? Check(IEnumerable<string> keys, bool isRecorded)
     {
@@ -97,5 +109,6 @@ internal sealed class RequestAccess(string? prefix)
 
     private bool Includes(string key) => prefix is null || key.StartsWith(prefix, StringComparison.Ordinal);
 
-    private ApiProblem Outside() => Forbidden($"the request's token is only for keys that begin with {Encode(prefix!)}");
+    private ApiProblem Outside() =>
+        ApiProblem.Forbidden($"the request's token is only for keys that begin with {Encode(prefix!)}");
 }

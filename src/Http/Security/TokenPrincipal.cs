@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using System.Security.Claims;
 using Microsoft.AspNetCore.Http;
 
 namespace Diststore.Http.Security;
@@ -10,6 +11,7 @@ namespace Diststore.Http.Security;
 /// <param name="prefix">The prefix of the keys that the token can use; null for all keys.</param>
 [SuppressMessage("Reliability", "CA1001", Justification = "A source without a timer and without a wait handle has nothing to dispose of.")]
 internal sealed class TokenPrincipal(byte[] id, TokenRole role, string name, string? prefix = null)
+    : ClaimsPrincipal(IdentityWith(role))
 {
     /// <summary>The name of all tokens of <see cref="DiststoreHttpOptions.Tokens"/>.</summary>
     public const string Unnamed = "Security:Tokens";
@@ -28,7 +30,15 @@ internal sealed class TokenPrincipal(byte[] id, TokenRole role, string name, str
     public CancellationToken Revoked => _revoked.Token;
 
     /// <summary>Returns the name of a request's token; null if no token is required.</summary>
-    public static string? NameOf(HttpContext context) => context.Features.Get<TokenPrincipal>()?.Name;
+    public static string? NameOf(HttpContext context) => (context.User as TokenPrincipal)?.Name;
+
+    /// <summary>Returns an identity with a role and all lower ones.</summary>
+    public static ClaimsIdentity IdentityWith(TokenRole role)
+    {
+        IEnumerable<string> roles = RolePolicies.Names.Take((int)role + 1);
+        return new ClaimsIdentity(
+            roles.Select(static name => new Claim(ClaimTypes.Role, name)), TokenAuthenticationHandler.Scheme);
+    }
 
     /// <summary>Cancels <see cref="Revoked"/> on another thread, because the caller holds a lock.</summary>
     public void Revoke() => _ = _revoked.CancelAsync();

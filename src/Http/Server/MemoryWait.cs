@@ -40,7 +40,7 @@ internal sealed class MemoryWait(long bytes, Func<Task>? retry)
         context.Response.StatusCode == ApiProblem.Busy.Status && context.Features.Get<MemoryWait>() is { _lease: null } wait ? wait : null;
 
     /// <summary>Waits for memory and repeats the read.</summary>
-    public async Task ServeAsync(HttpContext context, MemoryLimiter memory, Func<HttpContext, Task> serve)
+    public async Task ServeAsync(HttpContext context, MemoryLimiter memory, RequestDelegate serve)
     {
         using MemoryLease lease = _lease = memory.Open(MemoryUse.Response);
         if (!await lease.AcquireAsync(bytes, Timeout, context.RequestAborted))

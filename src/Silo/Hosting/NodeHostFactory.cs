@@ -47,7 +47,7 @@ internal static class NodeHostFactory
 
         var node = app.Services.GetRequiredService<Node>();
         app.Lifetime.ApplicationStopping.Register(node.ReportStopping); // HTTP stops before the node does
-        app.RunDiststore(node, node);
+        app.UseDiststore();
         return app;
     }
 
@@ -58,7 +58,7 @@ internal static class NodeHostFactory
         AddHttp(builder, settings);
         builder.Services.AddSingleton<IMeterFactory, UnreadMeters>();
         WebApplication app = builder.Build();
-        app.RunOutage(settings.Node.Name, reason);
+        app.UseOutage(settings.Node.Name, reason);
         return app;
     }
 
@@ -130,6 +130,8 @@ internal static class NodeHostFactory
     private static void AddNode(IServiceCollection services, SiloSettings settings)
     {
         services.AddSingleton(settings.ToHostedSettings());
+        services.AddSingleton<IDiststore>(static provider => provider.GetRequiredService<Node>());
+        services.AddSingleton<INodeAccess>(static provider => provider.GetRequiredService<Node>());
         services.AddSingleton<DatagramSockets>();
         services.AddSingleton<DuplicateNodeCheck>();
         services.AddSingleton<IDatagrams>(static provider => provider.GetRequiredService<DatagramSockets>());

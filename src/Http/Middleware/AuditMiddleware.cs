@@ -1,0 +1,57 @@
+using System.Diagnostics;
+using System.Net;
+using Microsoft.AspNetCore.Http;
+
+namespace Diststore.Http.Middleware;
+
+/// <summary>Writes a request to the <see cref="AuditLog"/> if it was refused, or if its route is audited.</summary>
+internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit)
+{
+    public async Task InvokeAsync(HttpContext context)
+    {
+        Endpoint route = context.GetEndpoint()!;
+        await next(context);
+
+        if (RequestTrace.Current is { } span && IsFailureOfStranger(context))
+        {
+            // Otherwise a stranger could flood the collector of traces.
+            span.IsAllDataRequested = false;
+            span.ActivityTraceFlags &= ~ActivityTraceFlags.Recorded;
+        }
+
+        bool isRefused = Problems.IsRefusal(context.Response.StatusCode);
+        if (isRefused || audit.Includes(route))
+        {
+            Record(context, route, isRefused);
+        }
+    }
+
+    private static bool IsFailureOfStranger(HttpContext context) =>
+        context.Response.StatusCode >= StatusCodes.Status400BadRequest && context.User.Identity?.IsAuthenticated != true;
+
+    private static string Visible(ReadOnlySpan<char> query) =>
+        string.Concat(query.ToArray().Select(static c => c is > ' ' and <= '~' ? c : '?'));
+
+    private void Record(HttpContext context, Endpoint route, bool isRefused)
+    {
+        string name = string.IsNullOrEmpty(route.DisplayName) ? AuditLog.None : route.DisplayName;
+        ReadOnlySpan<char> query = RequestTarget.Of(context).Query;
+        if (!isRefused && RolePolicies.Of(route) == RolePolicies.Admin && !query.IsEmpty)
+        {
+            // The parameters of an administrative request say what it does.
+            name += $"?{Visible(query)}";
+        }
+
+        string outcome = $"{context.Response.StatusCode}";
+        if (context.Features.Get<ApiProblem>() is { } problem)
+        {
+            outcome += $"/{problem.Type}";
+        }
+
+        IPAddress address = context.Connection.RemoteIpAddress ?? IPAddress.None;
+        IReadOnlyList<string> keys = RequestAccess.KeyInPath(context) is { } key
+            ? [RequestAccess.Encode(key)]
+            : RequestAccess.Of(context)?.Keys ?? [];
+        audit.Record(address, context.User as TokenPrincipal, context.Request.Method, name, keys, outcome, isRefused);
+    }
+}

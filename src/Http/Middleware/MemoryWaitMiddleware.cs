@@ -1,0 +1,16 @@
+using Microsoft.AspNetCore.Http;
+
+namespace Diststore.Http.Middleware;
+
+/// <summary>Repeats a read whose response did not fit into the memory limit. See <see cref="MemoryWait"/>.</summary>
+internal sealed class MemoryWaitMiddleware(RequestDelegate next, MemoryLimiter memory)
+{
+    public async Task InvokeAsync(HttpContext context)
+    {
+        await next(context);
+        if (MemoryWait.Of(context) is { } wait)
+        {
+            await wait.ServeAsync(context, memory, next);
+        }
+    }
+}
