@@ -68,7 +68,7 @@ public sealed class StartFailureTests
         using var directory = new TempDirectory();
         using ChildProcess process = ChildProcess.Start(directory.Path, "help", [.. isGateway ? Programs.Gateway : Programs.Silo, "-h"]);
         Assert.Equal(0, await process.WaitForExitAsync(Deadline));
-        Assert.Contains("--Diststore:Http:Port ", process.Output, StringComparison.Ordinal);
+        Assert.Contains("--http-port ", process.Output, StringComparison.Ordinal);
     }
 
     // Starts a program on free ports.
