@@ -5,6 +5,8 @@ using Microsoft.Extensions.Configuration;
 
 namespace Diststore.Settings;
 
+#pragma warning disable CA1010 // Command implements IEnumerable only for collection initializers.
+
 /// <summary>The command line of a node or a gateway, and the other sources of its settings.</summary>
 public abstract class DaemonCommand : Command
 {
