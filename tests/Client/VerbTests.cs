@@ -33,6 +33,30 @@ public sealed class VerbTests
         Assert.Equal("""{"keys":["k1001"]}""", sent[2].Text);
     }
 
+    [Theory]
+    [InlineData("null")]
+    [InlineData("[]")]
+    [InlineData("""{"id":"1-1"}""")]
+    [InlineData("""{"keys":null,"id":"1-1"}""")]
+    [InlineData("""{"keys":[null],"id":"1-1"}""")]
+    [InlineData("""{"keys":[{"key":"a"}],"id":"1-1"}""")]
+    public async Task A_listing_without_a_required_part_is_an_invalid_response(string body)
+    {
+        using DiststoreClient client = new Script().Answers(200, body).Client();
+        await Assert.ThrowsAsync<DiststoreResponseException>(async () => await client.ListAsync("").ToListAsync());
+    }
+
+    [Fact]
+    public async Task Unknown_members_are_ignored_and_optional_ones_may_be_missing()
+    {
+        const string Body = """{"masters":{"number":0,"epoch":3,"primary":"a","new":1},"nodes":[],"new":{}}""";
+        using DiststoreClient client = new Script().Answers(200, Body).Client();
+        ClusterState state = await client.Cluster.GetAsync();
+        Assert.Equal("a", state.Masters!.Primary);
+        Assert.Empty(state.Masters.InSync);
+        Assert.Empty(state.Warnings);
+    }
+
     [Fact]
     public async Task A_server_that_answers_for_no_key_does_not_keep_it_asking_for_ever()
     {

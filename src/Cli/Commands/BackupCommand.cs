@@ -84,12 +84,7 @@ internal sealed class BackupCommand : ClusterCommand
 
         await Terminal.Text.WriteLineAsync(OutputOf(parsed) switch
         {
-            OutputKind.Json => EntryJson.Line(json =>
-            {
-                json.WriteString("file", file);
-                json.WriteNumber("bytes", bytes);
-                EntryJson.WriteTexts(json, "deleted", deleted);
-            }),
+            OutputKind.Json => CliJson.Line(new BackupOutput(file, bytes, deleted)),
             OutputKind.Plain => file,
             _ => $"{file}: {Bytes.Text(bytes)}{(deleted.Count > 0 ? $"; {deleted.Count} older deleted" : "")}",
         });

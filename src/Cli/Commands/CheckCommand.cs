@@ -87,11 +87,9 @@ internal sealed class CheckCommand : ExampleCommand
             health = HealthOf(exception);
         }
 
-        await Terminal.Text.WriteLineAsync(_shared.OutputOf(parsed, Terminal) != OutputKind.Json ? health.Summary : EntryJson.Line(json =>
-        {
-            json.WriteString("level", health.Level.ToString().ToLowerInvariant());
-            EntryJson.WriteTexts(json, "findings", health.Findings);
-        }));
+        await Terminal.Text.WriteLineAsync(_shared.OutputOf(parsed, Terminal) == OutputKind.Json
+            ? CliJson.Line(new CheckOutput(health.Level.ToString().ToLowerInvariant(), health.Findings))
+            : health.Summary);
         return (int)health.Level;
     }
 

@@ -55,7 +55,7 @@ internal sealed class DeleteCommand : ClusterCommand
         long deleted = all ? await client.DeleteAllAsync(cancellation) : await client.DeletePrefixAsync(prefix!, cancellation);
         await Terminal.Text.WriteLineAsync(OutputOf(parsed) switch
         {
-            OutputKind.Json => EntryJson.Line(json => json.WriteNumber("deleted", deleted)),
+            OutputKind.Json => CliJson.Line(new DeleteOutput(deleted)),
             OutputKind.Plain => $"{deleted}",
             _ => $"{deleted:N0} deleted",
         });

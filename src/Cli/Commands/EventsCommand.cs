@@ -74,16 +74,7 @@ internal sealed class EventsCommand : ClusterCommand
 
     private static string Line(ClusterEvent one, OutputKind output) => output switch
     {
-        OutputKind.Json => EntryJson.Line(json =>
-        {
-            json.WriteString("id", one.Id);
-            json.WriteString("time", EntryJson.Timestamp(one.Time));
-            json.WriteString("node", one.Node);
-            json.WriteString("kind", one.Kind);
-            json.WriteString("level", one.Level);
-            json.WriteString("text", one.Text);
-            json.WriteString("detail", one.Detail);
-        }),
+        OutputKind.Json => CliJson.Line(one),
         OutputKind.Plain => string.Join(
             '\t',
             EntryJson.Timestamp(one.Time), one.Node, one.Kind, one.Level, EscapedText.Of(one.Text), EscapedText.Of(one.Detail ?? "")),

@@ -56,11 +56,7 @@ internal sealed class ExportCommand : ClusterCommand
 
         await Terminal.Text.WriteLineAsync(OutputOf(parsed) switch
         {
-            OutputKind.Json => EntryJson.Line(json =>
-            {
-                json.WriteNumber("exported", keys);
-                json.WriteString("id", id);
-            }),
+            OutputKind.Json => CliJson.Line(new ExportOutput(keys, id)),
             OutputKind.Plain => $"{keys}\t{id}",
             _ => $"{keys:N0} keys exported. Changes since the start: diststore watch --since {id}",
         });

@@ -97,11 +97,8 @@ internal sealed class ImportCommand : ClusterCommand
 
     private Task PrintAsync(bool isDone, long keys, long expired, OutputKind output) => Terminal.Text.WriteLineAsync(output switch
     {
-        OutputKind.Json => EntryJson.Line(json =>
-        {
-            json.WriteNumber(isDone ? "imported" : "toImport", keys);
-            json.WriteNumber("expired", expired);
-        }),
+        OutputKind.Json when isDone => CliJson.Line(new ImportOutput(keys, expired)),
+        OutputKind.Json => CliJson.Line(new DryRunOutput(keys, expired)),
         OutputKind.Plain => $"{keys}\t{expired}",
         _ => $"{keys:N0} keys {(isDone ? "imported" : "to import")}, {expired:N0} expired ones skipped",
     });

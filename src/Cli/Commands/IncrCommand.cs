@@ -41,12 +41,7 @@ internal sealed class IncrCommand : ClusterCommand
         }
 
         await Terminal.Text.WriteLineAsync(OutputOf(parsed) == OutputKind.Json
-            ? EntryJson.Line(json =>
-            {
-                json.WriteString("key", key);
-                json.WriteNumber("number", result.Number);
-                json.WriteString("version", result.Version?.ToString());
-            })
+            ? CliJson.Line(new IncrementOutput(key, result.Number, result.Version?.ToString()))
             : $"{result.Number}");
         return ExitCode.Success;
     }

@@ -79,11 +79,7 @@ internal sealed class KeysCommand : ClusterCommand
 
     private static string Line(KeyCount count, OutputKind output) => output switch
     {
-        OutputKind.Json => EntryJson.Line(json =>
-        {
-            json.WriteNumber("keys", count.Keys);
-            json.WriteNumber("bytes", count.Bytes);
-        }),
+        OutputKind.Json => CliJson.Line(count),
         OutputKind.Plain => $"{count.Keys}",
         _ => string.Create(CultureInfo.InvariantCulture, $"{count.Keys:N0} keys, {count.Bytes:N0} bytes of values"),
     };

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Text.Json;
 
 namespace Diststore.Cli;
 
@@ -50,11 +49,13 @@ internal sealed class VotersCommand : ExampleCommand
         return ExitCode.Success;
     }
 
-    private static string Text(string output)
-    {
-        using JsonDocument json = JsonDocument.Parse(output);
-        return string.Join('\n', json.RootElement.GetProperty("voters").EnumerateArray().Select(static voter =>
-            $"{voter.GetProperty("address").GetString()}  {voter.GetProperty("role").GetString()}  "
-            + $"{(voter.GetProperty("answers").GetBoolean() ? "answers" : "does not answer")}"));
-    }
+    private static string Text(string output) =>
+        string.Join('\n', CliJson.Parse<VoterList>(output).Voters.Select(static voter =>
+            $"{voter.Address}  {voter.Role}  {(voter.Answers ? "answers" : "does not answer")}"));
 }
+
+/// <summary>The output of <c>diststored --voters</c>.</summary>
+internal sealed record VoterList(ListedVoter[] Voters);
+
+/// <summary>A voter in that output.</summary>
+internal sealed record ListedVoter(string Address, string Role, bool Answers);

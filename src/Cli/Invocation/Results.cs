@@ -19,12 +19,7 @@ internal static class Results
         string status = result.Status.ToString().ToLowerInvariant();
         await terminal.Text.WriteLineAsync(output switch
         {
-            OutputKind.Json => EntryJson.Line(json =>
-            {
-                json.WriteString("status", status);
-                json.WriteString("key", key);
-                json.WriteString("version", result.Version?.ToString());
-            }),
+            OutputKind.Json => CliJson.Line(new WriteOutput(status, key, result.Version?.ToString())),
             OutputKind.Plain => $"{result.Version?.ToString() ?? status}",
             _ => result.Version is { } version ? $"{status}, version {version}" : status,
         });

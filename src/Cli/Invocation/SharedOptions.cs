@@ -82,7 +82,8 @@ internal sealed class SharedOptions
 
     /// <summary>Prints the daemon's report of an operation, as text or as the field <c>done</c>.</summary>
     public Task WriteDoneAsync(ParseResult parsed, Terminal terminal, string done) =>
-        terminal.Text.WriteLineAsync(OutputOf(parsed, terminal) == OutputKind.Json ? EntryJson.Line(json => json.WriteString("done", done)) : done);
+        terminal.Text.WriteLineAsync(
+            OutputOf(parsed, terminal) == OutputKind.Json ? CliJson.Line(new DoneOutput(done)) : done);
 
     /// <summary>Returns the output format.</summary>
     public OutputKind OutputOf(ParseResult parsed, Terminal terminal) => parsed.GetValue(_output) switch

@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Text.Json;
 using Diststore.Client;
 
 namespace Diststore.Cli;
@@ -49,81 +48,29 @@ internal static class ClusterText
         row.Missing?.Since is { } since ? EntryJson.Timestamp(since) : "")));
 
     /// <summary>Returns the members of the API with some computed ones.</summary>
-    public static string Json(ClusterState state) => EntryJson.Line(json =>
-    {
-        if (state.Masters is { } masters)
-        {
-            Write(json, masters);
-        }
-        else
-        {
-            json.WriteNull("masters");
-        }
+    public static string Json(ClusterState state) => CliJson.Line(new ClusterOutput(
+        state.Masters,
+        NodeRow.Of(state).Where(static row => row.Node is not null).Select(static row => OutputOf(row, row.Node!)),
+        state.WritesRefused,
+        state.WritesRefusedBecause,
+        state.IsRegistryReachable,
+        FailoverPossible: state.NoFailoverBecause is null,
+        state.NoFailoverBecause,
+        state.Warnings));
 
-        json.WriteStartArray("nodes");
-        foreach (NodeRow row in NodeRow.Of(state).Where(static row => row.Node is not null))
-        {
-            Write(json, row, row.Node!);
-        }
-
-        json.WriteEndArray();
-        json.WriteString("writesRefused", state.WritesRefused);
-        json.WriteString("writesRefusedBecause", state.WritesRefusedBecause);
-        json.WriteBoolean("registryReachable", state.IsRegistryReachable);
-        json.WriteBoolean("failoverPossible", state.NoFailoverBecause is null);
-        json.WriteString("noFailoverBecause", state.NoFailoverBecause);
-        EntryJson.WriteTexts(json, "warnings", state.Warnings);
-    });
-
-    private static void Write(Utf8JsonWriter json, MastersState masters)
-    {
-        json.WriteStartObject("masters");
-        json.WriteNumber("number", masters.Number);
-        json.WriteNumber("epoch", masters.Epoch);
-        json.WriteString("primary", masters.Primary);
-        json.WriteString("secondary", masters.Secondary);
-        json.WriteString("learner", masters.Learner);
-        EntryJson.WriteTexts(json, "inSync", masters.InSync);
-        json.WriteBoolean("writable", masters.IsWritable);
-        json.WriteStartArray("missing");
-        foreach (MissingNode missing in masters.Missing)
-        {
-            json.WriteStartObject();
-            json.WriteString("name", missing.Name);
-            json.WriteString("since", missing.Since is { } since ? EntryJson.Timestamp(since) : null);
-            json.WriteBoolean("maintenance", missing.IsInMaintenance);
-            json.WriteEndObject();
-        }
-
-        json.WriteEndArray();
-        json.WriteEndObject();
-    }
-
-    private static void Write(Utf8JsonWriter json, NodeRow row, NodeState node)
-    {
-        json.WriteStartObject();
-        json.WriteString("name", row.Name);
-        json.WriteString("role", row.Role);
-        json.WriteString("state", row.State);
-        json.WriteBoolean("reachable", node.IsReachable);
-        json.WriteNumber("keys", node.Keys);
-        json.WriteString("applied", node.Applied);
-        json.WriteString("last", node.Last);
-        json.WriteNumber("epoch", node.Epoch);
-        json.WriteString("url", node.Url);
-        json.WriteString("version", node.Version);
-        if (row.Behind is { } behind)
-        {
-            json.WriteNumber("behind", behind);
-        }
-
-        if (row.Synced is { } synced)
-        {
-            json.WriteNumber("synced", Math.Round(synced, 3));
-        }
-
-        json.WriteEndObject();
-    }
+    private static NodeOutput OutputOf(NodeRow row, NodeState node) => new(
+        row.Name,
+        row.Role,
+        row.State,
+        node.IsReachable,
+        node.Keys,
+        node.Applied,
+        node.Last,
+        node.Epoch,
+        node.Url,
+        node.Version,
+        row.Behind,
+        row.Synced is { } synced ? Math.Round(synced, 3) : null);
 
     private static string[] Cells(NodeRow row)
     {

@@ -11,6 +11,9 @@ namespace Diststore.Cli;
 /// <param name="Description">The same as text, without a final period.</param>
 internal sealed record BackupContent(string Json, string Description);
 
+/// <summary>The output of <c>diststored --verify</c>.</summary>
+internal sealed record VerifiedBackup(string Cluster, long Entries, long Bytes, long Sequence, long Epoch);
+
 /// <summary>Runs <c>diststored</c>, the only program that reads and writes stores.</summary>
 internal sealed class Daemon(Terminal terminal)
 {
@@ -119,14 +122,13 @@ internal sealed class Daemon(Terminal terminal)
         string line = output.Trim();
         try
         {
-            using JsonDocument json = JsonDocument.Parse(line);
-            JsonElement root = json.RootElement;
+            VerifiedBackup backup = CliJson.Parse<VerifiedBackup>(line);
             return new BackupContent(
                 line,
-                $"a backup of the cluster {root.GetProperty("cluster").GetString()}: {root.GetProperty("entries").GetInt64():N0} entries up to "
-                + $"{root.GetProperty("epoch")}-{root.GetProperty("sequence")}, {Bytes.Text(root.GetProperty("bytes").GetInt64())}");
+                $"a backup of the cluster {backup.Cluster}: {backup.Entries:N0} entries up to "
+                + $"{backup.Epoch}-{backup.Sequence}, {Bytes.Text(backup.Bytes)}");
         }
-        catch (Exception exception) when (exception is JsonException or KeyNotFoundException or InvalidOperationException or FormatException)
+        catch (JsonException exception)
         {
             throw new CommandFailedException(ExitCode.File, $"{Name} has another version: cannot read its output '{line}'", exception);
         }

@@ -2,14 +2,15 @@ using System.Globalization;
 using System.Net.Http.Headers;
 using System.Text;
 using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
 
 namespace Diststore.Client;
 
 /// <summary>A problem response (RFC 9457).</summary>
 /// <param name="Code">The last part of the problem type.</param>
 /// <param name="Detail">The description.</param>
-/// <param name="Body">The whole body.</param>
-internal sealed record Problem(string Code, string? Detail, byte[] Body)
+/// <param name="Failed">The indexes of the failed conditions of a transaction.</param>
+internal sealed record Problem(string Code, string? Detail, int[] Failed)
 {
     public const string Namespace = "urn:diststore:problem:";
 }
@@ -62,9 +63,9 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
     }
 
     /// <summary>Reads the body as JSON.</summary>
-    /// <exception cref="JsonException">The body is not JSON.</exception>
-    public async ValueTask<JsonDocument> ReadJsonAsync(CancellationToken cancellation) =>
-        JsonDocument.Parse(await ReadAsync(cancellation).ConfigureAwait(false));
+    /// <exception cref="JsonException">The body does not match the type.</exception>
+    public async ValueTask<T> ReadJsonAsync<T>(JsonTypeInfo<T> type, CancellationToken cancellation) =>
+        ApiJson.Parse(await ReadAsync(cancellation).ConfigureAwait(false), type);
 
     /// <summary>Reads the problem from the body or, on plain routes, from a header, or returns null.</summary>
     public async ValueTask<Problem?> ReadProblemAsync(CancellationToken cancellation)
@@ -79,7 +80,7 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
         (byte[] body, bool isComplete) = await ReadAsync(MaxProblemBytes, cancellation).ConfigureAwait(false);
         if (code is not null)
         {
-            return new Problem(code, Encoding.UTF8.GetString(body).TrimEnd(), body);
+            return new Problem(code, Encoding.UTF8.GetString(body).TrimEnd(), []);
         }
 
         return isComplete && body.Length > 0 ? OfJson(body) : null;
@@ -106,10 +107,9 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
 
     private static Problem? OfJson(byte[] body)
     {
-        using JsonDocument json = JsonDocument.Parse(body);
-        string? type = json.RootElement.Text("type");
-        return type?.StartsWith(Problem.Namespace, StringComparison.Ordinal) is true
-            ? new Problem(type[Problem.Namespace.Length..], json.RootElement.Text("detail"), body)
+        ProblemResponse? problem = JsonSerializer.Deserialize(body, ApiJson.Default.ProblemResponse);
+        return problem?.Type?.StartsWith(Problem.Namespace, StringComparison.Ordinal) is true
+            ? new Problem(problem.Type[Problem.Namespace.Length..], problem.Detail, problem.Failed ?? [])
             : null;
     }
 

@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Text.Json;
 
 namespace Diststore.Client;
 
@@ -78,10 +77,9 @@ public sealed class ClusterOperations
                 return ParsedResponse<ClusterEvent[]>.None;
             }
 
-            using JsonDocument json = await response.ReadJsonAsync(token).ConfigureAwait(false);
-            return new([.. json.RootElement.RequiredArray("events").Select(static one => new ClusterEvent(
-                one.RequiredText("id"), one.Timestamp("time") ?? default, one.RequiredText("node"), one.RequiredText("kind"),
-                one.RequiredText("level"), one.RequiredText("text"), one.Text("detail")))]);
+            EventsResponse body = await response.ReadJsonAsync(ApiJson.Default.EventsResponse, token)
+                .ConfigureAwait(false);
+            return new([.. ApiJson.WithoutNull(body.Events)]);
         },
         cancellationToken);
 
@@ -96,44 +94,10 @@ public sealed class ClusterOperations
                 return ParsedResponse<ClusterState>.None;
             }
 
-            using JsonDocument json = await response.ReadJsonAsync(token).ConfigureAwait(false);
-            JsonElement root = json.RootElement;
-            MastersState? masters = root.Member("masters") is { ValueKind: JsonValueKind.Object } member
-                ? Masters(member)
-                : null;
-            return new(new ClusterState(masters, [.. root.RequiredArray("nodes").Select(Node)])
-            {
-                WritesRefused = root.Text("writesRefused"),
-                WritesRefusedBecause = root.Text("writesRefusedBecause"),
-                IsRegistryReachable = root.Flag("registryReachable"),
-                NoFailoverBecause = root.Text("noFailoverBecause"),
-                Warnings = [.. root.Array("warnings").Select(static warning => warning.GetString()!)],
-            });
+            ClusterState state = await response.ReadJsonAsync(ApiJson.Default.ClusterState, token)
+                .ConfigureAwait(false);
+            ApiJson.WithoutNull(state.Nodes);
+            ApiJson.WithoutNull(state.Masters?.Missing ?? []);
+            return new(state);
         }, cancellation);
-
-    private static MastersState Masters(JsonElement json) => new()
-    {
-        Number = json.RequiredNumber("number"),
-        Epoch = json.RequiredNumber("epoch"),
-        Primary = json.RequiredText("primary"),
-        Secondary = json.Text("secondary"),
-        Learner = json.Text("learner"),
-        InSync = [.. json.Array("inSync").Select(static name => name.GetString()!)],
-        IsWritable = json.Flag("writable"),
-        Missing = [.. json.Array("missing").Select(static node =>
-            new MissingNode(node.RequiredText("name"), node.Timestamp("since")) { IsInMaintenance = node.Flag("maintenance") })],
-    };
-
-    private static NodeState Node(JsonElement json) => new()
-    {
-        Name = json.RequiredText("name"),
-        Role = json.RequiredText("role"),
-        IsReachable = json.Flag("reachable"),
-        Keys = json.Number("keys") ?? 0,
-        Applied = json.Text("applied"),
-        Last = json.Text("last"),
-        Epoch = json.Number("epoch") ?? 0,
-        Url = json.Text("url"),
-        Version = json.Text("version"),
-    };
 }

@@ -1,3 +1,5 @@
+using System.Text.Json.Serialization;
+
 namespace Diststore.Client;
 
 /// <summary>The masters and all live nodes, as known to the node that responded.</summary>
@@ -12,13 +14,14 @@ public sealed record ClusterState(MastersState? Masters, IReadOnlyList<NodeState
     public string? WritesRefusedBecause { get; init; }
 
     /// <summary>Indicates whether the registry can store a new view. Otherwise a lost master is not replaced.</summary>
+    [JsonPropertyName("registryReachable")]
     public bool IsRegistryReachable { get; init; } = true;
 
     /// <summary>The reason why no failover is possible, as text, or null if one is possible.</summary>
     public string? NoFailoverBecause { get; init; }
 
     /// <summary>The problems that operators should act on, such as a certificate that expires soon.</summary>
-    public IReadOnlyList<string> Warnings { get; init; } = [];
+    public IReadOnlyList<string> Warnings { get => field ?? []; init; }
 }
 
 /// <summary>The state of the masters.</summary>
@@ -40,13 +43,14 @@ public sealed record MastersState
     public string? Learner { get; init; }
 
     /// <summary>The names of the live masters that hold every acknowledged write.</summary>
-    public IReadOnlyList<string> InSync { get; init; } = [];
+    public IReadOnlyList<string> InSync { get => field ?? []; init; }
 
     /// <summary>Indicates whether writes are accepted.</summary>
+    [JsonPropertyName("writable")]
     public bool IsWritable { get; init; }
 
     /// <summary>The masters in sync that are missing.</summary>
-    public IReadOnlyList<MissingNode> Missing { get; init; } = [];
+    public IReadOnlyList<MissingNode> Missing { get => field ?? []; init; }
 }
 
 /// <summary>A master that is missing.</summary>
@@ -55,6 +59,7 @@ public sealed record MastersState
 public sealed record MissingNode(string Name, DateTimeOffset? Since)
 {
     /// <summary>Indicates whether an operator announced that it stops for a while.</summary>
+    [JsonPropertyName("maintenance")]
     public bool IsInMaintenance { get; init; }
 }
 
@@ -68,6 +73,7 @@ public sealed record NodeState
     public required string Role { get; init; }
 
     /// <summary>Indicates whether the node responded to this request.</summary>
+    [JsonPropertyName("reachable")]
     public bool IsReachable { get; init; }
 
     /// <summary>The number of keys that the node holds.</summary>

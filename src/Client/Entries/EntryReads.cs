@@ -110,16 +110,11 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
     private Task<MultiGetPage> ReadManyAsync(string[] keys, ReadOptions? options, CancellationToken cancellation)
     {
         Array.ForEach(keys, Keys.Check);
-        byte[] body = JsonBodies.Make(json =>
-        {
-            json.WriteStartArray("keys");
-            Array.ForEach(keys, json.WriteStringValue);
-            json.WriteEndArray();
-        });
+        byte[] body = JsonSerializer.SerializeToUtf8Bytes(new ReadRequest(keys), ApiJson.Default.ReadRequest);
         Call call = new Call("get_many", HttpMethod.Post, "/v1/read", RetryCondition.Always)
         {
             Timeout = options?.Timeout,
-            Content = () => JsonBodies.Content(body),
+            Content = () => ApiJson.Content(body),
         }.WithConsistency(options, session);
         return runner.RunAsync<MultiGetPage>(call, async (response, _, token) =>
         {
@@ -128,10 +123,10 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
                 return ParsedResponse<MultiGetPage>.None;
             }
 
-            using JsonDocument json = await response.ReadJsonAsync(token).ConfigureAwait(false);
-            DiststoreEntry?[] entries = [.. json.RootElement.RequiredArray("entries")
-                .Select(entry => entry.ValueKind == JsonValueKind.Null ? null : entry.Entry(response.Node, response.Age))];
-            long next = json.RootElement.Number("next") ?? keys.Length;
+            ReadResponse page = await response.ReadJsonAsync(ApiJson.Default.ReadResponse, token)
+                .ConfigureAwait(false);
+            DiststoreEntry?[] entries = [.. page.Entries.Select(entry => entry?.ToEntry(response.Node, response.Age))];
+            long next = page.Next ?? keys.Length;
             return entries.Length == next && entries.Length is > 0 && entries.Length <= keys.Length
                 ? new(new MultiGetPage(entries))
                 : throw new FormatException($"The server sent {entries.Length} entries for {keys.Length} keys, with {next} as the next.");

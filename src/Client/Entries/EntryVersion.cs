@@ -48,6 +48,8 @@ public readonly record struct EntryVersion
     internal string ToEntityTag() => _text is null
         ? throw new ArgumentException("The default value is not a valid version.") : $"\"{_text}\"";
 
+    internal static EntryVersion? OfText(string? text) => TryParse(text, out EntryVersion version) ? version : null;
+
     internal static EntryVersion? OfEntityTag(string? tag) =>
-        tag is { Length: > 2 } && tag[0] == '"' && tag[^1] == '"' && TryParse(tag[1..^1], out EntryVersion version) ? version : null;
+        tag is { Length: > 2 } && tag[0] == '"' && tag[^1] == '"' ? OfText(tag[1..^1]) : null;
 }

@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using System.Text.Json;
 
 namespace Diststore.Client;
 
@@ -13,10 +12,10 @@ internal sealed record ListPage<T>(IReadOnlyList<T> Entries, string? Next, strin
 internal sealed class Listings(CallRunner runner, Session? session)
 {
     public IAsyncEnumerable<EntryInfo> ListAsync(string prefix, ListOptions? options, CancellationToken cancellation) =>
-        ListPagesAsync(prefix, options, "", static (entry, node) => entry.Info(node), cancellation);
+        ListPagesAsync(prefix, options, "", static (entry, node) => entry.ToInfo(node), cancellation);
 
     public IAsyncEnumerable<DiststoreEntry> ListEntriesAsync(string prefix, ListOptions? options, CancellationToken cancellation) =>
-        ListPagesAsync(prefix, options, "&values=true", static (entry, node) => entry.Entry(node), cancellation);
+        ListPagesAsync(prefix, options, "&values=true", static (entry, node) => entry.ToEntry(node), cancellation);
 
     /// <summary>Reads one page of the entries that a watch selects, as puts.</summary>
     public async Task<ListPage<Change>> PageAsync(WatchOptions watch, string? after, TimeSpan timeout, CancellationToken cancellation)
@@ -24,8 +23,8 @@ internal sealed class Listings(CallRunner runner, Session? session)
         // In the order of a listing, a key comes before all longer keys that begin with it.
         var options = new ListOptions { PageSize = watch.Key is null ? ListOptions.MaxPageSize : 1, Timeout = timeout };
         ListPage<Change> page = await PageAsync(
-            watch.Key ?? watch.Prefix ?? "", after, options, watch.IncludeValues ? "&values=true" : "", static (entry, node) => entry.Put(node), cancellation)
-            .ConfigureAwait(false);
+            watch.Key ?? watch.Prefix ?? "", after, options, watch.IncludeValues ? "&values=true" : "",
+            static (entry, node) => entry.ToPut(node), cancellation).ConfigureAwait(false);
         return watch.Key is null ? page : page with { Entries = [.. page.Entries.Where(entry => entry.Key == watch.Key)], Next = null };
     }
 
@@ -33,7 +32,7 @@ internal sealed class Listings(CallRunner runner, Session? session)
     public async Task<string> PositionAsync(CancellationToken cancellation)
     {
         var options = new ListOptions { PageSize = 1, Consistency = Consistency.Strong };
-        return (await PageAsync("", null, options, "", static (entry, node) => entry.Info(node), cancellation).ConfigureAwait(false)).Id;
+        return (await PageAsync("", null, options, "", static (entry, node) => entry.ToInfo(node), cancellation).ConfigureAwait(false)).Id;
     }
 
     public async Task<KeyCount> CountAsync(string prefix, ReadOptions? options, CancellationToken cancellation)
@@ -52,9 +51,9 @@ internal sealed class Listings(CallRunner runner, Session? session)
                     return ParsedResponse<(KeyCount, string?)>.None;
                 }
 
-                using JsonDocument json = await response.ReadJsonAsync(token).ConfigureAwait(false);
-                JsonElement root = json.RootElement;
-                return new((new KeyCount(root.RequiredNumber("count"), root.RequiredNumber("bytes")), Next(root, after)));
+                CountResponse body = await response.ReadJsonAsync(ApiJson.Default.CountResponse, token)
+                    .ConfigureAwait(false);
+                return new((new KeyCount(body.Count, body.Bytes), Next(body.Next, after)));
             }, cancellation).ConfigureAwait(false);
             total = new KeyCount(total.Keys + page.Keys, total.Bytes + page.Bytes);
             if (next is null)
@@ -70,14 +69,15 @@ internal sealed class Listings(CallRunner runner, Session? session)
         (prefix.Length > 0 ? $"&prefix={Keys.Escape(prefix)}" : "") + (after is null ? "" : $"&after={Keys.Escape(after)}");
 
     // Prevents an endless loop if a server repeats a page.
-    private static string? Next(JsonElement page, string? after) =>
-        page.Text("next") is { } next && next == after ? throw new FormatException($"The page after '{after}' does not advance.") : page.Text("next");
+    private static string? Next(string? next, string? after) => next is not null && next == after
+        ? throw new FormatException($"The page after '{after}' does not advance.")
+        : next;
 
     private async IAsyncEnumerable<T> ListPagesAsync<T>(
         string prefix,
         ListOptions? options,
         string query,
-        Func<JsonElement, string?, T> read,
+        Func<EntryBody, string?, T> read,
         [EnumeratorCancellation] CancellationToken cancellation)
     {
         string? after = options?.After;
@@ -95,7 +95,7 @@ internal sealed class Listings(CallRunner runner, Session? session)
     }
 
     private Task<ListPage<T>> PageAsync<T>(
-        string prefix, string? after, ListOptions? options, string query, Func<JsonElement, string?, T> read, CancellationToken cancellation)
+        string prefix, string? after, ListOptions? options, string query, Func<EntryBody, string?, T> read, CancellationToken cancellation)
     {
         Keys.CheckPrefix(prefix);
         int limit = options?.PageSize ?? ListOptions.MaxPageSize;
@@ -115,10 +115,10 @@ internal sealed class Listings(CallRunner runner, Session? session)
                 return ParsedResponse<ListPage<T>>.None;
             }
 
-            using JsonDocument json = await response.ReadJsonAsync(token).ConfigureAwait(false);
-            JsonElement root = json.RootElement;
-            T[] entries = [.. root.RequiredArray("keys").Select(entry => read(entry, response.Node))];
-            return new(new ListPage<T>(entries, Next(root, after), root.RequiredText("id")));
+            ListResponse body = await response.ReadJsonAsync(ApiJson.Default.ListResponse, token)
+                .ConfigureAwait(false);
+            T[] entries = [.. ApiJson.WithoutNull(body.Keys).Select(entry => read(entry, response.Node))];
+            return new(new ListPage<T>(entries, Next(body.Next, after), body.Id));
         }, cancellation);
     }
 }

@@ -9,7 +9,6 @@ internal sealed class LeaseValue
     public static readonly TimeSpan MinTerm = TimeSpan.FromSeconds(1);
     public static readonly TimeSpan MaxTerm = TimeSpan.FromMinutes(10);
 
-    private const string TermName = "termMs";
     private const int RandomBytes = 16;
     private const int MaxDeleteAttempts = 3;
 
@@ -22,14 +21,13 @@ internal sealed class LeaseValue
         }
 
         (Key, Term) = (key, term);
-        Bytes = JsonBodies.Make(json =>
+        var body = new LeaseBody
         {
-            // Unique, so that a contender recognizes its own write after an unknown outcome.
-            json.WriteString("lease", Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(RandomBytes)));
-            json.WriteNumber(TermName, (long)term.TotalMilliseconds);
-            // Tells operators which process holds the lease.
-            json.WriteString("holder", $"{Environment.MachineName}/{Environment.ProcessId}");
-        });
+            Lease = Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(RandomBytes)),
+            TermMs = (long)term.TotalMilliseconds,
+            Holder = $"{Environment.MachineName}/{Environment.ProcessId}",
+        };
+        Bytes = JsonSerializer.SerializeToUtf8Bytes(body, ApiJson.Default.LeaseBody);
     }
 
     public string Key { get; }
@@ -49,10 +47,9 @@ internal sealed class LeaseValue
     {
         try
         {
-            using JsonDocument json = JsonDocument.Parse(entry.Value);
-            return TimeSpan.FromMilliseconds(json.RootElement.RequiredNumber(TermName));
+            return TimeSpan.FromMilliseconds(ApiJson.Parse(entry.Value.Span, ApiJson.Default.LeaseBody).TermMs);
         }
-        catch (Exception e) when (e is JsonException or FormatException)
+        catch (JsonException e)
         {
             throw new InvalidOperationException($"The key '{entry.Key}' has a value that is not a lease. Use another key, or delete this one.", e);
         }
@@ -96,4 +93,16 @@ internal sealed class LeaseValue
             // The client has logged the failure, or was disposed of.
         }
     }
+}
+
+/// <summary>The JSON of a lease.</summary>
+internal sealed record LeaseBody
+{
+    /// <summary>A unique text, so that a contender recognizes its own write after an unknown outcome.</summary>
+    public string? Lease { get; init; }
+
+    public required long TermMs { get; init; }
+
+    /// <summary>The process that holds the lease, for operators.</summary>
+    public string? Holder { get; init; }
 }

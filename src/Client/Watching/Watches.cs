@@ -271,22 +271,21 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
                 return (LineKind.KeepAlive, null, null);
             }
 
-            using JsonDocument json = JsonDocument.Parse(line);
-            JsonElement root = json.RootElement;
-            if (root.Flag("gone"))
+            EntryBody body = ApiJson.Parse(line.Span, ApiJson.Default.EntryBody);
+            if (body.Gone)
             {
                 return (LineKind.Gone, null, null);
             }
 
-            string id = root.RequiredText("id");
-            if (root.Text("key") is not { } key)
+            string id = body.Id ?? throw EntryBody.Missing("id");
+            if (body.Key is not { } key)
             {
                 return (LineKind.Position, new Change { Kind = ChangeKind.Position, Id = id }, null);
             }
 
-            Change change = root.Flag("deleted")
-                ? new Change { Kind = ChangeKind.Delete, Key = key, Version = root.Version() }
-                : root.Put();
+            Change change = body.Deleted
+                ? new Change { Kind = ChangeKind.Delete, Key = key, Version = EntryVersion.OfText(body.Version) }
+                : body.ToPut(node: null);
             return (LineKind.Change, change with { Id = id }, null);
         }
     }

@@ -1,4 +1,3 @@
-using System.Buffers;
 using System.Globalization;
 using System.Text;
 using System.Text.Json;
@@ -15,8 +14,8 @@ public sealed class DiststoreTransaction
     /// <summary>The maximum number of operations.</summary>
     public const int MaxOperations = 64;
 
-    private readonly List<Action<Utf8JsonWriter>> _conditions = [];
-    private readonly List<Action<Utf8JsonWriter>> _operations = [];
+    private readonly List<ConditionBody> _conditions = [];
+    private readonly List<OperationBody> _operations = [];
     private readonly HashSet<string> _conditionKeys = new(StringComparer.Ordinal);
     private readonly HashSet<string> _operationKeys = new(StringComparer.Ordinal);
 
@@ -24,7 +23,7 @@ public sealed class DiststoreTransaction
     public DiststoreTransaction IfVersion(string key, EntryVersion version)
     {
         _ = version.ToEntityTag();
-        return Condition(key, json => json.WriteString("version", version.ToString()));
+        return Condition(new ConditionBody(key, Version: version.ToString()));
     }
 
     /// <summary>
@@ -33,7 +32,8 @@ public sealed class DiststoreTransaction
     /// <remarks>
     /// The values of conditions count toward the server's <c>Limits:MaxValueBytes</c>, together with the written values.
     /// </remarks>
-    public DiststoreTransaction IfValue(string key, ReadOnlyMemory<byte> value) => Condition(key, json => json.WriteBase64String("value", value.Span));
+    public DiststoreTransaction IfValue(string key, ReadOnlyMemory<byte> value) =>
+        Condition(new ConditionBody(key, Value: value));
 
     /// <summary>Requires that the key has this text as its value, in UTF-8.</summary>
     public DiststoreTransaction IfValue(string key, string text)
@@ -43,23 +43,14 @@ public sealed class DiststoreTransaction
     }
 
     /// <summary>Requires that the key exists.</summary>
-    public DiststoreTransaction IfExists(string key) => Condition(key, static json => json.WriteBoolean("exists", true));
+    public DiststoreTransaction IfExists(string key) => Condition(new ConditionBody(key, Exists: true));
 
     /// <summary>Requires that the key does not exist.</summary>
-    public DiststoreTransaction IfAbsent(string key) => Condition(key, static json => json.WriteBoolean("exists", false));
+    public DiststoreTransaction IfAbsent(string key) => Condition(new ConditionBody(key, Exists: false));
 
     /// <summary>Stores bytes.</summary>
     public DiststoreTransaction Put(string key, ReadOnlyMemory<byte> value, string? contentType = null, Expiry expiry = default) =>
-        Operation("put", key, json =>
-        {
-            json.WriteBase64String("value", value.Span);
-            if (contentType is not null)
-            {
-                json.WriteString("contentType", contentType);
-            }
-
-            WriteExpiry(json, expiry);
-        });
+        Operation(key, new OperationBody(Put: key, Value: value, ContentType: contentType), expiry);
 
     /// <summary>Stores text as UTF-8.</summary>
     public DiststoreTransaction Put(string key, string text, string? contentType = null, Expiry expiry = default)
@@ -69,29 +60,18 @@ public sealed class DiststoreTransaction
     }
 
     /// <summary>Deletes a key. A missing key is not a conflict.</summary>
-    public DiststoreTransaction Delete(string key) => Operation("delete", key, static _ => { });
+    public DiststoreTransaction Delete(string key) => Operation(key, new OperationBody(Delete: key));
 
     /// <summary>Adds to a 64-bit integer. A value that is not an integer is a conflict.</summary>
     public DiststoreTransaction Increment(string key, long by = 1, TimeSpan? expiryIfCreated = null)
     {
         Expiry expiry = expiryIfCreated is { } timeToLive ? Expiry.After(timeToLive) : Expiry.Never;
-        return Operation("add", key, json =>
-        {
-            json.WriteNumber("by", by);
-            WriteExpiry(json, expiry);
-        });
+        return Operation(key, new OperationBody(Add: key, By: by), expiry);
     }
 
     /// <summary>Changes or removes the expiry of a key. A missing key is a conflict.</summary>
-    public DiststoreTransaction Touch(string key, Expiry expiry) => Operation("touch", key, json =>
-    {
-        if (expiry == Expiry.Never)
-        {
-            json.WriteString("ttl", "none");
-        }
-
-        WriteExpiry(json, expiry);
-    });
+    public DiststoreTransaction Touch(string key, Expiry expiry) =>
+        Operation(key, new OperationBody(Touch: key, Ttl: expiry == Expiry.Never ? "none" : null), expiry);
 
     // Deterministic: the server compares the bodies of requests with the same idempotency key.
     internal byte[] ToJson()
@@ -101,64 +81,28 @@ public sealed class DiststoreTransaction
             throw new InvalidOperationException("The transaction must have a condition or an operation.");
         }
 
-        var buffer = new ArrayBufferWriter<byte>();
-        using (var json = new Utf8JsonWriter(buffer))
-        {
-            json.WriteStartObject();
-            Write(json, "conditions", _conditions);
-            Write(json, "operations", _operations);
-            json.WriteEndObject();
-        }
-
-        return buffer.WrittenSpan.ToArray();
+        var request = new TransactionRequest(_conditions, _operations);
+        return JsonSerializer.SerializeToUtf8Bytes(request, ApiJson.Default.TransactionRequest);
     }
 
-    private static void Write(Utf8JsonWriter json, string name, List<Action<Utf8JsonWriter>> parts)
+    private DiststoreTransaction Condition(ConditionBody condition)
     {
-        json.WriteStartArray(name);
-        foreach (Action<Utf8JsonWriter> part in parts)
-        {
-            json.WriteStartObject();
-            part(json);
-            json.WriteEndObject();
-        }
-
-        json.WriteEndArray();
+        Add(_conditions, MaxConditions, _conditionKeys, condition.Key, condition);
+        return this;
     }
 
-    private static void WriteExpiry(Utf8JsonWriter json, Expiry expiry)
+    private DiststoreTransaction Operation(string key, OperationBody operation, Expiry expiry = default)
     {
         if (expiry.Seconds is { } seconds)
         {
-            json.WriteNumber("ttl", decimal.Parse(seconds, CultureInfo.InvariantCulture));
+            operation = operation with { Ttl = decimal.Parse(seconds, CultureInfo.InvariantCulture) };
         }
-        else if (expiry.Timestamp is { } time)
-        {
-            json.WriteString("expiresAt", time);
-        }
-    }
 
-    private DiststoreTransaction Condition(string key, Action<Utf8JsonWriter> write)
-    {
-        Add(_conditions, MaxConditions, _conditionKeys, key, json =>
-        {
-            json.WriteString("key", key);
-            write(json);
-        });
+        Add(_operations, MaxOperations, _operationKeys, key, operation with { ExpiresAt = expiry.Timestamp });
         return this;
     }
 
-    private DiststoreTransaction Operation(string name, string key, Action<Utf8JsonWriter> write)
-    {
-        Add(_operations, MaxOperations, _operationKeys, key, json =>
-        {
-            json.WriteString(name, key);
-            write(json);
-        });
-        return this;
-    }
-
-    private static void Add(List<Action<Utf8JsonWriter>> parts, int max, HashSet<string> keys, string key, Action<Utf8JsonWriter> part)
+    private static void Add<T>(List<T> parts, int max, HashSet<string> keys, string key, T part)
     {
         Keys.Check(key);
         if (parts.Count == max)

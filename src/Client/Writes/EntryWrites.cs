@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Text;
-using System.Text.Json;
 
 namespace Diststore.Client;
 
@@ -72,18 +71,19 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
     public Task<TransactionResult> TransactAsync(DiststoreTransaction transaction, TransactionOptions? options, CancellationToken cancellation)
     {
         byte[] body = transaction.ToJson();
-        Call call = CreateCall("transaction", HttpMethod.Post, "/v1/transaction", options, () => JsonBodies.Content(body));
+        Call call = CreateCall("transaction", HttpMethod.Post, "/v1/transaction", options, () => ApiJson.Content(body));
         return runner.RunAsync<TransactionResult>(call, async (response, problem, token) =>
         {
             switch (response.Status)
             {
                 case 200:
-                    OperationResult[] results = ReadResults(await response.ReadAsync(token).ConfigureAwait(false));
+                    TransactionResponse done = await response.ReadJsonAsync(ApiJson.Default.TransactionResponse, token)
+                        .ConfigureAwait(false);
                     session?.RecordWrite(response.Sequence);
                     return new(new TransactionResult
                     {
                         Status = TransactionStatus.Committed,
-                        Results = results,
+                        Results = [.. ApiJson.WithoutNull(done.Results).Select(ToResult)],
                         Sequence = response.Sequence,
                         IsReplayed = response.IsReplayed,
                         Node = response.Node,
@@ -92,7 +92,7 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
                     return new(new TransactionResult
                     {
                         Status = TransactionStatus.ConditionFailed,
-                        FailedConditions = ReadFailedConditions(problem.Body),
+                        FailedConditions = problem.Failed,
                         Node = response.Node,
                     });
                 case 409 when problem?.Code == DiststoreProblem.Conflict:
@@ -117,9 +117,10 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
                     return ParsedResponse<(long, bool)>.None;
                 }
 
-                using JsonDocument json = await response.ReadJsonAsync(token).ConfigureAwait(false);
+                DeleteResponse page = await response.ReadJsonAsync(ApiJson.Default.DeleteResponse, token)
+                    .ConfigureAwait(false);
                 session?.RecordWrite(response.Sequence);
-                return new((json.RootElement.RequiredNumber("deleted"), json.RootElement.Flag("more")));
+                return new((page.Deleted, page.More));
             }, cancellation).ConfigureAwait(false);
             deleted += count;
             if (!more)
@@ -152,20 +153,8 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
         };
     }
 
-    private static OperationResult[] ReadResults(byte[] body)
-    {
-        using JsonDocument json = JsonDocument.Parse(body);
-        return [.. json.RootElement.RequiredArray("results").Select(static result => new OperationResult(
-            result.RequiredText("key"),
-            result.Version(),
-            result.Text("number") is { } number ? long.Parse(number, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture) : null))];
-    }
-
-    private static int[] ReadFailedConditions(byte[] body)
-    {
-        using JsonDocument json = JsonDocument.Parse(body);
-        return [.. json.RootElement.Array("failed").Select(static index => index.GetInt32())];
-    }
+    private static OperationResult ToResult(ResultBody result) =>
+        new(result.Key, EntryVersion.OfText(result.Version), result.Number);
 
     private Task<WriteResult> RunAsync(Call call, Func<ServerResponse, WriteStatus?> parse, CancellationToken cancellation) =>
         runner.RunAsync<WriteResult>(call, (response, problem, _) =>

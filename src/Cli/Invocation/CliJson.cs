@@ -1,0 +1,50 @@
+using System.Text.Encodings.Web;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using Diststore.Client;
+
+namespace Diststore.Cli;
+
+/// <summary>The JSON that commands print, and that they read from <c>diststored</c>.</summary>
+[JsonSerializable(typeof(BackupOutput))]
+[JsonSerializable(typeof(CheckOutput))]
+[JsonSerializable(typeof(ClusterEvent))]
+[JsonSerializable(typeof(ClusterOutput))]
+[JsonSerializable(typeof(DeleteOutput))]
+[JsonSerializable(typeof(DoneOutput))]
+[JsonSerializable(typeof(DryRunOutput))]
+[JsonSerializable(typeof(ExportOutput))]
+[JsonSerializable(typeof(ImportOutput))]
+[JsonSerializable(typeof(IncrementOutput))]
+[JsonSerializable(typeof(KeyCount))]
+[JsonSerializable(typeof(VerifiedBackup))]
+[JsonSerializable(typeof(VoterList))]
+[JsonSerializable(typeof(WriteOutput))]
+internal sealed partial class CliJson : JsonSerializerContext
+{
+    // An attribute cannot set the encoder. This one does not escape characters that are special only in HTML.
+    private static readonly CliJson Readable = new(new JsonSerializerOptions
+    {
+        Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
+        PropertyNamingPolicy = JsonNamingPolicy.CamelCase,
+        RespectRequiredConstructorParameters = true,
+        Converters = { new TimeConverter() },
+    });
+
+    /// <summary>Returns a value as a line without its line feed.</summary>
+    public static string Line<T>(T value) => JsonSerializer.Serialize(value, typeof(T), Readable);
+
+    /// <summary>Parses a line of <c>diststored</c>.</summary>
+    /// <exception cref="JsonException">The line does not match the type.</exception>
+    public static T Parse<T>(string line) =>
+        (T)(JsonSerializer.Deserialize(line, typeof(T), Readable) ?? throw new JsonException());
+
+    private sealed class TimeConverter : JsonConverter<DateTimeOffset>
+    {
+        public override DateTimeOffset Read(ref Utf8JsonReader reader, Type type, JsonSerializerOptions options) =>
+            reader.GetDateTimeOffset();
+
+        public override void Write(Utf8JsonWriter writer, DateTimeOffset value, JsonSerializerOptions options) =>
+            writer.WriteStringValue(EntryJson.Timestamp(value));
+    }
+}

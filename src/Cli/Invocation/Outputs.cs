@@ -1,0 +1,48 @@
+using System.Text.Json.Serialization;
+using Diststore.Client;
+
+namespace Diststore.Cli;
+
+// The lines that commands print with --output json. Scripts depend on the names of the members.
+
+internal sealed record BackupOutput(string File, long Bytes, IReadOnlyList<string> Deleted);
+
+internal sealed record CheckOutput(string Level, IReadOnlyList<string> Findings);
+
+internal sealed record DeleteOutput(long Deleted);
+
+internal sealed record DoneOutput(string Done);
+
+internal sealed record DryRunOutput(long ToImport, long Expired);
+
+internal sealed record ExportOutput(long Exported, string Id);
+
+internal sealed record ImportOutput(long Imported, long Expired);
+
+internal sealed record IncrementOutput(string Key, long Number, string? Version);
+
+internal sealed record WriteOutput(string Status, string Key, string? Version);
+
+internal sealed record ClusterOutput(
+    MastersState? Masters,
+    IEnumerable<NodeOutput> Nodes,
+    string? WritesRefused,
+    string? WritesRefusedBecause,
+    bool RegistryReachable,
+    bool FailoverPossible,
+    string? NoFailoverBecause,
+    IReadOnlyList<string> Warnings);
+
+internal sealed record NodeOutput(
+    string Name,
+    string Role,
+    string State,
+    bool Reachable,
+    long Keys,
+    string? Applied,
+    string? Last,
+    long Epoch,
+    string? Url,
+    string? Version,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] long? Behind,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] double? Synced);

@@ -1,0 +1,41 @@
+using System.Net.Http.Headers;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using System.Text.Json.Serialization.Metadata;
+
+namespace Diststore.Client;
+
+/// <summary>The JSON of requests and responses. Unknown members of a newer server are ignored.</summary>
+[JsonSourceGenerationOptions(
+    PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase,
+    DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull,
+    RespectNullableAnnotations = true,
+    RespectRequiredConstructorParameters = true)]
+[JsonSerializable(typeof(ClusterState))]
+[JsonSerializable(typeof(CountResponse))]
+[JsonSerializable(typeof(DeleteResponse))]
+[JsonSerializable(typeof(EventsResponse))]
+[JsonSerializable(typeof(LeaseBody))]
+[JsonSerializable(typeof(ListResponse))]
+[JsonSerializable(typeof(ProblemResponse))]
+[JsonSerializable(typeof(ReadRequest))]
+[JsonSerializable(typeof(ReadResponse))]
+[JsonSerializable(typeof(TransactionRequest))]
+[JsonSerializable(typeof(TransactionResponse))]
+[JsonSerializable(typeof(decimal))] // for OperationBody.Ttl
+internal sealed partial class ApiJson : JsonSerializerContext
+{
+    /// <summary>Parses a body.</summary>
+    /// <exception cref="JsonException">The body does not match the type.</exception>
+    public static T Parse<T>(ReadOnlySpan<byte> json, JsonTypeInfo<T> type) =>
+        JsonSerializer.Deserialize(json, type) ?? throw new JsonException("The body is null.");
+
+    /// <summary>Refuses null in an array. The serializer checks only members.</summary>
+    /// <exception cref="JsonException">An element is null.</exception>
+    public static IReadOnlyList<T> WithoutNull<T>(IReadOnlyList<T> array) =>
+        array.Any(static element => element is null) ? throw new JsonException("An array contains null.") : array;
+
+    /// <summary>Creates the content of a request.</summary>
+    public static HttpContent Content(byte[] json) =>
+        new ByteArrayContent(json) { Headers = { ContentType = new MediaTypeHeaderValue(MediaTypes.Json) } };
+}
