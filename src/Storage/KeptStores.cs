@@ -5,14 +5,8 @@ namespace Diststore.Storage;
 
 /// <summary>The stores that a data directory has set aside, with their descriptions. Thread-safe.</summary>
 /// <param name="options">The data directory's options.</param>
-public sealed class KeptStores(RocksStoreOptions options) : IDisposable
+public sealed partial class KeptStores(RocksStoreOptions options) : IDisposable
 {
-    private static readonly JsonSerializerOptions s_json = new(JsonSerializerDefaults.Web)
-    {
-        WriteIndented = true,
-        Converters = { new JsonStringEnumConverter(JsonNamingPolicy.KebabCaseLower) },
-    };
-
     private readonly KeptFolders _folders = new(options.Path);
     private readonly KeptReaders _readers = new(options.TimeProvider);
     private readonly SemaphoreSlim _reading = new(1); // a damaged store can take minutes to open; other reads wait for it without a thread
@@ -210,7 +204,7 @@ public sealed class KeptStores(RocksStoreOptions options) : IDisposable
             {
                 if (!InternalKeys.Is(version.Key))
                 {
-                    string key = JsonSerializer.Serialize(version.Key, s_json);
+                    string key = JsonSerializer.Serialize(version.Key, KeptJson.Default.String);
                     file.WriteLine(key);
                     missing++;
                     first.AddRange(first.Count < RepairAttempt.MaxNamed ? [key] : []);
@@ -281,7 +275,7 @@ public sealed class KeptStores(RocksStoreOptions options) : IDisposable
     {
         try
         {
-            return JsonSerializer.Deserialize<Description>(_folders.ReadDescription(name), s_json)!;
+            return JsonSerializer.Deserialize(_folders.ReadDescription(name), KeptJson.Default.Description)!;
         }
         catch (JsonException e)
         {
@@ -291,10 +285,17 @@ public sealed class KeptStores(RocksStoreOptions options) : IDisposable
     }
 
     private static void Write(KeptStore store, bool hasLocalEntries, Action<string> write) =>
-        write(JsonSerializer.Serialize(new Description(store, hasLocalEntries), s_json));
+        write(JsonSerializer.Serialize(new Description(store, hasLocalEntries), KeptJson.Default.Description));
 
     /// <summary>The content of <c>kept.json</c>.</summary>
     /// <param name="Store">The kept store.</param>
     /// <param name="HasLocalEntries">Whether its local-only entries still have to be copied.</param>
     private sealed record Description(KeptStore Store, bool HasLocalEntries);
+
+    private sealed class ReasonConverter() : JsonStringEnumConverter<KeptReason>(JsonNamingPolicy.KebabCaseLower);
+
+    [JsonSourceGenerationOptions(
+        JsonSerializerDefaults.Web, WriteIndented = true, Converters = [typeof(ReasonConverter)])]
+    [JsonSerializable(typeof(Description))]
+    private sealed partial class KeptJson : JsonSerializerContext;
 }

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using System.Text.Json.Serialization;
 using Diststore.Files;
 using Diststore.Grains;
 using Diststore.Settings;
@@ -7,7 +8,7 @@ using Diststore.Voters;
 namespace Diststore.Silo;
 
 /// <summary>A cluster of several processes. Those of Cluster:Join are the voters.</summary>
-internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings)
+internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings settings)
     : Clustering(voter.Register, () => voter.Report.Own ?? $"{settings.Voter.Endpoint}")
 {
     // What BeginWith has written, until the next start.
@@ -103,14 +104,15 @@ internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings)
     {
         using (FileStream next = File.Create(file + ".new"))
         {
-            JsonSerializer.Serialize(next, first);
+            JsonSerializer.Serialize(next, first, FirstViewJson.Default.FirstView);
             next.Flush(flushToDisk: true);
         }
 
         File.Move(file + ".new", file, overwrite: true);
     }
 
-    private static FirstView Read(string file) => JsonSerializer.Deserialize<FirstView>(File.ReadAllText(file))!;
+    private static FirstView Read(string file) =>
+        JsonSerializer.Deserialize(File.ReadAllText(file), FirstViewJson.Default.FirstView)!;
 
     // Returns the tag of the view that this node's voter had when it stopped; empty if there is none.
     private static Guid ReadKnown(string path)
@@ -141,4 +143,7 @@ internal sealed class VotersCluster(VoterProcess voter, SiloSettings settings)
     /// <param name="Known">The tag of the former view, if this node's voter knew the last one. Nothing is newer while it stays.</param>
     /// <param name="Refused">The tag of the view that a start found to have newer data.</param>
     private sealed record FirstView(MasterView View, DateTimeOffset Restored, Guid Known, Guid Refused = default);
+
+    [JsonSerializable(typeof(FirstView))]
+    private sealed partial class FirstViewJson : JsonSerializerContext;
 }

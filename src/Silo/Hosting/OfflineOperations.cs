@@ -144,14 +144,9 @@ internal static class OfflineOperations
     private static string Verify(string file)
     {
         BackupInfo found = ReadBackup(file);
-        return JsonSerializer.Serialize(new
-        {
-            cluster = found.ClusterId,
-            entries = found.Entries,
-            bytes = found.Bytes,
-            sequence = found.Applied.Sequence,
-            epoch = found.Applied.Epoch,
-        });
+        var backup = new VerifiedBackup(
+            found.ClusterId, found.Entries, found.Bytes, found.Applied.Sequence, found.Applied.Epoch);
+        return JsonSerializer.Serialize(backup, OutputJson.Default.VerifiedBackup);
     }
 
     private static BackupInfo ReadBackup(string file)

@@ -90,7 +90,7 @@ public sealed class RegisterMembershipTable(RegisterClient register, Func<Guid> 
 
     private static MembershipDocument Parse(RegisterDocument document) => document.Content.Length == 0
         ? new MembershipDocument(0, [])
-        : JsonSerializer.Deserialize<MembershipDocument>(document.Content, VoterJson.Options)!;
+        : JsonSerializer.Deserialize(document.Content, VoterJson.Default.MembershipDocument)!;
 
     private async Task<MembershipTableData> ReadAsync(Func<MembershipRow, bool> isWanted)
     {
@@ -134,7 +134,7 @@ public sealed class RegisterMembershipTable(RegisterClient register, Func<Guid> 
 
     private async Task<ChangeOutcome> TryReplaceAsync(RegisterDocument stored, MembershipDocument next)
     {
-        byte[] content = JsonSerializer.SerializeToUtf8Bytes(next, VoterJson.Options);
+        byte[] content = JsonSerializer.SerializeToUtf8Bytes(next, VoterJson.Default.MembershipDocument);
         return (await register.ChangeAsync(new DocumentChange(Guid.NewGuid(), DocumentKind.Membership, stored.Tag, content))).Outcome;
     }
 }

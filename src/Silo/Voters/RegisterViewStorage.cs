@@ -1,11 +1,12 @@
 using System.Text.Json;
+using System.Text.Json.Serialization;
 
 namespace Diststore.Voters;
 
 /// <summary>Keeps the masters' view in a document of the register. Thread-safe.</summary>
 /// <param name="register">The register.</param>
 /// <param name="time">The clock.</param>
-public sealed class RegisterViewStorage(RegisterClient register, TimeProvider time) : IViewStorage
+public sealed partial class RegisterViewStorage(RegisterClient register, TimeProvider time) : IViewStorage
 {
     // For this time after a read, storing the same content again needs no call: the majority that answered would store it too.
     private static readonly TimeSpan s_provenTime = TimeSpan.FromMilliseconds(500);
@@ -16,7 +17,9 @@ public sealed class RegisterViewStorage(RegisterClient register, TimeProvider ti
     public async Task<StoredView> ReadAsync()
     {
         RegisterDocument stored = await ReadDocumentAsync();
-        ViewDocument? document = stored.Content.Length == 0 ? null : JsonSerializer.Deserialize<ViewDocument>(stored.Content);
+        ViewDocument? document = stored.Content.Length == 0
+            ? null
+            : JsonSerializer.Deserialize(stored.Content, ViewJson.Default.ViewDocument);
         return new StoredView(document?.View, stored.Tag, document?.Committed);
     }
 
@@ -44,7 +47,8 @@ public sealed class RegisterViewStorage(RegisterClient register, TimeProvider ti
             return true;
         }
 
-        byte[] content = JsonSerializer.SerializeToUtf8Bytes(new ViewDocument(next, committed));
+        byte[] content = JsonSerializer.SerializeToUtf8Bytes(
+            new ViewDocument(next, committed), ViewJson.Default.ViewDocument);
         var change = new DocumentChange(Guid.NewGuid(), DocumentKind.View, tag, content);
         ChangeOutcome outcome = (await TryAsync(() => register.ChangeAsync(change))).Outcome;
         return outcome == ChangeOutcome.Unknown
@@ -76,4 +80,7 @@ public sealed class RegisterViewStorage(RegisterClient register, TimeProvider ti
     private sealed record ViewDocument(MasterView View, CommittedLog? Committed);
 
     private sealed record LastRead(Guid Tag, long Began);
+
+    [JsonSerializable(typeof(ViewDocument))]
+    private sealed partial class ViewJson : JsonSerializerContext;
 }

@@ -144,7 +144,7 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
         private async Task<T> CallAsync<T>(string method, VoterCall call)
         {
             // With a length, because the other end limits it before it reads.
-            using JsonContent content = JsonContent.Create(call, options: VoterJson.Options);
+            using JsonContent content = JsonContent.Create(call, VoterJson.Default.VoterCall);
             await content.LoadIntoBufferAsync();
             using HttpResponseMessage response = await PostAsync(method, content);
             if (response.StatusCode == HttpStatusCode.ServiceUnavailable)
@@ -153,7 +153,8 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
             }
 
             response.EnsureSuccessStatusCode();
-            return await response.Content.ReadFromJsonAsync<T>(VoterJson.Options) ?? throw new InvalidDataException($"{address} sent an empty reply");
+            return await response.Content.ReadFromJsonAsync<T>(VoterJson.Default.Options)
+                ?? throw new InvalidDataException($"{address} sent an empty reply");
         }
 
         // HttpClient reports a timeout as a cancellation, for example if the machine is switched off.

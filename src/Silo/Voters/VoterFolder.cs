@@ -66,7 +66,7 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
     public Task SaveAsync(VoterState state)
     {
         ArgumentNullException.ThrowIfNull(state);
-        byte[] content = JsonSerializer.SerializeToUtf8Bytes(state, VoterJson.Options);
+        byte[] content = JsonSerializer.SerializeToUtf8Bytes(state, VoterJson.Default.VoterState);
         byte[] record = [.. Encoding.ASCII.GetBytes(Convert.ToHexStringLower(SHA256.HashData(content))), (byte)'\n', .. content, (byte)'\n'];
         byte[] bytes = [.. record, .. record];
 
@@ -101,7 +101,7 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
 
         ReadOnlySpan<byte> content = record.AsSpan((HashLength + 1)..^1);
         return Encoding.ASCII.GetString(record, 0, HashLength) == Convert.ToHexStringLower(SHA256.HashData(content))
-            ? JsonSerializer.Deserialize<VoterState>(content, VoterJson.Options)
+            ? JsonSerializer.Deserialize(content, VoterJson.Default.VoterState)
             : null;
     }
 }

@@ -4,15 +4,19 @@ using System.Text.Json.Serialization;
 namespace Diststore.Voters;
 
 /// <summary>The JSON of voters, on disk and between processes.</summary>
-internal static class VoterJson
-{
-    public static JsonSerializerOptions Options { get; } = new(JsonSerializerDefaults.Web)
-    {
-        DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingDefault,
-        MaxDepth = 16,
-        RespectNullableAnnotations = true,
-    };
-}
+[JsonSourceGenerationOptions(
+    JsonSerializerDefaults.Web,
+    DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingDefault,
+    MaxDepth = 16,
+    RespectNullableAnnotations = true)]
+[JsonSerializable(typeof(ChangeReply))]
+[JsonSerializable(typeof(MembershipDocument))]
+[JsonSerializable(typeof(SignsOfLife))]
+[JsonSerializable(typeof(VoterCall))]
+[JsonSerializable(typeof(VoterInfo))]
+[JsonSerializable(typeof(VoterReply))]
+[JsonSerializable(typeof(VoterState))]
+internal sealed partial class VoterJson : JsonSerializerContext;
 
 /// <summary>The arguments of a call to a voter. Each method uses some of them.</summary>
 internal sealed record VoterCall(

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Diststore.Connections;
 using Diststore.Settings;
+using Diststore.Silo;
 using Microsoft.Extensions.DependencyInjection;
 
 namespace Diststore.Voters;
@@ -94,22 +95,25 @@ public sealed class VoterOperator : IDisposable
         Dictionary<string, VoterInfo?> found = await DescribeAsync(_options.Join);
         VoterSet? voters = NewestOf(found);
         string[] others = [.. (voters?.All.Select(static voter => voter.Address) ?? []).Except(found.Keys)];
-        return JsonSerializer.Serialize(new
+
+        // Several names can lead to one voter.
+        IEnumerable<ListedVoter> listed = found.Concat(await DescribeAsync(others))
+            .Select(one => ToListed(voters, one.Key, one.Value))
+            .DistinctBy(static voter => voter.Address);
+        return JsonSerializer.Serialize(new VoterList(listed), OutputJson.Default.VoterList);
+    }
+
+    private static ListedVoter ToListed(VoterSet? voters, string address, VoterInfo? info)
+    {
+        VoterId? voter = Find(voters?.All ?? [], address, info);
+        string role = voter switch
         {
-            // Several names can lead to one voter.
-            voters = found.Concat(await DescribeAsync(others)).Select(one => (Place: Find(voters?.All ?? [], one.Key, one.Value), one.Key, Info: one.Value))
-                .DistinctBy(static one => one.Place?.Address ?? one.Key)
-                .Select(one => new
-                {
-                    address = one.Place?.Address ?? one.Key,
-                    role = one.Place is null ? "none"
-                        : !voters!.Members.Contains(one.Place) ? "leaving"
-                        : one.Info is null || one.Info.Id == one.Place.Id ? "voter"
-                        : "waiting", // it lost its state, so it does not count yet
-                    answers = one.Info is not null,
-                    id = one.Info?.Id,
-                }),
-        });
+            null => "none",
+            _ when !voters!.Members.Contains(voter) => "leaving",
+            _ when info is null || info.Id == voter.Id => "voter",
+            _ => "waiting", // it lost its state, so it does not count yet
+        };
+        return new ListedVoter(voter?.Address ?? address, role, Answers: info is not null, info?.Id);
     }
 
     // Returns the voter that has an address in the register, or that answers at it.

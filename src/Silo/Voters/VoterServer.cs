@@ -55,7 +55,8 @@ internal static class VoterServer
 
         try
         {
-            VoterCall? call = await JsonSerializer.DeserializeAsync<VoterCall>(context.Request.Body, VoterJson.Options, context.RequestAborted);
+            VoterCall? call = await JsonSerializer.DeserializeAsync(
+                context.Request.Body, VoterJson.Default.VoterCall, context.RequestAborted);
             object? reply = call is null ? null : await AnswerAsync(voter, context.Request.Path.Value, call);
             if (reply is null)
             {
@@ -63,7 +64,7 @@ internal static class VoterServer
                 return;
             }
 
-            await context.Response.WriteAsJsonAsync(reply, reply.GetType(), VoterJson.Options);
+            await context.Response.WriteAsJsonAsync(reply, reply.GetType(), VoterJson.Default);
         }
         catch (JsonException)
         {

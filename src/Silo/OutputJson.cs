@@ -1,0 +1,19 @@
+using System.Text.Json;
+using System.Text.Json.Serialization;
+
+namespace Diststore.Silo;
+
+/// <summary>The lines of JSON that the program prints for the command <c>diststore</c>.</summary>
+[JsonSourceGenerationOptions(JsonSerializerDefaults.Web)]
+[JsonSerializable(typeof(VerifiedBackup))]
+[JsonSerializable(typeof(VoterList))]
+internal sealed partial class OutputJson : JsonSerializerContext;
+
+/// <summary>The output of <c>--verify</c>.</summary>
+internal sealed record VerifiedBackup(string Cluster, long Entries, long Bytes, long Sequence, long Epoch);
+
+/// <summary>The output of <c>--voters</c>.</summary>
+internal sealed record VoterList(IEnumerable<ListedVoter> Voters);
+
+/// <summary>A voter in that output.</summary>
+internal sealed record ListedVoter(string Address, string Role, bool Answers, Guid? Id);
