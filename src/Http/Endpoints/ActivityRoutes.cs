@@ -37,43 +37,40 @@ internal sealed class ActivityRoutes(IClusterActivity cluster)
         await RespondAsync(context, activity.Node, () => _processes.Get(activity));
     }
 
-    private static byte[] WriteProcesses(ClusterActivity activity) => JsonText.Of(new
-    {
+    private static byte[] WriteProcesses(ClusterActivity activity) => JsonText.Of(new ActivityResponse(
         activity.Node,
-        Processes = activity.Members
+        activity.Members
             .OrderBy(static member => member.IsGateway)
             .ThenBy(static member => member.Activity.Name, StringComparer.Ordinal)
-            .Select(static member => new
-            {
-                member.Activity.Name,
-                Kind = member.IsGateway ? "gateway" : "node",
-                Reachable = member.IsReachable,
-                ReadsPerSecond = Rate(member.Activity.Rates.Reads),
-                HitsPerSecond = Rate(member.Activity.Rates.Hits),
-                WritesPerSecond = Rate(member.Activity.Rates.Writes),
-                ErrorsPerSecond = Rate(member.Activity.Rates.Errors),
-                BytesPerSecond = Rate(member.Activity.Rates.Bytes),
-                ReadP99Ms = Milliseconds(member.Activity.ReadSeconds),
-                WriteP99Ms = Milliseconds(member.Activity.WriteSeconds),
-                member.Activity.Connections,
-                Sync = member.Sync is { } sync
-                    ? new { Done = Math.Round(sync.Done, 3), SecondsLeft = sync.SecondsLeft is { } left ? Math.Ceiling(left) : (double?)null }
-                    : null,
-                Disk = member.Disk is { } disk ? new { FsyncP99Ms = Milliseconds(disk.FsyncSeconds), disk.FreeBytes, disk.SizeBytes } : null,
-            }),
-    });
+            .Select(ToBody)));
+
+    private static ProcessBody ToBody(MemberActivity member) => new(
+        member.Activity.Name,
+        Kind: member.IsGateway ? "gateway" : "node",
+        member.IsReachable,
+        Rate(member.Activity.Rates.Reads),
+        Rate(member.Activity.Rates.Hits),
+        Rate(member.Activity.Rates.Writes),
+        Rate(member.Activity.Rates.Errors),
+        Rate(member.Activity.Rates.Bytes),
+        Milliseconds(member.Activity.ReadSeconds),
+        Milliseconds(member.Activity.WriteSeconds),
+        member.Activity.Connections,
+        member.Sync is { } sync ? Rounded(sync) : null,
+        member.Disk is { } disk ? new(Milliseconds(disk.FsyncSeconds), disk.FreeBytes, disk.SizeBytes) : null);
+
+    private static SyncEstimate Rounded(SyncEstimate sync) =>
+        new(Math.Round(sync.Done, 3), sync.SecondsLeft is { } left ? Math.Ceiling(left) : null);
 
     private async Task ShowHotKeysAsync(HttpContext context, int limit)
     {
         HotKeys hot = await cluster.GetHotKeysAsync();
-        await RespondAsync(context, hot.Node, () => JsonText.Of(new
-        {
+        await RespondAsync(context, hot.Node, () => JsonText.Of(new HotKeysResponse(
             hot.Node,
-            Seconds = HotKeys.WindowSeconds,
-            ReadsPerSecond = Rate(hot.ReadsPerSecond),
-            Keys = hot.Keys.Take(limit).Select(static key => new { key.Key, ReadsPerSecond = Rate(key.ReadsPerSecond), key.Nodes }),
-            Ranks = hot.Ranks.Select(static rank => new { rank.From, rank.To, Nodes = Math.Round(rank.Nodes, 2) }),
-        }));
+            HotKeys.WindowSeconds,
+            Rate(hot.ReadsPerSecond),
+            hot.Keys.Take(limit).Select(static key => key with { ReadsPerSecond = Rate(key.ReadsPerSecond) }),
+            hot.Ranks.Select(static rank => rank with { Nodes = Math.Round(rank.Nodes, 2) }))));
     }
 
     private static Task RespondAsync(HttpContext context, string node, Func<byte[]> body) => node.Length == 0

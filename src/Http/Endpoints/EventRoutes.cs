@@ -22,12 +22,6 @@ internal sealed class EventRoutes(IClusterEvents events)
         EventList latest = await events.GetEventsAsync(limit, context.RequestAborted);
         await (latest.Node.Length == 0
             ? ResponseWriter.WriteUnavailable(context, ProblemType.NotKnown, "no node responds")
-            : ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, Json(latest), latest.Node));
+            : ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, JsonText.Of(latest), latest.Node));
     }
-
-    private static byte[] Json(EventList latest) => JsonText.Of(new
-    {
-        latest.Node,
-        Events = latest.Events.Select(static one => new { one.Id, one.Time, one.Node, one.Kind, one.Level, one.Text, one.Detail }),
-    });
 }

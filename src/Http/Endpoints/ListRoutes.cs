@@ -63,17 +63,13 @@ internal sealed class ListRoutes(IDiststore diststore)
                 context, page.IsBusy ? ProblemType.Busy : ProblemType.NotKnown, page.Detail ?? "no master can list keys now", page.Node));
     }
 
-    private static byte[] CountJson(ListResult page) => JsonText.Object(json =>
-    {
-        json.WriteNumber("count", page.Count);
-        json.WriteNumber("bytes", page.ValueBytes);
-        json.WriteString("next", page.Next);
-    });
+    private static byte[] CountJson(ListResult page) =>
+        JsonText.Of(new CountResponse(page.Count, page.ValueBytes, page.Next));
 
     private static byte[] Json(ListResult page, ListFields fields)
     {
         int bytes = 128 + page.Keys.Sum(static key => 128 + (4 * (key.Value?.Length ?? 0) / 3));
-        return JsonText.Object(Write, bytes);
+        return JsonText.LargeObject(Write, bytes).ToArray();
 
         void Write(Utf8JsonWriter json)
         {

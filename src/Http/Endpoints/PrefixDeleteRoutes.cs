@@ -62,9 +62,6 @@ internal sealed class PrefixDeleteRoutes(IDiststore diststore)
         });
     }
 
-    private static byte[] Describe(PrefixDeleteResult result) => JsonText.Object(json =>
-    {
-        json.WriteNumber("deleted", result.Deleted);
-        json.WriteBoolean("more", result.HasMore);
-    });
+    private static byte[] Describe(PrefixDeleteResult result) =>
+        JsonText.Of(new DeleteResponse(result.Deleted, result.HasMore));
 }

@@ -29,7 +29,8 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
     private static Task ShowAccessAsync(HttpContext context)
     {
         var principal = context.User as TokenPrincipal;
-        byte[] body = JsonText.Of(new { principal?.Name, Role = principal?.Role ?? TokenRole.Admin, principal?.Prefix });
+        byte[] body = JsonText.Of(
+            new AccessResponse(principal?.Name, principal?.Role ?? TokenRole.Admin, principal?.Prefix));
         return ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, body, isFree: true);
     }
 
@@ -45,41 +46,38 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
             : ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, write(status), status.Node, isFree: true));
     }
 
-    // openapi.json describes these fields.
-    private static byte[] Json(ClusterStatus status) => JsonText.Of(new
-    {
-        Masters = status.Masters is not { } masters ? null : new
-        {
-            Number = 0,
-            masters.View.Epoch,
-            Primary = masters.View.Primary.Name,
-            Secondary = masters.View.OtherInSync ? masters.View.Other?.Name : null,
-            Learner = masters.View.OtherInSync ? null : masters.View.Other?.Name,
-            status.Availability.InSync,
-            Writable = status.Availability.IsWritable,
-            Missing = masters.Missing.Select(static master => new { master.Name, master.Since, Maintenance = master.IsInMaintenance }),
-        },
-        Nodes = status.Nodes.Select(static node => new
-        {
-            node.Name,
-            Role = node.Role.ToName(),
-            node.Reachable,
-            node.Keys,
-            Applied = node.Applied.ToString(),
-            Last = node.Last.ToString(),
-            node.Epoch,
-            node.Url,
-            node.Version,
-        }),
-        Down = status.Down ?? [],
-        WritesRefused = status.Availability.IsWritable ? null : (WriteRefusal?)status.Availability.Refusal,
-        WritesRefusedBecause = status.Availability.Reason,
-        RegistryReachable = status.Availability.IsRegistryReachable,
-        FailoverPossible = status.Availability.NoFailoverReason is null,
-        NoFailoverBecause = status.Availability.NoFailoverReason,
-        Voters = status.Voters ?? [],
-        Warnings = status.Warnings ?? [],
-    });
+    private static byte[] Json(ClusterStatus status) => JsonText.Of(new ClusterResponse(
+        status.Masters is { } masters ? ToBody(masters.View, masters.Missing, status.Availability) : null,
+        status.Nodes.Select(ToBody),
+        status.Down ?? [],
+        WritesRefused: status.Availability.IsWritable ? null : status.Availability.Refusal,
+        WritesRefusedBecause: status.Availability.Reason,
+        status.Availability.IsRegistryReachable,
+        FailoverPossible: status.Availability.NoFailoverReason is null,
+        status.Availability.NoFailoverReason,
+        status.Voters ?? [],
+        status.Warnings ?? []));
+
+    private static MastersBody ToBody(MasterView view, MissingMaster[] missing, Availability availability) => new(
+        Number: 0,
+        view.Epoch,
+        view.Primary.Name,
+        Secondary: view.OtherInSync ? view.Other?.Name : null,
+        Learner: view.OtherInSync ? null : view.Other?.Name,
+        availability.InSync,
+        availability.IsWritable,
+        missing.Select(static master => new MissingBody(master.Name, master.Since, master.IsInMaintenance)));
+
+    private static NodeBody ToBody(NodeStatus node) => new(
+        node.Name,
+        node.Role.ToName(),
+        node.Reachable,
+        node.Keys,
+        node.Applied.ToString(),
+        node.Last.ToString(),
+        node.Epoch,
+        node.Url,
+        node.Version);
 
     private static byte[] ReadOpenApi()
     {

@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Text.Json;
 using Microsoft.AspNetCore.Http;
 
 namespace Diststore.Http.Endpoints;
@@ -51,21 +50,11 @@ internal sealed class TransactionRoutes(IdempotentWriter writer, DiststoreHttpOp
                 (context, result) => ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, Describe(operations, result), isFree: true)));
     }
 
-    private static byte[] Describe(Write[] operations, WriteResult result) => JsonText.Object(json =>
-    {
-        json.WriteStartArray("results");
-        for (int i = 0; i < operations.Length; i++)
-        {
-            OperationResult done = result.Results![i];
-            json.WriteStartObject();
-            json.WriteString("key", operations[i].Key);
-            json.WriteString("version", done.Version == LogPosition.Zero ? null : done.Version.ToString());
+    private static byte[] Describe(Write[] operations, WriteResult result) =>
+        JsonText.Of(new TransactionResponse(operations.Zip(result.Results ?? [], ToBody)));
 
-            // A string, because many JSON parsers lose precision above 53 bits.
-            json.WriteString("number", done.Number?.ToString(CultureInfo.InvariantCulture));
-            json.WriteEndObject();
-        }
-
-        json.WriteEndArray();
-    });
+    private static ResultBody ToBody(Write operation, OperationResult done) => new(
+        operation.Key,
+        done.Version == LogPosition.Zero ? null : done.Version.ToString(),
+        done.Number?.ToString(CultureInfo.InvariantCulture));
 }

@@ -11,19 +11,17 @@ internal static class JsonText
     /// <summary>Escapes only what JSON requires. The responses are never part of an HTML page.</summary>
     public static readonly JsonWriterOptions Readable = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
-    private static readonly JsonSerializerOptions Options = new(JsonSerializerDefaults.Web)
+    // An attribute cannot set the encoder.
+    private static readonly ResponseBodies Bodies = new(new JsonSerializerOptions(JsonSerializerDefaults.Web)
     {
         Encoder = Readable.Encoder,
         Converters = { new JsonStringEnumConverter(JsonNamingPolicy.KebabCaseLower), new TimeConverter() },
-    };
+    });
 
-    /// <summary>Returns an object's properties, with names in camelCase, enumerations in kebab-case, and times as in RFC 3339.</summary>
-    public static byte[] Of<T>(T value) => JsonSerializer.SerializeToUtf8Bytes(value, Options);
+    /// <summary>Serializes one of the types in <see cref="ResponseBodies"/>.</summary>
+    public static byte[] Of<T>(T body) => JsonSerializer.SerializeToUtf8Bytes(body, typeof(T), Bodies);
 
-    /// <summary>Writes an object directly, for reads and writes. <paramref name="capacity"/> is its estimated length in bytes.</summary>
-    public static byte[] Object(Action<Utf8JsonWriter> write, int capacity = 256) => LargeObject(write, capacity).ToArray();
-
-    /// <summary>Like <see cref="Object"/>, without a copy. <paramref name="capacity"/> is the maximum length.</summary>
+    /// <summary>Writes an object with stored values into a buffer of <paramref name="capacity"/> bytes.</summary>
     public static ReadOnlyMemory<byte> LargeObject(Action<Utf8JsonWriter> write, int capacity)
     {
         var buffer = new ArrayBufferWriter<byte>(capacity);
