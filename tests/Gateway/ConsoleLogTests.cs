@@ -90,6 +90,10 @@ public sealed class ConsoleLogTests : IDisposable
     private static void Write(ConsoleLog log, string category, LogLevel level)
     {
         using ILoggerFactory loggers = LoggerFactory.Create(logging => log.AddTo(logging));
-        loggers.CreateLogger(category).Log(level, 7, "a\nb", new IOException("one\ntwo"), static (text, _) => text);
+        ILogger logger = loggers.CreateLogger(category);
+        if (logger.IsEnabled(level))
+        {
+            logger.Log(level, 7, "a\nb", new IOException("one\ntwo"), static (text, _) => text);
+        }
     }
 }
