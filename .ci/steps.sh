@@ -64,9 +64,9 @@ install() {
 
 # Builds everything, with all analyzers. The tests with real processes then start the published node, which has machine code, as a release does.
 build() {
-  # A compiler server of its own. If a server that an earlier build left does not answer, each project starts a new
-  # compiler, and the build takes several times as long.
-  export SharedCompilationId=${results##*/}
+  # A compiler server of its own. If a server that an earlier build left does not answer, each project waits for it
+  # and then starts a new compiler, so the build takes several times as long.
+  export SharedCompilationId=${results##*/}.compiler
   step 5 "restore" dotnet restore Diststore.Orleans.sln -v quiet
   ((${#failures[@]})) || step 15 "build" dotnet build Diststore.Orleans.sln -c Release --no-restore --nologo -v minimal -p:CheckAll=true
   export DISTSTORE_PROGRAMS=$results/published
