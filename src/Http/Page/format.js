@@ -34,7 +34,7 @@ export function duration(seconds) {
 
 let serverAheadMs = 0;
 
-/** Compares the browser's clock with the header `Date` of a response. Pages of other origins do not see it. */
+/** Compares the browser's clock with the header `Date` of a response. */
 export function setClock(date) {
   const difference = new Date(date) - Date.now();
   if (date && Math.abs(difference - serverAheadMs) > 2_000) serverAheadMs = difference;
