@@ -169,9 +169,11 @@ public static class DiststoreHttp
     public static void UseOutage(this WebApplication app, string node, Func<string> reason)
     {
         ArgumentNullException.ThrowIfNull(app);
+        app.Use(AbortIfDisposedAsync);
         app.Use(RestoreRawPath);
         app.UseRouting();
         app.UseMiddleware<RequestCheckMiddleware>();
+        app.UseAuthentication();
         app.UseAuthorization();
         app.MapHealthChecks("/health/live", HealthRoutes.Liveness)
             .WithMetadata(new HttpMethodMetadata(Routes.GetOrHead))
@@ -183,6 +185,20 @@ public static class DiststoreHttp
             string type = context.Request.IsRead() ? ProblemType.NotKnown : ProblemType.NothingDone;
             var problem = new ApiProblem(StatusCodes.Status503ServiceUnavailable, type, reason(), Node: node, Closes: true);
             return Problems.WriteAsync(context, problem);
+        }
+    }
+
+    // The host of an outage is disposed without a stop, and its services end before its connections. A request in between
+    // ends like its connection. Otherwise it would get status 500.
+    private static async Task AbortIfDisposedAsync(HttpContext context, RequestDelegate next)
+    {
+        try
+        {
+            await next(context);
+        }
+        catch (ObjectDisposedException)
+        {
+            context.Abort();
         }
     }
 

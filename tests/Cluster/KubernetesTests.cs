@@ -89,7 +89,8 @@ public sealed partial class KubernetesTests
             Node.Ports.Select(static port => (port.Name, port.ContainerPort, port.Protocol ?? "TCP")));
         Assert.StartsWith(Node.VolumeMounts.Single(static mount => mount.Name == "data").MountPath + "/", settings.DataPath, StringComparison.Ordinal);
         Assert.Equal(
-            Enumerable.Range(0, Nodes.Spec.Replicas!.Value).Select(static pod => $"{Nodes.Metadata.Name}-{pod}.{Nodes.Spec.ServiceName}"), settings.Cluster.Join);
+            Enumerable.Range(0, Nodes.Spec.Replicas!.Value).Select(static pod => $"{Nodes.Metadata.Name}-{pod}.{Nodes.Spec.ServiceName}"),
+            settings.Cluster.Join);
     }
 
     [Fact]

@@ -13,6 +13,9 @@ internal static class LogLevels
         // At Information, ASP.NET logs each request.
         .AddFilter("Microsoft", LogLevel.Warning)
 
+        // Logs each invalid range of a file of the page, so a stranger could fill the log.
+        .AddFilter("Microsoft.AspNetCore.StaticFiles", LogLevel.Error)
+
         // The programs report why a host did not start or stop. This category would add a stack trace.
         .AddFilter("Microsoft.Extensions.Hosting.Internal.Host", LogLevel.None)
         .AddFilter("Orleans", LogLevel.Warning)

@@ -36,6 +36,12 @@ internal static class SettingsBinder
             throw Unknown(name);
         }
 
+        // The binder would take any name as the index of a list, or set a member of a size. The name can be a secret.
+        if (key.Split(':', 2) is [var list, var index] && !index.All(char.IsAsciiDigit))
+        {
+            throw Invalid($"{section}:{list}", "It has no settings below it. See docs/settings.md.");
+        }
+
         try
         {
             IConfiguration setting = new ConfigurationBuilder().AddInMemoryCollection([new(key, value)]).Build();

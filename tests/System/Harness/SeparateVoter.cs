@@ -91,6 +91,8 @@ internal sealed class SeparateVoter : IDisposable
 
     private sealed record VoterSettings : CommonSettings
     {
-        public override ClusterOptions Cluster { get; } = new();
+        public override ClusterOptions Cluster { get; } = new SharedClusterOptions();
+
+        private sealed record SharedClusterOptions : ClusterOptions;
     }
 }

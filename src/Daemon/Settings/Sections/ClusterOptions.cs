@@ -1,7 +1,7 @@
 namespace Diststore.Settings;
 
 /// <summary>The section <c>Cluster</c>, as far as nodes and gateways share it.</summary>
-public record ClusterOptions
+public abstract record ClusterOptions
 {
     /// <summary>The name of the cluster. All its nodes and gateways need the same one.</summary>
     /// <value>1 to 64 letters, digits, dots, dashes or underscores, not dots alone</value>
