@@ -39,7 +39,8 @@ internal static class SettingsBinder
         // The binder would take any name as the index of a list, or set a member of a size. The name can be a secret.
         if (key.Split(':', 2) is [var list, var index] && !index.All(char.IsAsciiDigit))
         {
-            throw Invalid($"{section}:{list}", "It has no settings below it. See docs/settings.md.");
+            bool isSecret = section.Equals("Security", StringComparison.OrdinalIgnoreCase);
+            throw isSecret ? Invalid($"{section}:{list}", "It has no settings below it.") : Unknown(name);
         }
 
         try
