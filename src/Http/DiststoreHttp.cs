@@ -10,7 +10,6 @@ using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Options;
 
 namespace Diststore.Http;
 
@@ -39,8 +38,10 @@ public static class DiststoreHttp
         this IServiceCollection services, Action<DiststoreHttpOptions>? configure = null)
     {
         ArgumentNullException.ThrowIfNull(services);
-        services.AddOptions<DiststoreHttpOptions>().Configure(options => configure?.Invoke(options));
-        services.AddOptions<KestrelServerOptions>().Configure<IOptions<DiststoreHttpOptions>>(Limit);
+        var options = new DiststoreHttpOptions();
+        configure?.Invoke(options);
+        services.AddSingleton(options);
+        services.Configure<KestrelServerOptions>(kestrel => Limit(kestrel, options));
         services.Configure<SocketTransportOptions>(static sockets =>
         {
             (sockets.MaxReadBufferSize, sockets.MaxWriteBufferSize) = (RequestBufferBytes, ResponseBufferBytes);
@@ -51,7 +52,6 @@ public static class DiststoreHttp
             sockets.UnsafePreferInlineScheduling = true;
         });
         services.TryAddSingleton(TimeProvider.System);
-        services.AddSingleton(Options);
         services.AddSingleton(static provider => new MemoryLimiter(Options(provider).MaxBytesInFlight, Time(provider)));
         services.AddSingleton(static provider => new ConnectionLimit(
             Options(provider).MaxConnections, Time(provider), provider.GetRequiredService<ILogger<ConnectionLimit>>()));
@@ -68,12 +68,20 @@ public static class DiststoreHttp
         services.AddSingleton<MatcherPolicy>(static provider => provider.GetRequiredService<ExactMatcherPolicy>());
         services.AddHealthChecks().AddCheck<HealthRoutes>("ready");
 
-        // AddAuthentication would add data protection, which writes keys into the home directory.
         services.AddSingleton<TokenAuthenticator>();
-        services.AddTransient<TokenAuthenticationHandler>();
-        services.AddAuthenticationCore(static options =>
-            options.AddScheme<TokenAuthenticationHandler>(TokenAuthenticationHandler.Scheme, displayName: null));
-        services.AddAuthorization(RolePolicies.Configure);
+        if (options.HasTokens)
+        {
+            // AddAuthentication would add data protection, which writes keys into the home directory.
+            services.AddTransient<TokenAuthenticationHandler>();
+            services.AddAuthenticationCore(static schemes =>
+                schemes.AddScheme<TokenAuthenticationHandler>(TokenAuthenticationHandler.Scheme, displayName: null));
+            services.AddAuthorization(RolePolicies.Configure);
+        }
+        else
+        {
+            // Every request is allowed. Checks that cannot fail would cost a third of a hit.
+            services.Configure<RouteOptions>(static routes => routes.SuppressCheckForUnhandledSecurityMetadata = true);
+        }
 
         services.AddLogging(static logging => logging
             // At any other level this category creates an unused activity and a log scope for each request.
@@ -152,8 +160,7 @@ public static class DiststoreHttp
         app.UseMiddleware<AuditMiddleware>();
         app.UseMiddleware<ErrorMiddleware>();
         app.UseMiddleware<RequestCheckMiddleware>();
-        app.UseAuthentication();
-        app.UseAuthorization();
+        UseTokens(app);
         app.UseMiddleware<AccessMiddleware>();
         app.UseMiddleware<MemoryWaitMiddleware>();
         Routes.Map(app);
@@ -169,12 +176,10 @@ public static class DiststoreHttp
     public static void UseOutage(this WebApplication app, string node, Func<string> reason)
     {
         ArgumentNullException.ThrowIfNull(app);
-        app.Use(AbortIfDisposedAsync);
         app.Use(RestoreRawPath);
         app.UseRouting();
         app.UseMiddleware<RequestCheckMiddleware>();
-        app.UseAuthentication();
-        app.UseAuthorization();
+        UseTokens(app);
         app.MapHealthChecks("/health/live", HealthRoutes.Liveness)
             .WithMetadata(new HttpMethodMetadata(Routes.GetOrHead))
             .AllowAnonymous();
@@ -188,17 +193,12 @@ public static class DiststoreHttp
         }
     }
 
-    // The host of an outage is disposed without a stop, and its services end before its connections. A request in between
-    // ends like its connection. Otherwise it would get status 500.
-    private static async Task AbortIfDisposedAsync(HttpContext context, RequestDelegate next)
+    private static void UseTokens(WebApplication app)
     {
-        try
+        if (Options(app.Services).HasTokens)
         {
-            await next(context);
-        }
-        catch (ObjectDisposedException)
-        {
-            context.Abort();
+            app.UseAuthentication();
+            app.UseAuthorization();
         }
     }
 
@@ -215,14 +215,14 @@ public static class DiststoreHttp
     }
 
     private static DiststoreHttpOptions Options(IServiceProvider services) =>
-        services.GetRequiredService<IOptions<DiststoreHttpOptions>>().Value;
+        services.GetRequiredService<DiststoreHttpOptions>();
 
     private static TimeProvider Time(IServiceProvider services) => services.GetRequiredService<TimeProvider>();
 
-    private static void Limit(KestrelServerOptions kestrel, IOptions<DiststoreHttpOptions> http)
+    private static void Limit(KestrelServerOptions kestrel, DiststoreHttpOptions http)
     {
         kestrel.AddServerHeader = false;
-        kestrel.Limits.MaxRequestBodySize = Math.Max(http.Value.MaxFormBytes, JsonBody.MaxBytes);
+        kestrel.Limits.MaxRequestBodySize = Math.Max(http.MaxFormBytes, JsonBody.MaxBytes);
         // A percent-encoded key can have 3,072 characters, and a listing can have two keys.
         kestrel.Limits.MaxRequestLineSize = 8 * 1024;
         kestrel.Limits.MaxRequestHeadersTotalSize = 16 * 1024;

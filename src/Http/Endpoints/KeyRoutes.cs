@@ -7,8 +7,9 @@ internal sealed class KeyRoutes(IDiststore diststore, DiststoreHttpOptions optio
 {
     private readonly ReadResponseWriter _responses = new(options);
 
-    public Task InvokeAsync(HttpContext context, RequestTarget target)
+    public Task InvokeAsync(HttpContext context)
     {
+        RequestTarget target = RequestTarget.Of(context);
         HttpRequest request = context.Request;
         if (!target.TryGetKey(out string key, out string? problem)
             || !ConsistencyHeaders.TryRead(request.Headers, target, ReadScope.Replicated, out ReadOptions read, out problem)

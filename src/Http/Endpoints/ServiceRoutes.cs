@@ -28,7 +28,7 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
 
     private static Task ShowAccessAsync(HttpContext context)
     {
-        var principal = context.User as TokenPrincipal;
+        var principal = TokenPrincipal.Of(context);
         byte[] body = JsonText.Of(
             new AccessResponse(principal?.Name, principal?.Role ?? TokenRole.Admin, principal?.Prefix));
         return ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, body, isFree: true);

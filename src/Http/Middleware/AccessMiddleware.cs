@@ -15,7 +15,7 @@ internal sealed class AccessMiddleware(RequestDelegate next, TokenAuthenticator 
     public Task InvokeAsync(HttpContext context)
     {
         Endpoint route = context.GetEndpoint()!;
-        var token = context.User as TokenPrincipal;
+        var token = TokenPrincipal.Of(context);
         if (token is not null || tokens.IsOpen)
         {
             context.Features.GetRequiredFeature<TrackedConnection>().IsKnown = true;

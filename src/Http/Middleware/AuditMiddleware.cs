@@ -5,7 +5,7 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.Http.Middleware;
 
 /// <summary>Writes a request to the <see cref="AuditLog"/> if it was refused, or if its route is audited.</summary>
-internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit)
+internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit, TokenAuthenticator tokens)
 {
     public async Task InvokeAsync(HttpContext context)
     {
@@ -26,8 +26,8 @@ internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit)
         }
     }
 
-    private static bool IsFailureOfStranger(HttpContext context) =>
-        context.Response.StatusCode >= StatusCodes.Status400BadRequest && context.User.Identity?.IsAuthenticated != true;
+    private bool IsFailureOfStranger(HttpContext context) =>
+        context.Response.StatusCode >= StatusCodes.Status400BadRequest && !tokens.IsOpen && TokenPrincipal.Of(context) is null;
 
     private static string Visible(ReadOnlySpan<char> query) =>
         string.Concat(query.ToArray().Select(static c => c is > ' ' and <= '~' ? c : '?'));
@@ -52,6 +52,6 @@ internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit)
         IReadOnlyList<string> keys = RequestAccess.KeyInPath(context) is { } key
             ? [RequestAccess.Encode(key)]
             : RequestAccess.Of(context)?.Keys ?? [];
-        audit.Record(address, context.User as TokenPrincipal, context.Request.Method, name, keys, outcome, isRefused);
+        audit.Record(address, TokenPrincipal.Of(context), context.Request.Method, name, keys, outcome, isRefused);
     }
 }

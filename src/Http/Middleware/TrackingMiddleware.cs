@@ -11,15 +11,14 @@ internal sealed class TrackingMiddleware(RequestDelegate next, RequestActivity a
         TrackedConnection connection = context.Features.GetRequiredFeature<TrackedConnection>();
         if (connection.Http2 is { } requests)
         {
-            return requests.ServeAsync(context, ServeAsync);
+            return requests.ServeAsync(context, stream => ServeAsync(stream, connection));
         }
 
-        return ServeAsync(context);
+        return ServeAsync(context, connection);
     }
 
-    private async Task ServeAsync(HttpContext context)
+    private async Task ServeAsync(HttpContext context, TrackedConnection connection)
     {
-        TrackedConnection connection = context.Features.GetRequiredFeature<TrackedConnection>();
         if (!connection.TryBegin())
         {
             // The connection was idle and is being closed to make room for another one.

@@ -6,15 +6,13 @@ namespace Diststore.Http.Security;
 
 /// <summary>
 /// Authenticates a request by its bearer token (RFC 6750). The user of the request is then a
-/// <see cref="TokenPrincipal"/>. If no tokens are set, every request has all roles.
+/// <see cref="TokenPrincipal"/>.
 /// </summary>
 internal sealed class TokenAuthenticationHandler(TokenAuthenticator tokens) : IAuthenticationHandler
 {
     public const string Scheme = "Bearer";
 
     private static readonly Task<AuthenticateResult> Stranger = Task.FromResult(AuthenticateResult.NoResult());
-    private static readonly Task<AuthenticateResult> Anybody =
-        Succeed(new ClaimsPrincipal(TokenPrincipal.IdentityWith(TokenRole.Admin)));
 
     private HttpContext _context = null!; // ASP.NET creates and initializes a handler for each request
 
@@ -26,15 +24,8 @@ internal sealed class TokenAuthenticationHandler(TokenAuthenticator tokens) : IA
     }
 
     /// <inheritdoc/>
-    public Task<AuthenticateResult> AuthenticateAsync()
-    {
-        if (tokens.IsOpen)
-        {
-            return Anybody;
-        }
-
-        return tokens.Find(_context.Request.Headers.Authorization) is { } token ? Succeed(token) : Stranger;
-    }
+    public Task<AuthenticateResult> AuthenticateAsync() =>
+        tokens.Find(_context.Request.Headers.Authorization) is { } token ? Succeed(token) : Stranger;
 
     /// <inheritdoc/>
     public Task ChallengeAsync(AuthenticationProperties? properties) => Problems.WriteAsync(

@@ -1,6 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Security.Claims;
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features.Authentication;
 
 namespace Diststore.Http.Security;
 
@@ -29,11 +30,16 @@ internal sealed class TokenPrincipal(byte[] id, TokenRole role, string name, str
     /// <summary>Is cancelled when the token is no longer valid.</summary>
     public CancellationToken Revoked => _revoked.Token;
 
+    /// <summary>Returns the token of a request; null if it has no valid one, or if no token is required.</summary>
+    /// <remarks><see cref="HttpContext.User"/> would allocate a user for each request without a token.</remarks>
+    public static TokenPrincipal? Of(HttpContext context) =>
+        context.Features.Get<IHttpAuthenticationFeature>()?.User as TokenPrincipal;
+
     /// <summary>Returns the name of a request's token; null if no token is required.</summary>
-    public static string? NameOf(HttpContext context) => (context.User as TokenPrincipal)?.Name;
+    public static string? NameOf(HttpContext context) => Of(context)?.Name;
 
     /// <summary>Returns an identity with a role and all lower ones.</summary>
-    public static ClaimsIdentity IdentityWith(TokenRole role)
+    private static ClaimsIdentity IdentityWith(TokenRole role)
     {
         IEnumerable<string> roles = RolePolicies.Names.Take((int)role + 1);
         return new ClaimsIdentity(

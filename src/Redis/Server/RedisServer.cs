@@ -10,7 +10,6 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Options;
 using ReadResult = System.IO.Pipelines.ReadResult;
 
 namespace Diststore.Redis;
@@ -38,7 +37,7 @@ public static class RedisServer
         builder.Services.TryAddSingleton(services => new Backend(
             store(services), services.GetService<TimeProvider>() ?? TimeProvider.System, Random.Shared, services.GetRequiredService<ILogger<Backend>>())
         {
-            MaxValueBytes = services.GetRequiredService<IOptions<DiststoreHttpOptions>>().Value.MaxValueBytes,
+            MaxValueBytes = services.GetRequiredService<DiststoreHttpOptions>().MaxValueBytes,
             AllowsFlush = allowsFlush,
             Stopping = services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping,
         });
@@ -70,7 +69,7 @@ public static class RedisServer
             var refusals = services.GetRequiredService<TlsRefusals>();
             listen.UseHttps(new TlsHandshakeCallbackOptions
             {
-                HandshakeTimeout = services.GetRequiredService<IOptions<DiststoreHttpOptions>>().Value.TlsHandshakeTimeout,
+                HandshakeTimeout = services.GetRequiredService<DiststoreHttpOptions>().TlsHandshakeTimeout,
                 OnConnection = context => new(certificates.ForServer(problem => refusals.Log(context.Connection.RemoteEndPoint, problem))),
             });
             listen.UseCloseNotify();
@@ -122,10 +121,10 @@ internal sealed class RedisInstruments
 {
     private readonly Dictionary<string, long[]> _counts = CommandTable.All.ToDictionary(static command => command.Name, static _ => new long[2]);
 
-    public RedisInstruments(IMeterFactory meters, IOptions<DiststoreHttpOptions> options, Backend backend)
+    public RedisInstruments(IMeterFactory meters, DiststoreHttpOptions options, Backend backend)
     {
-        KeyValuePair<string, object?> node = NodeMeters.TagOf(options.Value.Name);
-        Meter meter = meters.CreateFor(options.Value.Name, "Diststore.Redis");
+        KeyValuePair<string, object?> node = NodeMeters.TagOf(options.Name);
+        Meter meter = meters.CreateFor(options.Name, "Diststore.Redis");
         meter.CreateObservableCounter(
             "diststore.redis.script.repeats",
             () => new Measurement<long>(backend.ScriptRunner.Repeats, node),

@@ -39,6 +39,8 @@ internal sealed partial class OutageServer(
     {
         if (Interlocked.Exchange(ref _app, null) is { } app)
         {
+            // Ends the connections before the services. Otherwise a request in between would get status 500.
+            await app.StopAsync(new CancellationToken(canceled: true));
             await app.DisposeAsync();
         }
     }
