@@ -16,9 +16,6 @@ namespace Diststore.Http;
 /// <summary>Adds the HTTP API to a host. Nodes and gateways use it.</summary>
 public static class DiststoreHttp
 {
-    /// <summary>Kestrel's buffer for a response that the client has not read, in bytes.</summary>
-    internal const int ResponseBufferBytes = 64 * 1024;
-
     // Kestrel's read-ahead for each connection: the longest request line and headers, and a part of the body.
     // With the default size, 10,000 connections could use gigabytes.
     private const int RequestBufferBytes = 32 * 1024;
@@ -44,7 +41,7 @@ public static class DiststoreHttp
         services.Configure<KestrelServerOptions>(kestrel => Limit(kestrel, options));
         services.Configure<SocketTransportOptions>(static sockets =>
         {
-            (sockets.MaxReadBufferSize, sockets.MaxWriteBufferSize) = (RequestBufferBytes, ResponseBufferBytes);
+            (sockets.MaxReadBufferSize, sockets.MaxWriteBufferSize) = (RequestBufferBytes, ClientPorts.ResponseBufferBytes);
             sockets.Backlog = AcceptQueue;
             sockets.CreateBoundListenSocket = ClientSockets.CreateListenSocket;
 
@@ -60,7 +57,8 @@ public static class DiststoreHttp
         services.AddSingleton<IRequestActivity>(static provider => provider.GetRequiredService<RequestActivity>());
         services.AddSingleton<IdempotentWriter>();
         services.AddSingleton<FileWatcher>();
-        services.AddSingleton<AuditLog>();
+        services.AddSingleton(provider => ActivatorUtilities.CreateInstance<AuditLog>(provider, options.AuditsWrites));
+        services.AddSingleton<HttpInstruments>();
         services.AddSingleton<TlsRefusals>();
 
         services.AddRoutingCore();
@@ -68,13 +66,13 @@ public static class DiststoreHttp
         services.AddSingleton<MatcherPolicy>(static provider => provider.GetRequiredService<ExactMatcherPolicy>());
         services.AddHealthChecks().AddCheck<HealthRoutes>("ready");
 
-        services.AddSingleton<TokenAuthenticator>();
+        services.AddSingleton(new TokenAuthenticator(options.Tokens, options.TokensFile));
         if (options.HasTokens)
         {
             // AddAuthentication would add data protection, which writes keys into the home directory.
             services.AddTransient<TokenAuthenticationHandler>();
             services.AddAuthenticationCore(static schemes =>
-                schemes.AddScheme<TokenAuthenticationHandler>(TokenAuthenticationHandler.Scheme, displayName: null));
+                schemes.AddScheme<TokenAuthenticationHandler>(TokenPrincipal.Scheme, displayName: null));
             services.AddAuthorization(RolePolicies.Configure);
         }
         else
@@ -120,20 +118,6 @@ public static class DiststoreHttp
             }
         }));
         return builder;
-    }
-
-    /// <summary>Counts the connections of a port against <c>Limits:MaxConnections</c> and in the activity, and runs them on the scheduler.</summary>
-    /// <param name="listen">The port.</param>
-    /// <param name="refusal">The bytes that a client gets at the limit.</param>
-    internal static void UseLimits(this ListenOptions listen, byte[]? refusal = null)
-    {
-        IServiceProvider services = listen.ApplicationServices;
-        ConnectionLimit limit = services.GetRequiredService<ConnectionLimit>();
-        HttpScheduler scheduler = services.GetRequiredService<HttpScheduler>();
-        RequestActivity activity = services.GetRequiredService<RequestActivity>();
-        listen.Use(next => connection => limit.ServeAsync(connection, next, refusal));
-        listen.Use(next => connection => activity.ServeAsync(connection, next));
-        listen.Use(next => connection => scheduler.ServeAsync(connection, next));
     }
 
     /// <summary>Returns whether an <c>Authorization</c> header allows administrative requests to this host.</summary>
@@ -227,7 +211,7 @@ public static class DiststoreHttp
         kestrel.Limits.MaxRequestLineSize = 8 * 1024;
         kestrel.Limits.MaxRequestHeadersTotalSize = 16 * 1024;
         kestrel.Limits.MaxRequestBufferSize = RequestBufferBytes;
-        kestrel.Limits.MaxResponseBufferSize = ResponseBufferBytes;
+        kestrel.Limits.MaxResponseBufferSize = ClientPorts.ResponseBufferBytes;
 
         // ClientProgress disconnects clients that do not read. Kestrel's rate would allow them hours.
         kestrel.Limits.MinResponseDataRate = null;

@@ -9,7 +9,7 @@ public sealed class DiststoreHttpOptions
     public const string AnyHost = "*";
 
     /// <summary>The upper bound of <see cref="MaxChangeStreams"/>.</summary>
-    public const int MaxStreamsUpperBound = 100_000;
+    public const int MaxStreamsUpperBound = MemoryLimiter.MaxWaiting;
 
     internal const string Localhost = "localhost";
 

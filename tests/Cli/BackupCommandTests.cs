@@ -1,5 +1,4 @@
 using System.Security.Cryptography;
-using Diststore.Files;
 using Diststore.Http.Tests;
 
 namespace Diststore.Cli.Tests;
@@ -60,7 +59,7 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Task<byte[]> read = Task.Run(() => File.ReadAllBytes(pipe)); // blocks until the other end is open
         Assert.Equal(0, (await BackUpAsync("pipe", "--overwrite")).Code);
         Assert.Equal(42, (await read).Length);
-        Assert.False(FileStatus.Of(pipe).IsRegular);
+        Assert.False(FileType.IsRegular(pipe));
 
         string disk = Directory.CreateDirectory(_folder["disk"]).FullName;
         File.CreateSymbolicLink(_folder["last"], Path.Combine(disk, "a.backup"));

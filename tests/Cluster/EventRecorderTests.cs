@@ -66,7 +66,7 @@ public sealed class EventRecorderTests
         int before = _log.Latest(int.MaxValue).Length;
         registry.NewView(s_both, s_both with { Epoch = 7, Primary = s_b, Other = null, OtherInSync = false }, "the primary is lost");
         registry.NewView(s_both with { OtherInSync = false }, s_both with { Epoch = 8 }, "the learner is in sync");
-        registry.NewView(s_both, s_both with { Epoch = 9, Other = null, OtherInSync = false }, MasterRegistry.DroppedByPrimary);
+        registry.NewView(s_both, s_both with { Epoch = 9, Other = null, OtherInSync = false }, EventRecorder.DroppedByPrimary);
         Assert.Equal(before, _log.Latest(int.MaxValue).Length);
     }
 

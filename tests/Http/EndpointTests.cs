@@ -64,7 +64,7 @@ public sealed class EndpointTests : IAsyncLifetime
     [Fact]
     public void Only_writes_take_an_idempotency_key() => Assert.All(
         Operations.Where(static one => one.Endpoint.TakesIdempotencyKey()),
-        static one => Assert.Equal(RolePolicies.Write, RolePolicies.Of(one.Endpoint)));
+        static one => Assert.Equal(RoleNames.Write, RolePolicies.Of(one.Endpoint)));
 
     [Theory]
     [InlineData("/new/without-policy", "admin", 403)]
@@ -77,7 +77,7 @@ public sealed class EndpointTests : IAsyncLifetime
         {
             app.MapGet("/new/without-policy", static _ => Task.CompletedTask);
             app.MapGet("/new/without-role", static _ => Task.CompletedTask).RequireAuthorization();
-            app.MapGet("/new/without-keys", static _ => Task.CompletedTask).RequireAuthorization(RolePolicies.Read);
+            app.MapGet("/new/without-keys", static _ => Task.CompletedTask).RequireAuthorization(RoleNames.Read);
         });
 
         Assert.Equal(status, (await server.SendAsync("GET", path, $"Authorization: Bearer {token}\r\n")).Status);

@@ -1,5 +1,3 @@
-using Diststore.Files;
-
 namespace Diststore.Cli;
 
 /// <summary>Interprets file names. Devices and pipes are opened, regular files are replaced.</summary>
@@ -49,7 +47,7 @@ internal static class FileNames
         }
 
         FileStream stream = await OpenAsync(name, FileAccess.Write, cancellation);
-        if (OperatingSystem.IsLinux() && FileStatus.Of(stream).IsRegular)
+        if (OperatingSystem.IsLinux() && FileType.IsRegular(stream))
         {
             // Reached through /dev/fd. Appends, to keep the output of other programs.
             stream.Seek(0, SeekOrigin.End);
@@ -63,7 +61,7 @@ internal static class FileNames
     {
         string target = Follow(name);
         return name != Standard && !IsOfOpenFile(target)
-            && (OperatingSystem.IsLinux() && Path.Exists(target) ? FileStatus.Of(target).IsRegular : !Directory.Exists(target));
+            && (OperatingSystem.IsLinux() && Path.Exists(target) ? FileType.IsRegular(target) : !Directory.Exists(target));
     }
 
     /// <summary>Follows symbolic links and returns the full path of the target, which need not exist.</summary>

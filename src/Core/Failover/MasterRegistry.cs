@@ -9,9 +9,6 @@ namespace Diststore.Core.Failover;
 /// </summary>
 public sealed class MasterRegistry : IRegistry
 {
-    /// <summary>The reason for a view without the other master, at the primary's request. The primary logs why.</summary>
-    public const string DroppedByPrimary = "the primary lost the other master";
-
     // Between two pings of a primary that a node has reported.
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
@@ -107,7 +104,7 @@ public sealed class MasterRegistry : IRegistry
             _detector = _detector.WithBackOff(other, Now);
         }
 
-        return await ReplaceAsync(stored, view with { Epoch = epoch + 1, Other = null, OtherInSync = false }, DroppedByPrimary);
+        return await ReplaceAsync(stored, view with { Epoch = epoch + 1, Other = null, OtherInSync = false }, EventRecorder.DroppedByPrimary);
     }
 
     /// <inheritdoc/>

@@ -11,6 +11,9 @@ namespace Diststore.Core.Monitoring;
 /// <param name="record">Stores an event. It must not block.</param>
 public sealed class EventRecorder(string node, Action<EventDraft> record)
 {
+    /// <summary>The reason for a view without the other master, at the primary's request. The primary logs why.</summary>
+    public const string DroppedByPrimary = "the primary lost the other master";
+
     /// <summary>The kind of the event of a complete backup.</summary>
     public const string Backup = "backup";
 
@@ -103,7 +106,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
             Bad(Contested, "Writes are refused because of two histories", reason);
         }
         else if (view.Primary == former.Primary && former.OtherInSync && !view.OtherInSync
-            && reason != MasterRegistry.DroppedByPrimary)
+            && reason != DroppedByPrimary)
         {
             OutOfSync(former.Other!.Name, reason, view.Epoch);
         }

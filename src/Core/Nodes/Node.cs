@@ -117,7 +117,11 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         _named = new NamedCalls(_context, this, _writes.AnswerTimeout);
         _roles = new RoleChanges(_context, _partition, _writes.AnswerTimeout);
         _status = new StatusReporter(_context, _partition, copies, _observer, _roles);
-        _context.Instruments.Observe(this, store, settings.DataMaxBytes, copies, _partition, settings.Voters);
+        if (_context.Instruments.Meter is { } meter)
+        {
+            new NodeGauges(meter, settings.Name).Observe(this, store, settings.DataMaxBytes, copies, _partition, settings.Voters);
+        }
+
     }
 
     /// <summary>Raised once when the node ends because of an error, for instance a failed store. Any thread.</summary>

@@ -36,7 +36,7 @@ internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit, Toke
     {
         string name = string.IsNullOrEmpty(route.DisplayName) ? AuditLog.None : route.DisplayName;
         ReadOnlySpan<char> query = RequestTarget.Of(context).Query;
-        if (!isRefused && RolePolicies.Of(route) == RolePolicies.Admin && !query.IsEmpty)
+        if (!isRefused && RolePolicies.Of(route) == RoleNames.Admin && !query.IsEmpty)
         {
             // The parameters of an administrative request say what it does.
             name += $"?{Visible(query)}";
@@ -50,7 +50,7 @@ internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit, Toke
 
         IPAddress address = context.Connection.RemoteIpAddress ?? IPAddress.None;
         IReadOnlyList<string> keys = RequestAccess.KeyInPath(context) is { } key
-            ? [RequestAccess.Encode(key)]
+            ? [AuditLog.Encode(key)]
             : RequestAccess.Of(context)?.Keys ?? [];
         audit.Record(address, TokenPrincipal.Of(context), context.Request.Method, name, keys, outcome, isRefused);
     }

@@ -4,7 +4,7 @@ using Microsoft.AspNetCore.Http.Features;
 namespace Diststore.Http.Middleware;
 
 /// <summary>Marks the connection as busy during a request, and counts the request.</summary>
-internal sealed class TrackingMiddleware(RequestDelegate next, RequestActivity activity, TimeProvider time)
+internal sealed class TrackingMiddleware(RequestDelegate next, RequestActivity activity, HttpInstruments instruments, TimeProvider time)
 {
     public Task InvokeAsync(HttpContext context)
     {
@@ -35,7 +35,45 @@ internal sealed class TrackingMiddleware(RequestDelegate next, RequestActivity a
         finally
         {
             connection.End();
-            activity.End(connection, context, route, startedAt);
+            TimeSpan duration = time.GetElapsedTime(startedAt, connection.LastEndedAt);
+            instruments.OnEnded(context, route, duration);
+            Count(connection, context, route.GetRequestKind(), duration);
+        }
+    }
+
+    private void Count(TrackedConnection connection, HttpContext context, RequestKind kind, TimeSpan duration)
+    {
+        int status = context.Response.StatusCode;
+        if (kind == RequestKind.Uncounted || Problems.IsRefusal(status))
+        {
+            return;
+        }
+
+        activity.SetToken(connection.Activity, TokenPrincipal.NameOf(context));
+        activity.OnEnded(connection);
+        bool isWrite = kind == RequestKind.Write;
+        if (isWrite)
+        {
+            connection.Activity.AddWrite();
+
+            // The body of a refused request may never have been sent.
+            connection.Activity.AddBytes(status < StatusCodes.Status400BadRequest ? context.Request.ContentLength ?? 0 : 0);
+        }
+        else
+        {
+            connection.Activity.AddReads(1);
+        }
+
+        if (status >= StatusCodes.Status500InternalServerError)
+        {
+            connection.Activity.AddError();
+        }
+
+        int weight = activity.NextWeight(isWrite);
+        if (weight > 0)
+        {
+            bool hasReadKey = !isWrite && status is < StatusCodes.Status400BadRequest or StatusCodes.Status404NotFound;
+            activity.Record(isWrite, hasReadKey ? RequestAccess.KeyInPath(context) : null, weight, duration);
         }
     }
 }

@@ -15,12 +15,9 @@ internal sealed class HttpInstruments
     private readonly KeyValuePair<string, object?> _node;
     private readonly Histogram<double> _duration;
 
-    /// <param name="node">The name of the node or gateway.</param>
-    /// <param name="meters">Creates the meter.</param>
-    /// <param name="connections">The open connections.</param>
-    /// <param name="writesByToken">Returns the number of writes by the name of the token; empty for none.</param>
-    public HttpInstruments(string node, IMeterFactory meters, ConnectionLimit connections, Func<IEnumerable<KeyValuePair<string, long>>> writesByToken)
+    public HttpInstruments(DiststoreHttpOptions options, IMeterFactory meters, ConnectionLimit connections, RequestActivity activity)
     {
+        string node = options.Name;
         _node = NodeMeters.TagOf(node);
         Meter meter = meters.CreateFor(node, MeterName); // owned by the factory
         _duration = meter.CreateHistogram("http.server.request.duration", "s", "Duration of HTTP server requests.", tags: null, NodeMeters.LatencyBuckets);
@@ -28,7 +25,7 @@ internal sealed class HttpInstruments
             "diststore.http.connections", () => new Measurement<int>(connections.Count, _node), "{connection}", "Open connections of clients.");
         meter.CreateObservableCounter(
             "diststore.token.writes",
-            () => writesByToken().Select(token => token.Key.Length == 0
+            () => activity.ReadWritesByToken().Select(token => token.Key.Length == 0
                 ? new Measurement<long>(token.Value, _node)
                 : new Measurement<long>(token.Value, _node, new("token", token.Key))),
             "{request}",

@@ -1,7 +1,5 @@
-using System.Diagnostics.Metrics;
 using System.IO.Pipelines;
 using Microsoft.AspNetCore.Connections;
-using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 
 namespace Diststore.Http.Monitoring;
@@ -20,7 +18,6 @@ internal sealed class RequestActivity : IRequestActivity
     private readonly ConnectionLimit _connections;
     private readonly DiststoreHttpOptions _options;
     private readonly TimeProvider _time;
-    private readonly HttpInstruments _instruments;
     private readonly Lock _lock = new();
     private readonly DecayingWindow _window = new(TimeSpan.FromSeconds(5)); // guarded by _lock, like all below
     private readonly DecayingWindow _keyWindow = new(TimeSpan.FromSeconds(HotKeys.WindowSeconds));
@@ -37,11 +34,9 @@ internal sealed class RequestActivity : IRequestActivity
     /// <param name="connections">The open connections.</param>
     /// <param name="options">The options of the API.</param>
     /// <param name="time">The clock.</param>
-    /// <param name="meters">Creates the meter.</param>
-    public RequestActivity(ConnectionLimit connections, DiststoreHttpOptions options, TimeProvider time, IMeterFactory meters)
+    public RequestActivity(ConnectionLimit connections, DiststoreHttpOptions options, TimeProvider time)
     {
         (_connections, _options, _time, _collectedAt) = (connections, options, time, time.GetTimestamp());
-        _instruments = new HttpInstruments(options.Name, meters, connections, ReadWritesByToken);
     }
 
     /// <summary>Serves a connection. Counts its bytes, and collects its counts when it ends.</summary>
@@ -101,7 +96,7 @@ internal sealed class RequestActivity : IRequestActivity
             OnKeys(connection, keys);
         }
 
-        if ((isWrite ? _writeRate : _readRate).Next() is > 0 and var weight)
+        if (NextWeight(isWrite) is > 0 and var weight)
         {
             Record(isWrite, !isWrite && keys is [var key] ? key : null, weight, _time.GetElapsedTime(startedAt));
         }
@@ -133,45 +128,8 @@ internal sealed class RequestActivity : IRequestActivity
         }
     }
 
-    /// <summary>Counts a request that has ended.</summary>
-    public void End(TrackedConnection connection, HttpContext context, Endpoint route, long startedAt)
-    {
-        TimeSpan duration = _time.GetElapsedTime(startedAt, connection.LastEndedAt);
-        _instruments.OnEnded(context, route, duration);
-        RequestKind kind = route.GetRequestKind();
-        int status = context.Response.StatusCode;
-        if (kind == RequestKind.Uncounted || Problems.IsRefusal(status))
-        {
-            return;
-        }
-
-        SetToken(connection.Activity, TokenPrincipal.NameOf(context));
-        OnEnded(connection);
-        bool isWrite = kind == RequestKind.Write;
-        if (isWrite)
-        {
-            connection.Activity.AddWrite();
-
-            // The body of a refused request may never have been sent.
-            connection.Activity.AddBytes(status < StatusCodes.Status400BadRequest ? context.Request.ContentLength ?? 0 : 0);
-        }
-        else
-        {
-            connection.Activity.AddReads(1);
-        }
-
-        if (status >= StatusCodes.Status500InternalServerError)
-        {
-            connection.Activity.AddError();
-        }
-
-        int weight = (isWrite ? _writeRate : _readRate).Next();
-        if (weight > 0)
-        {
-            bool hasReadKey = !isWrite && status is < StatusCodes.Status400BadRequest or StatusCodes.Status404NotFound;
-            Record(isWrite, hasReadKey ? RequestAccess.KeyInPath(context) : null, weight, duration);
-        }
-    }
+    /// <summary>Returns the number of requests for which this one stands in the sample; 0 if it is not sampled.</summary>
+    public int NextWeight(bool isWrite) => (isWrite ? _writeRate : _readRate).Next();
 
     /// <inheritdoc/>
     public ProcessActivity Read(bool withKeys)
@@ -194,7 +152,8 @@ internal sealed class RequestActivity : IRequestActivity
         }
     }
 
-    private void Record(bool isWrite, string? key, int weight, TimeSpan latency)
+    /// <summary>Adds a request to the sample. <paramref name="key"/> is the key that it has read, or null.</summary>
+    public void Record(bool isWrite, string? key, int weight, TimeSpan latency)
     {
         lock (_lock)
         {
@@ -204,6 +163,16 @@ internal sealed class RequestActivity : IRequestActivity
             {
                 AddKey(key, weight);
             }
+        }
+    }
+
+    /// <summary>Returns the number of writes by the name of the token; the name is empty for none.</summary>
+    public KeyValuePair<string, long>[] ReadWritesByToken()
+    {
+        lock (_lock)
+        {
+            Advance();
+            return [.. _writesByToken];
         }
     }
 
@@ -261,15 +230,6 @@ internal sealed class RequestActivity : IRequestActivity
         }
 
         _total = _total.Plus(counts.Times(weight));
-    }
-
-    private KeyValuePair<string, long>[] ReadWritesByToken()
-    {
-        lock (_lock)
-        {
-            Advance();
-            return [.. _writesByToken];
-        }
     }
 
     private KeyActivity[] TopKeys()

@@ -51,9 +51,6 @@ internal static class KnownHeaders
     /// <summary>Returns the reason why a media type cannot be stored, or null.</summary>
     public static string? ProblemWithContentType(string type) =>
         type.Length > 255 ? "the Content-Type is longer than 255 characters"
-        : !IsVisibleAscii(type) ? "the Content-Type has characters other than visible ASCII"
+        : !HeaderText.IsVisibleAscii(type) ? "the Content-Type has characters other than visible ASCII"
         : null;
-
-    /// <summary>Returns whether Kestrel accepts a text as a header value.</summary>
-    public static bool IsVisibleAscii(string text) => Ascii.IsValid(text) && !text.AsSpan().ContainsAnyExceptInRange(' ', '~');
 }

@@ -26,7 +26,7 @@ internal sealed class NodeHeaders
     private NodeHeaders(string node)
     {
         // Kestrel throws on other characters.
-        string name = KnownHeaders.IsVisibleAscii(node) ? node : Uri.EscapeDataString(node);
+        string name = HeaderText.IsVisibleAscii(node) ? node : Uri.EscapeDataString(node);
         string cache = Item(name);
         _name = name;
 

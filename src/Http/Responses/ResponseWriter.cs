@@ -17,7 +17,7 @@ internal static class ResponseWriter
     public const int PieceBytes = 32 * 1024;
 
     /// <summary>The maximum that Kestrel buffers for a slow client, in bytes.</summary>
-    public const int BufferedBytes = DiststoreHttp.ResponseBufferBytes + PieceBytes;
+    public const int BufferedBytes = ClientPorts.ResponseBufferBytes + PieceBytes;
 
     /// <summary>Writes the result of a write. <paramref name="done"/> writes the body after a success.</summary>
     public static Task WriteAsync(HttpContext context, in WriteResult result, string? nodeAsked, Func<HttpContext, WriteResult, Task> done)

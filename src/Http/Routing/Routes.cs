@@ -18,13 +18,13 @@ internal static class Routes
         api.WithDisplayName(static route =>
             ((RouteEndpointBuilder)route).RoutePattern.RawText!.Replace("**", "", StringComparison.Ordinal));
 
-        MapReads(api.MapGroup("").RequireAuthorization(RolePolicies.Read).AbortedOnRevocation());
-        MapWrites(api.MapGroup("").RequireAuthorization(RolePolicies.Write).CountedAs(RequestKind.Write));
-        MapAdministration(api.MapGroup("/v1/cluster").RequireAuthorization(RolePolicies.Admin));
+        MapReads(api.MapGroup("").RequireAuthorization(RoleNames.Read).AbortedOnRevocation());
+        MapWrites(api.MapGroup("").RequireAuthorization(RoleNames.Write).CountedAs(RequestKind.Write));
+        MapAdministration(api.MapGroup("/v1/cluster").RequireAuthorization(RoleNames.Admin));
         MapOpenRoutes(api.MapGroup("").AllowAnonymous().WithKeys(KeySource.None));
 
         app.MapFallback("{**path}", app.ServiceProvider.GetRequiredService<ExactMatcherPolicy>().RefuseAsync)
-            .RequireAuthorization(RolePolicies.Read)
+            .RequireAuthorization(RoleNames.Read)
             .WithKeys(KeySource.None)
             .WithIdempotencyKey()
             .WithDisplayName("");

@@ -1,14 +1,13 @@
 using System.Net;
-using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Http.Security;
 
 /// <summary>
-/// Logs refused requests, administrative ones and, with <see cref="DiststoreHttpOptions.AuditsWrites"/>, each written
+/// Logs refused requests, administrative ones and, with <paramref name="includesWrites"/>, each written
 /// key. A line has neither tokens nor values.
 /// </summary>
-internal sealed partial class AuditLog(DiststoreHttpOptions options, TimeProvider time, ILoggerFactory loggers)
+internal sealed partial class AuditLog(bool includesWrites, TimeProvider time, ILoggerFactory loggers)
 {
     /// <summary>The category of all lines.</summary>
     public const string Category = "Diststore.Audit";
@@ -22,15 +21,10 @@ internal sealed partial class AuditLog(DiststoreHttpOptions options, TimeProvide
     private readonly RefusalLimit _refusals = new(time, RefusalPeriod);
 
     /// <summary>Whether each written key is logged.</summary>
-    public bool IncludesWrites => options.AuditsWrites;
+    public bool IncludesWrites => includesWrites;
 
-    /// <summary>Returns whether successful requests are logged too.</summary>
-    public bool Includes(Endpoint route) => RolePolicies.Of(route) switch
-    {
-        RolePolicies.Admin => true,
-        RolePolicies.Write => IncludesWrites,
-        _ => false,
-    };
+    /// <summary>Returns a key as the audit log has it.</summary>
+    public static string Encode(string key) => Uri.EscapeDataString(key).Replace("%2F", "/", StringComparison.Ordinal);
 
     /// <summary>Logs a line for each of the encoded keys. Of refusals, logs one a second for each address.</summary>
     public void Record(IPAddress address, TokenPrincipal? principal, string method, string route, IReadOnlyList<string> keys, string outcome, bool isRefused)

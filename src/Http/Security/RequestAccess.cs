@@ -17,9 +17,6 @@ internal sealed class RequestAccess(string? prefix)
     /// </summary>
     public IReadOnlyList<string> Keys { get; private set; } = [];
 
-    /// <summary>Returns a key as the audit log has it.</summary>
-    public static string Encode(string key) => Uri.EscapeDataString(key).Replace("%2F", "/", StringComparison.Ordinal);
-
     /// <summary>Returns the access of a request; null if it can use all keys and is not audited.</summary>
     public static RequestAccess? Of(HttpContext context) => context.Features.Get<RequestAccess>();
 
@@ -54,7 +51,7 @@ internal sealed class RequestAccess(string? prefix)
             return null;
         }
 
-        access.Keys = [Encode(deleted) + "*"];
+        access.Keys = [AuditLog.Encode(deleted) + "*"];
         return access.Includes(deleted) ? null : access.Outside();
     }
 
@@ -71,7 +68,7 @@ internal sealed class RequestAccess(string? prefix)
 
         if (!own.StartsWith(listed, StringComparison.Ordinal))
         {
-            access.Keys = [Encode(listed) + "*"];
+            access.Keys = [AuditLog.Encode(listed) + "*"];
             return access.Outside();
         }
 
@@ -99,16 +96,16 @@ internal sealed class RequestAccess(string? prefix)
     {
         if (keys.FirstOrDefault(key => !Includes(key)) is { } foreign)
         {
-            Keys = [Encode(foreign)];
+            Keys = [AuditLog.Encode(foreign)];
             return Outside();
         }
 
-        Keys = isRecorded ? [.. keys.Select(Encode)] : Keys;
+        Keys = isRecorded ? [.. keys.Select(AuditLog.Encode)] : Keys;
         return null;
     }
 
     private bool Includes(string key) => prefix is null || key.StartsWith(prefix, StringComparison.Ordinal);
 
     private ApiProblem Outside() =>
-        ApiProblem.Forbidden($"the request's token is only for keys that begin with {Encode(prefix!)}");
+        ApiProblem.Forbidden($"the request's token is only for keys that begin with {AuditLog.Encode(prefix!)}");
 }

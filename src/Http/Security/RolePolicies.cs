@@ -6,17 +6,10 @@ namespace Diststore.Http.Security;
 /// <summary>The authorization policies, one for each <see cref="TokenRole"/>. A policy has the name of its role.</summary>
 internal static class RolePolicies
 {
-    public const string Read = "read";
-    public const string Write = "write";
-    public const string Admin = "admin";
-
-    /// <summary>All names, in the order of <see cref="TokenRole"/>.</summary>
-    public static readonly string[] Names = [Read, Write, Admin];
-
     /// <summary>Adds the policies. A route without a policy refuses every request.</summary>
     public static void Configure(AuthorizationOptions options)
     {
-        foreach (string role in Names)
+        foreach (string role in RoleNames.All)
         {
             options.AddPolicy(role, policy => policy.RequireRole(role));
         }
@@ -27,4 +20,12 @@ internal static class RolePolicies
 
     /// <summary>Returns the policy of a route; null if it has none.</summary>
     public static string? Of(Endpoint? route) => route?.Metadata.GetMetadata<IAuthorizeData>()?.Policy;
+
+    /// <summary>Returns whether the audit log has the successful requests of a route too.</summary>
+    public static bool Includes(this AuditLog audit, Endpoint route) => Of(route) switch
+    {
+        RoleNames.Admin => true,
+        RoleNames.Write => audit.IncludesWrites,
+        _ => false,
+    };
 }

@@ -10,8 +10,6 @@ namespace Diststore.Http.Security;
 /// </summary>
 internal sealed class TokenAuthenticationHandler(TokenAuthenticator tokens) : IAuthenticationHandler
 {
-    public const string Scheme = "Bearer";
-
     private static readonly Task<AuthenticateResult> Stranger = Task.FromResult(AuthenticateResult.NoResult());
 
     private HttpContext _context = null!; // ASP.NET creates and initializes a handler for each request
@@ -41,7 +39,7 @@ internal sealed class TokenAuthenticationHandler(TokenAuthenticator tokens) : IA
         string detail = "this route has no policy, so it refuses every request";
         if (RolePolicies.Of(_context.GetEndpoint()) is { } needed && _context.User is TokenPrincipal token)
         {
-            string role = RolePolicies.Names[(int)token.Role];
+            string role = RoleNames.All[(int)token.Role];
             detail = $"this needs a token with the role {needed}, but the request's token has the role {role}";
         }
 
@@ -49,5 +47,5 @@ internal sealed class TokenAuthenticationHandler(TokenAuthenticator tokens) : IA
     }
 
     private static Task<AuthenticateResult> Succeed(ClaimsPrincipal user) =>
-        Task.FromResult(AuthenticateResult.Success(new AuthenticationTicket(user, Scheme)));
+        Task.FromResult(AuthenticateResult.Success(new AuthenticationTicket(user, TokenPrincipal.Scheme)));
 }

@@ -2,15 +2,13 @@ using Microsoft.Extensions.Primitives;
 
 namespace Diststore.Http.Security;
 
-/// <summary>
-/// Finds the owners of tokens, for HTTP and Redis. <see cref="DiststoreHttpOptions.Tokens"/> are admins, the tokens of
-/// <see cref="DiststoreHttpOptions.TokensFile"/> have roles. Without any tokens every request is allowed.
-/// </summary>
-internal sealed class TokenAuthenticator(DiststoreHttpOptions options)
+/// <summary>Finds the owners of tokens, for HTTP and Redis. Without any tokens every request is allowed.</summary>
+/// <param name="adminTokens">Tokens with all rights.</param>
+/// <param name="file">Tokens with roles.</param>
+internal sealed class TokenAuthenticator(IReadOnlyList<string> adminTokens, TokensFile? file)
 {
-    private readonly bool _isOpen = !options.HasTokens;
-    private readonly BearerTokens _tokens = new(options.Tokens);
-    private readonly TokensFile? _file = options.TokensFile;
+    private readonly bool _isOpen = adminTokens.Count == 0 && file is null;
+    private readonly BearerTokens _tokens = new(adminTokens);
 
     /// <summary>Whether every request is allowed.</summary>
     public bool IsOpen => _isOpen;
@@ -20,5 +18,5 @@ internal sealed class TokenAuthenticator(DiststoreHttpOptions options)
 
     /// <summary>Returns the owner of the token in an <c>Authorization</c> header; null if it is not valid.</summary>
     public TokenPrincipal? Find(StringValues authorization) =>
-        BearerTokens.DigestOf(authorization) is { } digest ? _tokens.Find(digest) ?? _file?.Tokens.Find(digest) : null;
+        BearerTokens.DigestOf(authorization) is { } digest ? _tokens.Find(digest) ?? file?.Tokens.Find(digest) : null;
 }

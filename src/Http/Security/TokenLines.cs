@@ -68,7 +68,7 @@ internal static class TokenLines
         }
 
         string? prefix = null;
-        if (rest is [var encoded] && !(KnownHeaders.IsVisibleAscii(encoded)
+        if (rest is [var encoded] && !(HeaderText.IsVisibleAscii(encoded)
             && PercentDecoder.TryDecode(encoded, plusIsSpace: false, "the prefix", out prefix, out _)))
         {
             return null;
@@ -81,7 +81,7 @@ internal static class TokenLines
             "admin" => TokenRole.Admin,
             _ => null,
         };
-        return role is not null && !(role == TokenRole.Admin && prefix is not null) && name.Length <= MaxNameLength && KnownHeaders.IsVisibleAscii(name)
+        return role is not null && !(role == TokenRole.Admin && prefix is not null) && name.Length <= MaxNameLength && HeaderText.IsVisibleAscii(name)
             && hex.Length == 2 * SHA256.HashSizeInBytes && hex.All(char.IsAsciiHexDigit)
             ? new TokenLine(name, role.Value, Convert.FromHexString(hex), prefix)
             : null;

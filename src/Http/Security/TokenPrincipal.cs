@@ -14,7 +14,10 @@ namespace Diststore.Http.Security;
 internal sealed class TokenPrincipal(byte[] id, TokenRole role, string name, string? prefix = null)
     : ClaimsPrincipal(IdentityWith(role))
 {
-    /// <summary>The name of all tokens of <see cref="DiststoreHttpOptions.Tokens"/>.</summary>
+    /// <summary>The name of the authentication scheme.</summary>
+    public const string Scheme = "Bearer";
+
+    /// <summary>The name of all tokens of the setting <c>Security:Tokens</c>.</summary>
     public const string Unnamed = "Security:Tokens";
 
     private readonly CancellationTokenSource _revoked = new();
@@ -41,9 +44,9 @@ internal sealed class TokenPrincipal(byte[] id, TokenRole role, string name, str
     /// <summary>Returns an identity with a role and all lower ones.</summary>
     private static ClaimsIdentity IdentityWith(TokenRole role)
     {
-        IEnumerable<string> roles = RolePolicies.Names.Take((int)role + 1);
+        IEnumerable<string> roles = RoleNames.All.Take((int)role + 1);
         return new ClaimsIdentity(
-            roles.Select(static name => new Claim(ClaimTypes.Role, name)), TokenAuthenticationHandler.Scheme);
+            roles.Select(static name => new Claim(ClaimTypes.Role, name)), Scheme);
     }
 
     /// <summary>Cancels <see cref="Revoked"/> on another thread, because the caller holds a lock.</summary>

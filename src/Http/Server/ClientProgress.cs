@@ -15,7 +15,7 @@ internal sealed class ClientProgress(TimeProvider time, Action<ConnectionAborted
 {
     /// <summary>
     /// How long a client may read nothing while its buffers are full: those of the system, and
-    /// <see cref="DiststoreHttp.ResponseBufferBytes"/>.
+    /// <see cref="ClientPorts.ResponseBufferBytes"/>.
     /// </summary>
     public static readonly TimeSpan ReadTimeout = TimeSpan.FromSeconds(60);
 

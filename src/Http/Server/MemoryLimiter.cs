@@ -40,7 +40,7 @@ internal sealed class MemoryLimiter : IDisposable
     /// <summary>The minimum transfer rate while memory is scarce.</summary>
     public const int MinBytesPerSecond = 16 * 1024;
 
-    private const int MaxWaiting = DiststoreHttpOptions.MaxStreamsUpperBound;
+    public const int MaxWaiting = 100_000;
 
     /// <summary>The period over which the transfer rate is measured.</summary>
     public static readonly TimeSpan Grace = TimeSpan.FromSeconds(10);

@@ -157,7 +157,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         if (isRefused || (isWrite && (info.Name is "flushdb" or "flushall" || _services.Audit.IncludesWrites)))
         {
             IPAddress address = (_connection.RemoteEndPoint as IPEndPoint)?.Address ?? IPAddress.None;
-            _services.Audit.Record(address, _principal, "REDIS", info.Name.ToUpperInvariant(), [.. keys.Select(RequestAccess.Encode)], code ?? "OK", isRefused);
+            _services.Audit.Record(address, _principal, "REDIS", info.Name.ToUpperInvariant(), [.. keys.Select(AuditLog.Encode)], code ?? "OK", isRefused);
         }
 
         if (!isRefused && (isWrite || info.Kind is not (CommandKind.Session or CommandKind.Listen)))
@@ -422,7 +422,7 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         {
             while (!replies.IsEmpty)
             {
-                ReadOnlyMemory<byte> piece = replies[..Math.Min(replies.Length, DiststoreHttp.ResponseBufferBytes)];
+                ReadOnlyMemory<byte> piece = replies[..Math.Min(replies.Length, ClientPorts.ResponseBufferBytes)];
                 replies = replies[piece.Length..];
                 if ((await _connection.Transport.Output.WriteAsync(piece)).IsCompleted)
                 {

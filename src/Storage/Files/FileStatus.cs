@@ -2,53 +2,37 @@ using System.Runtime.InteropServices;
 
 namespace Diststore.Files;
 
-/// <summary>Owner and type of a file or directory, as Linux reports them.</summary>
+/// <summary>The owner of a file or directory, as Linux reports them.</summary>
 /// <param name="User">User id of the owner.</param>
 /// <param name="Group">Group id.</param>
-/// <param name="IsRegular">True for a regular file; false for a directory, device, pipe or link.</param>
-internal readonly partial record struct FileStatus(int User, int Group, bool IsRegular)
+internal readonly partial record struct FileStatus(int User, int Group)
 {
     private const int CurrentDirectory = -100; // AT_FDCWD
     private const int NoFollow = 0x100; // AT_SYMLINK_NOFOLLOW
-    private const int EmptyPath = 0x1000; // AT_EMPTY_PATH
     private const int BasicFields = 0x7FF; // STATX_BASIC_STATS
-    private const int TypeMask = 0xF000; // S_IFMT
-    private const int RegularType = 0x8000; // S_IFREG
     private const int NotFound = 2; // ENOENT
 
     // The layout of struct statx, see statx(2). It is the same on every architecture.
     private const int StatusBytes = 256;
     private const int UserOffset = 20;
     private const int GroupOffset = 24;
-    private const int ModeOffset = 28;
 
     /// <summary>Returns the status of a path. Follows links, unless <paramref name="ofLink"/> is set.</summary>
     /// <exception cref="FileNotFoundException">The path does not exist.</exception>
     /// <exception cref="IOException">The status cannot be read.</exception>
-    public static FileStatus Of(string path, bool ofLink = false) => Read(CurrentDirectory, path, ofLink ? NoFollow : 0, path);
-
-    /// <summary>Returns the status of an open file, even if it was renamed or deleted.</summary>
-    /// <exception cref="IOException">The status cannot be read.</exception>
-    public static FileStatus Of(FileStream file)
-    {
-        ArgumentNullException.ThrowIfNull(file);
-        return Read((int)file.SafeFileHandle.DangerousGetHandle(), "", EmptyPath, file.Name);
-    }
-
-    private static FileStatus Read(int directory, string path, int flags, string displayPath)
+    public static FileStatus Of(string path, bool ofLink = false)
     {
         Span<byte> status = stackalloc byte[StatusBytes];
-        if (Statx(directory, path, flags, BasicFields, ref MemoryMarshal.GetReference(status)) != 0)
+        if (Statx(CurrentDirectory, path, ofLink ? NoFollow : 0, BasicFields, ref MemoryMarshal.GetReference(status)) != 0)
         {
             int error = Marshal.GetLastPInvokeError();
-            string problem = $"{displayPath}: {Marshal.GetPInvokeErrorMessage(error)}";
-            throw error == NotFound ? new FileNotFoundException(problem, displayPath) : new IOException(problem);
+            string problem = $"{path}: {Marshal.GetPInvokeErrorMessage(error)}";
+            throw error == NotFound ? new FileNotFoundException(problem, path) : new IOException(problem);
         }
 
         return new FileStatus(
             MemoryMarshal.Read<int>(status[UserOffset..]),
-            MemoryMarshal.Read<int>(status[GroupOffset..]),
-            (MemoryMarshal.Read<ushort>(status[ModeOffset..]) & TypeMask) == RegularType);
+            MemoryMarshal.Read<int>(status[GroupOffset..]));
     }
 
     [LibraryImport("libc", EntryPoint = "statx", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
