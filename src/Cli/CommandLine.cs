@@ -1,6 +1,8 @@
 using System.CommandLine;
 using System.CommandLine.Invocation;
 using System.CommandLine.Parsing;
+using Diststore.Cli.Commands;
+using Diststore.Cli.Invocation;
 
 namespace Diststore.Cli;
 

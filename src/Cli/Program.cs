@@ -1,4 +1,5 @@
 using Diststore.Cli;
+using Diststore.Cli.Invocation;
 
 using Terminal terminal = Terminal.OfProcess();
 if (ArgumentBytes.Problem(args) is { } problem)

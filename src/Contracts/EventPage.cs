@@ -1,3 +1,5 @@
+using Diststore.Core.Model;
+
 namespace Diststore.Contracts;
 
 /// <summary>Events that a node has stored since it was last asked.</summary>

@@ -1,3 +1,7 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
+
 namespace Diststore.Contracts;
 
 /// <summary>

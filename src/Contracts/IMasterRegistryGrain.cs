@@ -1,3 +1,5 @@
+using Diststore.Core.Model.Protocol;
+
 namespace Diststore.Contracts;
 
 /// <summary>The registry, a singleton, for nodes. The key is always 0.</summary>

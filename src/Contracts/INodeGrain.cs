@@ -1,3 +1,9 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
+
 namespace Diststore.Contracts;
 
 /// <summary>

@@ -1,3 +1,5 @@
+using Diststore.Core.Model.Health;
+
 namespace Diststore.Contracts;
 
 /// <summary>The members of the cluster in one version of the membership.</summary>

@@ -1,3 +1,5 @@
+using Diststore.Core.Model.Monitoring;
+
 namespace Diststore.Gateway;
 
 /// <summary>Reports the activity of this gateway to the nodes in turn. Every node can then show it.</summary>

@@ -1,6 +1,10 @@
 using System.Net;
-using Diststore.Connections;
 using Diststore.Contracts;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Gateway.Settings;
+using Diststore.Server.Connections.Cluster;
+using Diststore.Server.Http;
 using Orleans.Configuration;
 using Orleans.Messaging;
 

@@ -1,5 +1,15 @@
 using System.Runtime.CompilerServices;
 using Diststore.Contracts;
+using Diststore.Core.Caching;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Nodes.Reads;
+using Diststore.Core.Nodes.Writes;
+using Diststore.Gateway.Settings;
 
 namespace Diststore.Gateway;
 

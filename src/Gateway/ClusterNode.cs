@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using Diststore.Contracts;
+using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Gateway;
 

@@ -1,4 +1,9 @@
 using System.Diagnostics.Metrics;
+using Diststore.Core.Caching;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Nodes.Polling;
+using Diststore.Core.Replication;
+using Diststore.Gateway.Settings;
 
 namespace Diststore.Gateway;
 

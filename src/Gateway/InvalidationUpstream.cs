@@ -1,3 +1,5 @@
+using Diststore.Core.Model.Protocol;
+
 namespace Diststore.Gateway;
 
 /// <summary>Polls one node for invalidations until it fails, then another one. Not thread-safe.</summary>

@@ -1,4 +1,5 @@
 using Diststore.Contracts;
+using Diststore.Core.Model.Health;
 
 namespace Diststore.Gateway;
 

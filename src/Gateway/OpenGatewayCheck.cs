@@ -1,3 +1,6 @@
+using Diststore.Core.Model;
+using Diststore.Gateway.Settings;
+
 namespace Diststore.Gateway;
 
 /// <summary>

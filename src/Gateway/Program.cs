@@ -4,9 +4,16 @@ using System.Diagnostics.Metrics;
 using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using Diststore.Contracts;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Nodes;
 using Diststore.Gateway;
-using Diststore.Logging;
-using Diststore.Settings;
+using Diststore.Gateway.Settings;
+using Diststore.Server.Connections;
+using Diststore.Server.Hosting;
+using Diststore.Server.Http;
+using Diststore.Server.Settings;
 
 // The stand-alone gateway: the HTTP API over an Orleans client.
 var command = new GatewayCommand();

@@ -2,6 +2,9 @@ using System.Collections.Frozen;
 using System.Diagnostics.Metrics;
 using System.Reflection;
 using Diststore.Contracts;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Replication;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Grains;

@@ -1,4 +1,8 @@
 using Diststore.Contracts;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Nodes;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Grains;

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Diststore.Contracts;
+using Diststore.Core.Model.Monitoring;
 
 namespace Diststore.Grains;
 

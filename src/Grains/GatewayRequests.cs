@@ -1,4 +1,7 @@
 using System.Buffers;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Grains;
 

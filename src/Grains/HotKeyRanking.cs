@@ -1,3 +1,5 @@
+using Diststore.Core.Model.Monitoring;
+
 namespace Diststore.Grains;
 
 /// <summary>Ranks keys by their reads.</summary>

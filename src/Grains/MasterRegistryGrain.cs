@@ -1,4 +1,11 @@
 using Diststore.Contracts;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Nodes;
+using Diststore.Core.Registry;
+using Diststore.Core.Replication;
 using Microsoft.Extensions.Logging;
 using Orleans.Concurrency;
 using Orleans.Placement;

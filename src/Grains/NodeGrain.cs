@@ -1,4 +1,12 @@
 using Diststore.Contracts;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Nodes;
+using Diststore.Grains.Events;
 using Orleans.Concurrency;
 using Orleans.GrainDirectory;
 using Orleans.Placement;

@@ -1,3 +1,4 @@
+using Diststore.Core.Model.Protocol;
 using Orleans.GrainDirectory;
 using Orleans.Placement;
 using Orleans.Runtime.Placement;

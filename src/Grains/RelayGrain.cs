@@ -1,4 +1,8 @@
 using Diststore.Contracts;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
 using Orleans.Concurrency;
 using Orleans.GrainDirectory;
 using Orleans.Placement;

@@ -1,10 +1,13 @@
 using System.CommandLine;
 using System.CommandLine.Invocation;
 using System.Diagnostics.Metrics;
-using Diststore.Hosting;
-using Diststore.Logging;
-using Diststore.Settings;
+using Diststore.Server.Connections;
+using Diststore.Server.Hosting;
+using Diststore.Server.Settings;
 using Diststore.Silo;
+using Diststore.Silo.Hosting;
+using Diststore.Silo.Membership;
+using Diststore.Silo.Settings;
 
 var command = new SiloCommand();
 ParseResult arguments = command.ParseArguments(args);

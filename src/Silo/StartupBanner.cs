@@ -1,5 +1,6 @@
 using System.Text;
-using Diststore.Settings;
+using Diststore.Server.Hosting;
+using Diststore.Silo.Settings;
 
 namespace Diststore.Silo;
 

@@ -1,6 +1,8 @@
 using System.Buffers.Binary;
 using System.Security.Cryptography;
 using System.Text.Unicode;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
 
 namespace Diststore.Storage;
 

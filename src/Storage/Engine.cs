@@ -1,4 +1,6 @@
 using System.Text;
+using Diststore.Core.Model.Stores;
+using Diststore.Storage.Bindings;
 
 namespace Diststore.Storage;
 

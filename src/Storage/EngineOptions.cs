@@ -1,3 +1,5 @@
+using Diststore.Storage.Bindings;
+
 namespace Diststore.Storage;
 
 /// <summary>Configures the engine so that its memory is bounded for any number of keys.</summary>

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Diststore.Storage.Bindings;
 
 namespace Diststore.Storage;
 

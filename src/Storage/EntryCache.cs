@@ -1,4 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
+using Diststore.Core.Caching;
+using Diststore.Core.Model.Entries;
 
 namespace Diststore.Storage;
 

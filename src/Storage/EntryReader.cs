@@ -1,5 +1,8 @@
 using System.Buffers;
 using System.Text;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+using Diststore.Storage.Bindings;
 
 namespace Diststore.Storage;
 

@@ -1,3 +1,7 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+using Diststore.Storage.Bindings;
+
 namespace Diststore.Storage;
 
 /// <summary>

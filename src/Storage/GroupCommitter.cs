@@ -1,3 +1,7 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Stores;
+using Diststore.Storage.Files;
+
 namespace Diststore.Storage;
 
 /// <summary>The point at which a write operation completes.</summary>

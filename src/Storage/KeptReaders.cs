@@ -1,3 +1,8 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Entries;
+using Diststore.Storage.Bindings;
+using Diststore.Storage.Files;
+
 namespace Diststore.Storage;
 
 /// <summary>Reads versions from kept stores. Opens them when they are needed, and closes them when they are idle. Thread-safe.</summary>

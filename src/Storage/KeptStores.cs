@@ -1,5 +1,9 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+using Diststore.Storage.Bindings;
+using Diststore.Storage.Files;
 
 namespace Diststore.Storage;
 

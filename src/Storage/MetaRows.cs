@@ -1,4 +1,7 @@
 using System.Collections.Immutable;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
 
 namespace Diststore.Storage;
 

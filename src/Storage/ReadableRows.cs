@@ -1,3 +1,5 @@
+using Diststore.Storage.Bindings;
+
 namespace Diststore.Storage;
 
 /// <summary>Iterates over the rows of a family in key order, and skips blocks that cannot be read.</summary>

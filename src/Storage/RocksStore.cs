@@ -1,3 +1,12 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Storage;
+using Diststore.Storage.Bindings;
+using Diststore.Storage.Files;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Storage;

@@ -1,3 +1,4 @@
+using Diststore.Core.Model.Monitoring;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 

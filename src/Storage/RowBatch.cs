@@ -1,4 +1,9 @@
 using System.Runtime.InteropServices;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Storage;
+using Diststore.Storage.Bindings;
 
 namespace Diststore.Storage;
 

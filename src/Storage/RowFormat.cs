@@ -1,5 +1,9 @@
 using System.Collections.Immutable;
 using System.Text;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Storage;
+using Diststore.Storage.Bindings;
 
 namespace Diststore.Storage;
 
@@ -200,7 +204,7 @@ internal static class RowFormat
             _flags = reader.Byte();
             reader.Long();
             ExpiresAt = (_flags & ExpiresFlag) != 0 ? new DateTimeOffset(reader.Long(), TimeSpan.Zero) : null;
-            ContentType = Core.Entries.Entry.SharedContentType(reader.Text());
+            ContentType = Core.Model.Entries.Entry.SharedContentType(reader.Text());
             ValueBytes = IsValueSeparate ? reader.Int() : IsTombstone ? 0 : reader.Rest.Length;
             Value = reader.Rest;
         }

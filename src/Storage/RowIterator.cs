@@ -1,3 +1,6 @@
+using Diststore.Core.Model.Stores;
+using Diststore.Storage.Bindings;
+
 namespace Diststore.Storage;
 
 /// <summary>

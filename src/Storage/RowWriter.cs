@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Text;
+using Diststore.Core.Model.Entries;
 
 namespace Diststore.Storage;
 

@@ -1,3 +1,5 @@
+using Diststore.Core.Model.Entries;
+
 namespace Diststore.Storage;
 
 /// <summary>

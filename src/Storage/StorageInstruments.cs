@@ -1,4 +1,7 @@
 using System.Diagnostics.Metrics;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Stores;
 
 namespace Diststore.Storage;
 

@@ -1,4 +1,8 @@
 using System.Security.Cryptography;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+using Diststore.Storage.Bindings;
+using Diststore.Storage.Files;
 
 namespace Diststore.Storage;
 

@@ -1,4 +1,9 @@
 using System.Collections.Immutable;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Storage.Bindings;
+using Diststore.Storage.Files;
 
 namespace Diststore.Storage;
 

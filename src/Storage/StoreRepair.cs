@@ -1,3 +1,8 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+using Diststore.Storage.Bindings;
+using Diststore.Storage.Files;
+
 namespace Diststore.Storage;
 
 /// <summary>

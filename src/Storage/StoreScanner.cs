@@ -1,4 +1,9 @@
 using System.Collections.Immutable;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Storage;
+using Diststore.Storage.Bindings;
 
 namespace Diststore.Storage;
 

@@ -1,3 +1,5 @@
+using Diststore.Tests.Common;
+
 namespace Diststore.Client.Tests;
 
 /// <summary>The address that a call tries first.</summary>

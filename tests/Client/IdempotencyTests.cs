@@ -1,4 +1,5 @@
-using Diststore.Http.Tests;
+using Diststore.Core.Model;
+using Diststore.Tests.Common.Http;
 
 namespace Diststore.Client.Tests;
 
@@ -100,7 +101,7 @@ public sealed class IdempotencyTests : IAsyncLifetime
     [Fact]
     public async Task A_write_with_an_unknown_outcome_can_be_retried_with_its_key()
     {
-        _server.Store.Write = new Core.WriteResult(WriteOutcome.Unknown, default, "n1");
+        _server.Store.Write = new Core.Model.WriteResult(WriteOutcome.Unknown, default, "n1");
         TimeSpan delay = TimeSpan.FromMinutes(2); // leaves no time for a second attempt
         using var client = new DiststoreClient(
             new DiststoreClientOptions { FirstRetryDelay = delay, MaxRetryDelay = delay }.AddAddresses($"http://127.0.0.1:{_server.Port}"));

@@ -1,3 +1,5 @@
+using Diststore.Tests.Common;
+
 namespace Diststore.Client.Tests;
 
 /// <summary>The <c>Idempotency-Position</c> of the attempts of a write.</summary>

@@ -1,4 +1,5 @@
 using System.IO.Pipelines;
+using Diststore.Tests.Common;
 
 namespace Diststore.Client.Tests;
 

@@ -1,3 +1,5 @@
+using Diststore.Core.Model.Entries;
+
 namespace Diststore.Client.Tests;
 
 /// <content>Changes, and reads after them.</content>

@@ -2,8 +2,9 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using CsCheck;
-using Diststore.Http.Tests;
-using Diststore.Testing;
+using Diststore.Core.Model.Health;
+using Diststore.Tests.Common;
+using Diststore.Tests.Common.Http;
 
 namespace Diststore.Client.Tests;
 

@@ -1,3 +1,5 @@
+using Diststore.Tests.Common;
+
 namespace Diststore.Client.Tests;
 
 public sealed class TestNodeTests

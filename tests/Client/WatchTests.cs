@@ -1,5 +1,6 @@
 using System.IO.Pipelines;
 using System.Text;
+using Diststore.Tests.Common;
 
 namespace Diststore.Client.Tests;
 

@@ -1,6 +1,12 @@
 using System.Net;
 using Diststore.Client;
-using Diststore.Http;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Nodes;
+using Diststore.Core.Replication;
+using Diststore.Server.Http;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Hosting.Server;
@@ -10,7 +16,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 
-namespace Diststore.Tests;
+namespace Diststore.Tests.Common;
 
 /// <summary>
 /// A cluster of one node in this process, with its HTTP API on a free port of the loopback address. The data is in
@@ -60,7 +66,7 @@ public sealed class DiststoreTestNode : IAsyncDisposable
             await app.StartAsync(cancellationToken).ConfigureAwait(false);
 
             // A strong read waits for the election of the primary.
-            ReadResult read = await node.GetAsync("ready", new Core.Entries.ReadOptions(IsStrong: true), cancellationToken).ConfigureAwait(false);
+            ReadResult read = await node.GetAsync("ready", new Core.Model.Entries.ReadOptions(IsStrong: true), cancellationToken).ConfigureAwait(false);
             return read.Outcome == ReadOutcome.NotFound ? new DiststoreTestNode(app, node)
                 : throw new InvalidOperationException($"The node did not become the primary: {read.Detail}.");
         }

@@ -1,8 +1,15 @@
 using System.Collections.Concurrent;
 using System.Collections.Immutable;
 using System.Text;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Storage;
 
-namespace Diststore.Tests;
+namespace Diststore.Tests.Common;
 
 /// <summary>
 /// Plays a disk in tests. Writes and page reads take a lock; reads of single keys do not. Disposing keeps the data, so

@@ -1,4 +1,7 @@
-namespace Diststore.Tests;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+
+namespace Diststore.Tests.Common;
 
 /// <summary>The kept stores of a <see cref="MemoryStore"/>, which is never damaged or set aside.</summary>
 internal sealed class NoKeptStores : IKeptStores

@@ -1,6 +1,10 @@
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Nodes;
+using Diststore.Core.Registry;
 using Microsoft.Extensions.Logging.Abstractions;
 
-namespace Diststore.Tests;
+namespace Diststore.Tests.Common;
 
 /// <summary>A cluster of one node. The registry runs in this process and keeps its view in memory.</summary>
 public class SingleNodeTransport : ITransport, IViewStorage

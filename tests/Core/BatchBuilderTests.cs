@@ -1,4 +1,10 @@
 using System.Text;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Replication;
+using Diststore.Core.Replication.Idempotency;
+using Diststore.Core.Replication.Primary;
 
 namespace Diststore.Core.Tests;
 

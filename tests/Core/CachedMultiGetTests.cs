@@ -1,3 +1,10 @@
+using Diststore.Core.Caching;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Nodes.Reads;
+using Diststore.Tests.Common;
+
 namespace Diststore.Core.Tests;
 
 /// <summary>Multi-key reads at a gateway, with and without copies.</summary>

@@ -1,3 +1,11 @@
+using Diststore.Core.Caching;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Nodes.Reads;
+using Diststore.Tests.Common;
+
 namespace Diststore.Core.Tests;
 
 /// <summary>Reads of single keys at a gateway that keeps copies.</summary>

@@ -1,3 +1,7 @@
+using Diststore.Core.Caching;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+
 namespace Diststore.Core.Tests;
 
 /// <summary>The entries that a node may keep as copies.</summary>

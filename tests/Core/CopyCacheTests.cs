@@ -1,3 +1,10 @@
+using Diststore.Core.Caching;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Tests.Common;
+
 namespace Diststore.Core.Tests;
 
 /// <summary>Reads from copies, and their freshness.</summary>

@@ -1,4 +1,7 @@
 using CsCheck;
+using Diststore.Core.Caching;
+using Diststore.Core.Model.Entries;
+using Diststore.Tests.Common;
 
 namespace Diststore.Core.Tests;
 

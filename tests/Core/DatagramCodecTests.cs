@@ -1,5 +1,8 @@
 using System.Text;
 using CsCheck;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Nodes.Discovery;
 
 namespace Diststore.Core.Tests;
 

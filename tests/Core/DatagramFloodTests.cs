@@ -1,4 +1,10 @@
 using System.Diagnostics;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Nodes;
+using Diststore.Core.Nodes.Discovery;
+using Diststore.Core.Replication;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests;

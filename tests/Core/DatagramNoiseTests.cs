@@ -1,7 +1,14 @@
 using System.Security.Cryptography;
 using System.Text;
 using CsCheck;
-using Diststore.Testing;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Nodes;
+using Diststore.Core.Nodes.Discovery;
+using Diststore.Core.Replication;
+using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests;

@@ -1,3 +1,9 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Registry;
+
 namespace Diststore.Core.Tests;
 
 /// <summary>Failover decisions: a view and rounds of ping replies give the next view.</summary>

@@ -1,3 +1,6 @@
+using Diststore.Core.Model;
+using Diststore.Tests.Common;
+
 namespace Diststore.Core.Tests;
 
 /// <summary>The arithmetic of timestamps and ages.</summary>

@@ -1,3 +1,9 @@
+using Diststore.Core.Caching;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Nodes.Polling;
+using Diststore.Tests.Common;
+
 namespace Diststore.Core.Tests;
 
 /// <summary>The polls of a gateway, and the effect of the responses.</summary>

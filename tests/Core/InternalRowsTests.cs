@@ -1,5 +1,15 @@
 using System.Security.Cryptography;
 using System.Text;
+using Diststore.Core.Caching;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Nodes;
+using Diststore.Core.Nodes.Discovery;
+using Diststore.Core.Replication;
+using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests;

@@ -1,5 +1,6 @@
 using System.Text;
 using CsCheck;
+using Diststore.Core.Model.Entries;
 
 namespace Diststore.Core.Tests;
 

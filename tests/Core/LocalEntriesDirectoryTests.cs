@@ -1,3 +1,7 @@
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Replication.Primary;
+using Diststore.Tests.Common;
+
 namespace Diststore.Core.Tests;
 
 /// <summary>Which reports of "none" count at a primary, and for how long.</summary>

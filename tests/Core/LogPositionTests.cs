@@ -1,4 +1,6 @@
 using CsCheck;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Views;
 
 namespace Diststore.Core.Tests;
 

@@ -1,3 +1,8 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Nodes;
+using Diststore.Core.Replication;
+using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests;

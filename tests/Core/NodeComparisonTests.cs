@@ -1,3 +1,8 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
+
 namespace Diststore.Core.Tests;
 
 /// <summary>Wrong clocks and small disks.</summary>

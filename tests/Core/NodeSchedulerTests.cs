@@ -1,3 +1,5 @@
+using Diststore.Core.Concurrency;
+
 namespace Diststore.Core.Tests;
 
 /// <summary>A node runs one task at a time, also on the threads that are lent to it.</summary>

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Diststore.Tests.Common;
 
 namespace Diststore.Core.Tests;
 

@@ -1,4 +1,5 @@
 using CsCheck;
+using Diststore.Core.Replication;
 
 namespace Diststore.Core.Tests;
 

@@ -1,3 +1,5 @@
+using Diststore.Core.Nodes.Discovery;
+
 namespace Diststore.Core.Tests;
 
 /// <summary>The sample of nodes that handle a query.</summary>

@@ -1,3 +1,7 @@
+using Diststore.Core.Caching;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+
 namespace Diststore.Core.Tests;
 
 public sealed class RecentChangesTests

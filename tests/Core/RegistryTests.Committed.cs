@@ -1,3 +1,8 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
+
 namespace Diststore.Core.Tests;
 
 /// <content>The committed position in the storage, and stores that lack acknowledged writes.</content>

@@ -1,3 +1,9 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+
 namespace Diststore.Core.Tests;
 
 /// <content>Nodes that belong to another cluster.</content>

@@ -1,3 +1,4 @@
+using Diststore.Core.Registry;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Core.Tests;

@@ -1,5 +1,10 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
 
 namespace Diststore.Core.Tests;
 

@@ -1,3 +1,7 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Entries;
+using Diststore.Tests.Common;
+
 namespace Diststore.Core.Tests;
 
 public sealed class RequestBatcherTests

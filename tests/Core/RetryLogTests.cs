@@ -1,3 +1,5 @@
+using Diststore.Core.Concurrency;
+
 namespace Diststore.Core.Tests;
 
 public sealed class RetryLogTests

@@ -1,3 +1,6 @@
+using Diststore.Core.Concurrency;
+using Diststore.Tests.Common;
+
 namespace Diststore.Core.Tests;
 
 public sealed class SharedResultTests

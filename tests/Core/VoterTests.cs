@@ -1,3 +1,6 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Paxos;
+using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests;

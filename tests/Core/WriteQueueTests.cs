@@ -1,3 +1,7 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Replication;
+using Diststore.Core.Replication.Primary;
+
 namespace Diststore.Core.Tests;
 
 /// <summary>The order in which waiting writes become batches: a short write waits for at most one long one.</summary>

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Text.Json;
-using Diststore.Cli;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Transfer;
 using Diststore.Client;
 
 namespace Diststore.Fuzz;

@@ -3,7 +3,9 @@ using System.Buffers.Binary;
 using System.IO.Pipelines;
 using System.Security.Cryptography;
 using System.Text;
-using Diststore.Connections;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Nodes.Discovery;
+using Diststore.Server.Cluster;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Serialization;
 using ReadResult = System.IO.Pipelines.ReadResult;
@@ -20,7 +22,7 @@ internal static class ClusterTargets
     private const int MaxHelloBytes = 3 + ClusterKey.MaxNameBytes + NonceBytes;
 
     private static readonly byte[] DatagramKey = Encoding.UTF8.GetBytes(Key);
-    private static readonly byte[] Context = Connections.Handshake.Context("diststore", []);
+    private static readonly byte[] Context = Handshake.Context("diststore", []);
     private static readonly PipeOptions Inline = new(
         readerScheduler: PipeScheduler.Inline, writerScheduler: PipeScheduler.Inline, pauseWriterThreshold: 0, useSynchronizationContext: false);
 
@@ -51,7 +53,7 @@ internal static class ClusterTargets
         Assert.Equal(0, Accept(input, ClusterPort.Silo));
         Assert.Equal(0, Accept(input, ClusterPort.Gateway));
         PeerIdentity identity = ClusterKey.IdentityOf(Key, PeerRole.Node, "a");
-        Fail(input, pipe => Connections.Handshake.ConnectAsync(pipe, ClusterPort.Silo, identity, Context, CancellationToken.None));
+        Fail(input, pipe => Handshake.ConnectAsync(pipe, ClusterPort.Silo, identity, Context, CancellationToken.None));
         if (input.Length > MaxHelloBytes)
         {
             return false;
@@ -105,7 +107,7 @@ internal static class ClusterTargets
     }
 
     private static int Accept(byte[] sent, ClusterPort port) =>
-        Fail(sent, pipe => Connections.Handshake.AcceptAsync(pipe, port, [Key], Context, CancellationToken.None));
+        Fail(sent, pipe => Handshake.AcceptAsync(pipe, port, [Key], Context, CancellationToken.None));
 
     // Runs one end of a handshake, which must fail in the documented way. Returns the number of bytes that it has sent.
     private static int Fail(byte[] received, Func<IDuplexPipe, Task> run)

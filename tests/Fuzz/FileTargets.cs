@@ -1,6 +1,8 @@
 using System.Security.Cryptography;
 using System.Text;
-using Diststore.Settings;
+using Diststore.Server.Access;
+using Diststore.Server.Settings;
+using Diststore.Silo.Settings;
 using Diststore.Storage;
 using Microsoft.Extensions.Configuration;
 
@@ -46,7 +48,7 @@ internal static class FileTargets
         try
         {
             IConfiguration settings = ConfigFile.Parse("settings.json", new MemoryStream(input));
-            Assert.Single(Silo.SiloSettings.Read(settings, count: null));
+            Assert.Single(SiloSettings.Read(settings, count: null));
             return true;
         }
         catch (ConfigurationException exception)

@@ -1,6 +1,15 @@
 using System.Globalization;
 using System.Text;
 using System.Text.Unicode;
+using Diststore.Core.Model.Entries;
+using Diststore.Server.Access;
+using Diststore.Server.Http.Authorization;
+using Diststore.Server.Http.Changes;
+using Diststore.Server.Http.Requests;
+using Diststore.Server.Http.Responses;
+using Diststore.Server.Http.Routing;
+using Diststore.Server.Limits;
+using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Http;
 
 namespace Diststore.Fuzz;

@@ -1,3 +1,9 @@
+using Diststore.Client;
+using Diststore.Core.Model.Entries;
+using Diststore.Server.Http.Requests;
+using Diststore.Server.Http.Responses;
+using Diststore.Server.Limits;
+
 namespace Diststore.Fuzz;
 
 /// <summary>The parser of JSON request bodies.</summary>

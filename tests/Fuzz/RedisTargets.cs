@@ -1,5 +1,7 @@
 using System.Text;
-using Diststore.Redis;
+using Diststore.Core.Model.Entries;
+using Diststore.Server.Redis.Commands;
+using Diststore.Server.Redis.Protocol;
 
 namespace Diststore.Fuzz;
 
@@ -11,7 +13,7 @@ internal static class RedisTargets
     /// <summary>The bytes of a connection. They give the same commands however they are split, and no command throws.</summary>
     public static bool ParseCommands(byte[] input)
     {
-        List<Redis.Request> whole = Read([input]), pieces = Read(input.Chunk(3));
+        List<RespRequest> whole = Read([input]), pieces = Read(input.Chunk(3));
         Assert.Equal(whole.Select(Describe), pieces.Select(Describe));
         var states = new Dictionary<string, KeyState>();
         var space = new KeySpace(states, DateTimeOffset.UnixEpoch.AddYears(50), MaxValueBytes);
@@ -37,12 +39,12 @@ internal static class RedisTargets
         }
     }
 
-    private static string Describe(Redis.Request request) => request.Error ?? string.Join(' ', request.Arguments.Select(Convert.ToHexString));
+    private static string Describe(RespRequest request) => request.Error ?? string.Join(' ', request.Arguments.Select(Convert.ToHexString));
 
-    private static List<Redis.Request> Read(IEnumerable<byte[]> pieces)
+    private static List<RespRequest> Read(IEnumerable<byte[]> pieces)
     {
         var reader = new RespReader(MaxValueBytes, static _ => true) { IsTrusted = true };
-        var requests = new List<Redis.Request>();
+        var requests = new List<RespRequest>();
         foreach (byte[] piece in pieces)
         {
             for (ReadOnlySpan<byte> rest = piece; reader.Read(ref rest) is { } request;)

@@ -1,3 +1,8 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Views;
+
 namespace Diststore.Simulation;
 
 /// <summary>Elections in which the committed position decides, step by step. They throw if a rule is broken.</summary>

@@ -1,3 +1,6 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+
 namespace Diststore.Simulation;
 
 /// <summary>A forced election while replies of the former history are under way.</summary>

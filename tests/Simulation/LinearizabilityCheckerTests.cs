@@ -1,3 +1,5 @@
+using Diststore.Tests.Common;
+
 namespace Diststore.Simulation;
 
 /// <summary>Tests the checker with known histories, and with small random ones against an exhaustive search.</summary>

@@ -1,3 +1,6 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+
 namespace Diststore.Simulation;
 
 /// <summary>Local-only entries: when a write is acknowledged, and what reads on other nodes return.</summary>

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Reflection;
 using System.Runtime.CompilerServices;
 using System.Runtime.Loader;
+using Diststore.Tests.Common;
 
 namespace Diststore.Simulation;
 
@@ -14,8 +15,7 @@ public sealed class PatchedCopy : IAsyncLifetime
     private static readonly string[] Copied =
     [
         "global.json", ".editorconfig", "Directory.Build.props", "Directory.Packages.props",
-        "tests/Directory.Build.targets", "tests/Shared/Common", "src/Core", "src/Redis", "src/Http/Responses/CollectionValues.cs", "tests/Simulation",
-        "tests/Common",
+        "tests/Directory.Build.targets", "src/Core", "src/Server", "tests/Simulation", "tests/Common",
     ];
 
     private static readonly TimeSpan BuildTime = TimeSpan.FromMinutes(5);

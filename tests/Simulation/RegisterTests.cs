@@ -1,4 +1,6 @@
 using System.Collections.Concurrent;
+using Diststore.Core.Model;
+using Diststore.Core.Paxos;
 using Microsoft.Extensions.Logging;
 using Xunit.Abstractions;
 

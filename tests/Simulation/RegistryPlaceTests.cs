@@ -1,3 +1,7 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Views;
+
 namespace Diststore.Simulation;
 
 /// <summary>One registry that runs on a node, uses that node's links, and moves as the grain does.</summary>

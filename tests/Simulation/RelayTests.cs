@@ -1,3 +1,7 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+
 namespace Diststore.Simulation;
 
 /// <summary>A node that is cut off from the primary alone, or from all nodes.</summary>

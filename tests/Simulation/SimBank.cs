@@ -1,6 +1,9 @@
 using System.Buffers.Binary;
 using System.Globalization;
 using System.Text;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Tests.Common;
 
 namespace Diststore.Simulation;
 

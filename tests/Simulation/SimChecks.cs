@@ -1,3 +1,6 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Tests.Common;
+
 namespace Diststore.Simulation;
 
 /// <summary>Checks everything that the clients observed, after the run.</summary>

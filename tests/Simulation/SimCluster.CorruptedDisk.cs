@@ -1,3 +1,6 @@
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Replication.Secondary;
+
 namespace Diststore.Simulation;
 
 /// <content>Disks that lose or change a part of the data without an error.</content>

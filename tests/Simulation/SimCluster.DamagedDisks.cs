@@ -1,3 +1,6 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Views;
+
 namespace Diststore.Simulation;
 
 /// <content>Masters whose disks are damaged at different places while all nodes are down.</content>

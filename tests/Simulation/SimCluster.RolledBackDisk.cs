@@ -1,3 +1,6 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Views;
+
 namespace Diststore.Simulation;
 
 /// <content>A master whose disk returns to an earlier state while all nodes are down.</content>

@@ -1,3 +1,7 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Views;
+
 namespace Diststore.Simulation;
 
 /// <content>A primary that is replaced and does not know it.</content>

@@ -1,4 +1,12 @@
 using System.Globalization;
+using Diststore.Core.Caching;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Nodes;
+using Diststore.Core.Replication;
+using Diststore.Server.Redis.Commands;
+using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Simulation;
@@ -38,7 +46,7 @@ internal sealed partial class SimCluster
         LocalMaxBytes = LocalMaxBytes,
         IdempotencyRetention = SimBank.Retention,
         ShortIdempotencyRetention = SimBank.ShortRetention,
-        Commands = Redis.CommandEvaluator.Instance,
+        Commands = CommandEvaluator.Instance,
     };
 
     private readonly ILogger _log;

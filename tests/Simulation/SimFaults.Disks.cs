@@ -1,3 +1,7 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Views;
+
 namespace Diststore.Simulation;
 
 /// <content>Disks that return to an earlier state.</content>

@@ -1,3 +1,6 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Views;
+
 namespace Diststore.Simulation;
 
 /// <summary>Injects random faults, mostly into the masters and mostly right after a change of the view.</summary>

@@ -1,3 +1,12 @@
+using Diststore.Core.Caching;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Nodes;
+using Diststore.Core.Nodes.Polling;
+using Diststore.Core.Nodes.Reads;
+
 namespace Diststore.Simulation;
 
 /// <summary>A gateway with a copy cache. It has no store, takes no role and sends no datagrams.</summary>

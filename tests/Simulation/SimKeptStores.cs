@@ -1,4 +1,9 @@
 using System.Text;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Storage;
+using Diststore.Tests.Common;
 
 namespace Diststore.Simulation;
 

@@ -1,3 +1,5 @@
+using Diststore.Core.Nodes;
+
 namespace Diststore.Simulation;
 
 /// <summary>

@@ -1,6 +1,11 @@
 using System.Globalization;
 using System.Text;
-using Diststore.Redis;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Nodes;
+using Diststore.Server.Redis.Commands;
+using Diststore.Server.Redis.Protocol;
+using Diststore.Server.Redis.Sessions;
+using Diststore.Tests.Common;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Simulation;
@@ -71,7 +76,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
     {
         foreach (string command in commands)
         {
-            session.Add(new Request([.. command.Split(' ').Select(Encoding.ASCII.GetBytes)], command.Length));
+            session.Add(new RespRequest([.. command.Split(' ').Select(Encoding.ASCII.GetBytes)], command.Length));
         }
 
         while (session.HasCommands)

@@ -1,4 +1,6 @@
 using System.Runtime.InteropServices;
+using Diststore.Core.Model;
+using Diststore.Core.Paxos;
 
 namespace Diststore.Simulation;
 

@@ -1,3 +1,8 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+using Diststore.Tests.Common;
+
 namespace Diststore.Simulation;
 
 /// <summary>

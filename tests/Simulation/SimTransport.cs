@@ -1,3 +1,8 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
+
 namespace Diststore.Simulation;
 
 /// <summary>Connects one host to the others through the simulated network.</summary>

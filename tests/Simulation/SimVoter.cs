@@ -1,3 +1,4 @@
+using Diststore.Core.Paxos;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Simulation;

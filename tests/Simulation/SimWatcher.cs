@@ -1,3 +1,7 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Nodes;
+
 namespace Diststore.Simulation;
 
 /// <summary>

@@ -1,3 +1,9 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Nodes.Discovery;
+
 namespace Diststore.Simulation;
 
 /// <summary>Who-has queries in a cluster that is so large that only a sample of the nodes responds.</summary>

@@ -1,7 +1,10 @@
 using System.CommandLine;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Operating;
+using Diststore.Cli.Transfer;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Commands;
 
 /// <summary>Writes a backup of a cluster to a file, or verifies one.</summary>
 internal sealed class BackupCommand : ClusterCommand

@@ -1,9 +1,11 @@
 using System.CommandLine;
 using System.Diagnostics;
 using System.Globalization;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Operating;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Commands;
 
 /// <summary>Checks the health of a cluster for monitoring. Always exits with a <see cref="HealthLevel"/>.</summary>
 internal sealed class CheckCommand : ExampleCommand

@@ -1,6 +1,7 @@
 using System.CommandLine;
+using Diststore.Cli.Invocation;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Commands;
 
 /// <summary>Prints a completion script for a shell. The script calls this program.</summary>
 internal sealed class CompletionCommand : ExampleCommand

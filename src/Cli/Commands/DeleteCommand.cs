@@ -1,7 +1,8 @@
 using System.CommandLine;
+using Diststore.Cli.Invocation;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Commands;
 
 /// <summary>Deletes a key or all keys with a prefix.</summary>
 internal sealed class DeleteCommand : ClusterCommand

@@ -1,7 +1,8 @@
 using System.CommandLine;
+using Diststore.Cli.Invocation;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Commands;
 
 /// <summary>Shows the latest events of the cluster, once or continuously.</summary>
 internal sealed class EventsCommand : ClusterCommand

@@ -1,9 +1,11 @@
 using System.Buffers;
 using System.CommandLine;
 using System.Text.Json;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Transfer;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Commands;
 
 /// <summary>Exports entries as lines of JSON.</summary>
 internal sealed class ExportCommand : ClusterCommand

@@ -1,8 +1,10 @@
 using System.CommandLine;
 using System.Globalization;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Operating;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Commands;
 
 /// <summary>Makes a node the primary of a new history. May lose acknowledged writes.</summary>
 internal sealed class ForceElectionCommand : ClusterCommand

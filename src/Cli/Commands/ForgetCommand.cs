@@ -1,6 +1,8 @@
 using System.CommandLine;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Operating;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Commands;
 
 /// <summary>Removes a node that is down from the membership. Runs <c>diststored</c>, because only it has the cluster key.</summary>
 internal sealed class ForgetCommand : ExampleCommand

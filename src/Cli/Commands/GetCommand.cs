@@ -1,7 +1,8 @@
 using System.CommandLine;
+using Diststore.Cli.Invocation;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Commands;
 
 /// <summary>Prints a value.</summary>
 internal sealed class GetCommand : ClusterCommand

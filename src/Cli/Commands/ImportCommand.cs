@@ -1,7 +1,9 @@
 using System.CommandLine;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Transfer;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Commands;
 
 /// <summary>Imports the entries of an export.</summary>
 internal sealed class ImportCommand : ClusterCommand

@@ -1,8 +1,9 @@
 using System.CommandLine;
 using System.Globalization;
+using Diststore.Cli.Invocation;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Commands;
 
 /// <summary>Increments a number.</summary>
 internal sealed class IncrCommand : ClusterCommand

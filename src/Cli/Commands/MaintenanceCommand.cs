@@ -1,8 +1,10 @@
 using System.CommandLine;
 using System.Globalization;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Operating;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Commands;
 
 /// <summary>Reserves the role of a master during maintenance.</summary>
 internal sealed class MaintenanceCommand : ClusterCommand

@@ -1,8 +1,9 @@
 using System.Buffers;
 using System.CommandLine;
+using Diststore.Cli.Invocation;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Commands;
 
 /// <summary>Stores a value from the command line, a file or standard input.</summary>
 internal sealed class PutCommand : ClusterCommand

@@ -1,6 +1,8 @@
 using System.CommandLine;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Operating;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Commands;
 
 /// <summary>Replaces or deletes the data of the local node, which must be stopped. Runs <c>diststored</c> after a confirmation.</summary>
 internal sealed class RestoreCommand : ExampleCommand

@@ -1,7 +1,9 @@
 using System.CommandLine;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Operating;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Commands;
 
 /// <summary>Shows the masters and all live nodes, once or continuously.</summary>
 internal sealed class ShowClusterCommand : ClusterCommand

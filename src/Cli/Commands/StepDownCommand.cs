@@ -1,7 +1,9 @@
 using System.CommandLine;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Operating;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Commands;
 
 /// <summary>Moves the role of a master to another node.</summary>
 internal sealed class StepDownCommand : ClusterCommand

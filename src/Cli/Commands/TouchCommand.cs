@@ -1,7 +1,8 @@
 using System.CommandLine;
+using Diststore.Cli.Invocation;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Commands;
 
 /// <summary>Changes or removes the expiry of a key.</summary>
 internal sealed class TouchCommand : ClusterCommand

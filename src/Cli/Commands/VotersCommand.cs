@@ -1,6 +1,8 @@
 using System.CommandLine;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Operating;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Commands;
 
 /// <summary>
 /// Shows and replaces the voters, which keep the membership. Runs <c>diststored</c>, because only it has the cluster key.

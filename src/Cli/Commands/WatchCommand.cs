@@ -1,7 +1,8 @@
 using System.CommandLine;
+using Diststore.Cli.Invocation;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Commands;
 
 /// <summary>Shows changes.</summary>
 internal sealed class WatchCommand : ClusterCommand

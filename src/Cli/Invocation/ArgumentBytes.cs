@@ -1,6 +1,6 @@
 using System.Text.Unicode;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Invocation;
 
 /// <summary>Checks the raw arguments. .NET replaces invalid UTF-8, so that two keys could become equal.</summary>
 internal static class ArgumentBytes

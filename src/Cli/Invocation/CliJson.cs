@@ -1,9 +1,11 @@
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using Diststore.Cli.Commands;
+using Diststore.Cli.Operating;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Invocation;
 
 /// <summary>The JSON that commands print, and that they read from <c>diststored</c>.</summary>
 [JsonSerializable(typeof(BackupOutput))]

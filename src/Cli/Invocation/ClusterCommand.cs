@@ -2,7 +2,7 @@ using System.CommandLine;
 using System.Diagnostics.CodeAnalysis;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Invocation;
 
 /// <summary>A command that connects to a cluster.</summary>
 internal abstract class ClusterCommand : ExampleCommand

@@ -1,4 +1,4 @@
-namespace Diststore.Cli;
+namespace Diststore.Cli.Invocation;
 
 /// <summary>A command failed with a message for the user and an <see cref="ExitCode"/>.</summary>
 internal sealed class CommandFailedException(int code, string message, Exception? cause = null) : Exception(message, cause)

@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Invocation;
 
 /// <summary>Parses durations: seconds, or a number with s, m, h or d.</summary>
 internal static class Durations

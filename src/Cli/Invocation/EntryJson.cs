@@ -6,7 +6,7 @@ using System.Text.Json;
 using System.Text.Unicode;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Invocation;
 
 /// <summary>Formats entries as lines of JSON. Values are text or, if not UTF-8, Base64.</summary>
 internal static class EntryJson

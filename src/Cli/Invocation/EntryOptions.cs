@@ -1,6 +1,6 @@
 using System.CommandLine;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Invocation;
 
 /// <summary>Arguments and options of several commands.</summary>
 internal static class EntryOptions

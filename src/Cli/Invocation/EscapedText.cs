@@ -1,7 +1,7 @@
 using System.Buffers;
 using System.Text;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Invocation;
 
 /// <summary>Escapes control characters, backslashes and invalid UTF-8, for <c>printf %b</c>.</summary>
 internal static class EscapedText

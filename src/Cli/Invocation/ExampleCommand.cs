@@ -1,6 +1,6 @@
 using System.CommandLine;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Invocation;
 
 /// <summary>
 /// A command with examples in its <c>--help</c>. A failure prints one sentence and sets the exit code.

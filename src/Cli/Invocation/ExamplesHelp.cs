@@ -3,7 +3,7 @@ using System.CommandLine.Help;
 using System.CommandLine.Invocation;
 using System.CommandLine.Parsing;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Invocation;
 
 /// <summary>Adds the examples of a command to its <c>--help</c>.</summary>
 internal sealed class ExamplesHelp(HelpAction help) : SynchronousCommandLineAction

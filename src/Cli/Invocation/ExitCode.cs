@@ -1,4 +1,6 @@
-namespace Diststore.Cli;
+using Diststore.Cli.Operating;
+
+namespace Diststore.Cli.Invocation;
 
 /// <summary>
 /// The exit codes. Their meaning does not change. <c>check</c> uses those of <see cref="HealthLevel"/>.

@@ -1,7 +1,8 @@
 using System.Security.Authentication;
+using Diststore.Cli.Transfer;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Invocation;
 
 /// <summary>Maps exceptions to messages and exit codes.</summary>
 internal static class Failures

@@ -1,4 +1,6 @@
-namespace Diststore.Cli;
+using Diststore.Cli.Transfer;
+
+namespace Diststore.Cli.Invocation;
 
 /// <summary>Interprets file names. Devices and pipes are opened, regular files are replaced.</summary>
 internal static class FileNames

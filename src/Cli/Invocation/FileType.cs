@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Invocation;
 
 /// <summary>Tells a regular file from a directory, a device or a pipe, on Linux. .NET has no API for that.</summary>
 internal static partial class FileType

@@ -1,7 +1,7 @@
 using System.Text.Json.Serialization;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Invocation;
 
 // The lines that commands print with --output json. Scripts depend on the names of the members.
 

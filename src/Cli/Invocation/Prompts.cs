@@ -1,4 +1,4 @@
-namespace Diststore.Cli;
+namespace Diststore.Cli.Invocation;
 
 /// <summary>Asks for confirmation before a destructive operation.</summary>
 internal static class Prompts

@@ -1,6 +1,6 @@
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Invocation;
 
 /// <summary>Prints the results of writes.</summary>
 internal static class Results

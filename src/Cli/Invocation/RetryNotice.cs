@@ -1,6 +1,6 @@
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Invocation;
 
 /// <summary>Reports once that a call is still being retried. Thread-safe.</summary>
 internal sealed class RetryNotice(Terminal terminal, string[] addresses)

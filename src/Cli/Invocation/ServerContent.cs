@@ -1,4 +1,4 @@
-namespace Diststore.Cli;
+namespace Diststore.Cli.Invocation;
 
 /// <summary>Reads the body of a response.</summary>
 internal static class ServerContent

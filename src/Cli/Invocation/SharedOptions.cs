@@ -1,7 +1,7 @@
 using System.CommandLine;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Invocation;
 
 /// <summary>The output formats.</summary>
 internal enum OutputKind

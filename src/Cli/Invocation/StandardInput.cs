@@ -1,6 +1,6 @@
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Invocation;
 
 /// <summary>Makes reads of standard input cancelable. Do not read again after a canceled read.</summary>
 internal sealed class StandardInput(Stream stream) : ReadOnlyStream

@@ -2,7 +2,7 @@ using System.Collections;
 using System.Collections.ObjectModel;
 using Microsoft.Win32.SafeHandles;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Invocation;
 
 /// <summary>The input and output of a command: the standard streams, or those of a test.</summary>
 internal sealed class Terminal(Stream input, Stream output, TextWriter text, TextWriter error) : IDisposable

@@ -1,6 +1,6 @@
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Invocation;
 
 /// <summary>Creates conditions from options.</summary>
 internal static class WriteConditions

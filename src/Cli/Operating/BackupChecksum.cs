@@ -1,6 +1,6 @@
 using System.Security.Cryptography;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Operating;
 
 /// <summary>Verifies the last 32 bytes of a backup: the SHA-256 of all bytes before them (docs/http-api.md).</summary>
 internal sealed class BackupChecksum : IDisposable

@@ -1,6 +1,7 @@
+using Diststore.Cli.Invocation;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Operating;
 
 /// <summary>Downloads a backup of a cluster.</summary>
 /// <param name="client">The cluster.</param>

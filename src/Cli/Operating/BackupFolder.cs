@@ -1,7 +1,8 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
+using Diststore.Cli.Transfer;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Operating;
 
 /// <summary>A folder of backups, which are named by their time: <c>diststore-20270102T030405Z.backup</c>.</summary>
 internal static partial class BackupFolder

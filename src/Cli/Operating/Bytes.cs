@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Operating;
 
 /// <summary>Formats amounts of data.</summary>
 internal static class Bytes

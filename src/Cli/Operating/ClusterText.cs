@@ -1,7 +1,8 @@
 using System.Globalization;
+using Diststore.Cli.Invocation;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Operating;
 
 /// <summary>Formats the state of a cluster.</summary>
 internal static class ClusterText

@@ -3,8 +3,9 @@ using System.ComponentModel;
 using System.Diagnostics;
 using System.Text;
 using System.Text.Json;
+using Diststore.Cli.Invocation;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Operating;
 
 /// <summary>The description of a backup by <c>diststored --verify</c>.</summary>
 /// <param name="Json">A line of JSON.</param>

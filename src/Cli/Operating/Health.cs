@@ -1,6 +1,6 @@
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Operating;
 
 /// <summary>Levels of health. The values are the exit codes of monitoring plugins.</summary>
 internal enum HealthLevel

@@ -1,7 +1,8 @@
 using System.Globalization;
+using Diststore.Cli.Invocation;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Operating;
 
 /// <summary>The state of a live node or of a missing master.</summary>
 /// <param name="Name">The name.</param>

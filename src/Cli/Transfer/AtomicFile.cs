@@ -1,4 +1,6 @@
-namespace Diststore.Cli;
+using Diststore.Cli.Invocation;
+
+namespace Diststore.Cli.Transfer;
 
 /// <summary>
 /// A regular file that appears under its name only when it is complete and on disk. Only its owner can read it. Until then it has

@@ -1,9 +1,10 @@
 using System.Buffers;
 using System.Text;
 using System.Text.Json;
+using Diststore.Cli.Invocation;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Transfer;
 
 /// <summary>A line of an export. Exports of the same data are equal.</summary>
 internal sealed record FileEntry(string Key, byte[] Value, string? ContentType, DateTimeOffset? ExpiresAt)

@@ -1,4 +1,6 @@
-namespace Diststore.Cli;
+using Diststore.Cli.Invocation;
+
+namespace Diststore.Cli.Transfer;
 
 /// <summary>Reads the lines of a stream.</summary>
 internal sealed class FileLines(Stream stream)

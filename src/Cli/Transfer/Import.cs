@@ -1,6 +1,7 @@
+using Diststore.Cli.Invocation;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Transfer;
 
 /// <summary>Imports a file.</summary>
 /// <param name="client">The cluster.</param>

@@ -1,6 +1,7 @@
+using Diststore.Cli.Invocation;
 using Diststore.Client;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Transfer;
 
 /// <summary>An entry and its line number, beginning with 1.</summary>
 internal sealed record ImportLine(long Number, FileEntry Entry)

@@ -1,7 +1,9 @@
 using System.Diagnostics;
 using System.Globalization;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Operating;
 
-namespace Diststore.Cli;
+namespace Diststore.Cli.Transfer;
 
 /// <summary>Shows progress in one line of standard error, if that is a terminal. Disposing erases the line.</summary>
 internal sealed class ProgressLine(Terminal terminal) : IDisposable

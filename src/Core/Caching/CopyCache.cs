@@ -1,3 +1,7 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+
 namespace Diststore.Core.Caching;
 
 /// <summary>

@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using Diststore.Core.Model.Entries;
 
 namespace Diststore.Core.Caching;
 

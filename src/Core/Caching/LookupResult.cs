@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using Diststore.Core.Model.Entries;
 
 namespace Diststore.Core.Caching;
 

@@ -1,3 +1,5 @@
+using Diststore.Core.Model;
+
 namespace Diststore.Core.Caching;
 
 /// <summary>The data from which a node serves local reads.</summary>

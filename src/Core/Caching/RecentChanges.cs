@@ -1,4 +1,6 @@
 using System.Collections.Immutable;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Core.Caching;
 

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
+using Diststore.Core.Model.Entries;
 
 namespace Diststore.Core.Caching;
 

@@ -1,3 +1,6 @@
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Replication;
+
 namespace Diststore.Core.Nodes;
 
 /// <summary>Runs the requests of users, and counts them so that a stop can wait for them. Thread-safe.</summary>

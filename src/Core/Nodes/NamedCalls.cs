@@ -1,3 +1,7 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Replication;
+
 namespace Diststore.Core.Nodes;
 
 /// <summary>Calls the node that a user has named: this one or another. Thread-safe.</summary>

@@ -1,4 +1,22 @@
 using System.Diagnostics.Metrics;
+using Diststore.Core.Caching;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Nodes.Discovery;
+using Diststore.Core.Nodes.Health;
+using Diststore.Core.Nodes.Polling;
+using Diststore.Core.Nodes.Reads;
+using Diststore.Core.Nodes.Repair;
+using Diststore.Core.Nodes.Writes;
+using Diststore.Core.Replication;
+using Diststore.Core.Replication.Primary;
+using Diststore.Core.Storage;
 using Microsoft.Extensions.Logging;
 
 namespace Diststore.Core.Nodes;

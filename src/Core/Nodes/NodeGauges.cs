@@ -1,4 +1,10 @@
 using System.Diagnostics.Metrics;
+using Diststore.Core.Caching;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Replication;
 
 namespace Diststore.Core.Nodes;
 

@@ -1,3 +1,6 @@
+using Diststore.Core.Caching;
+using Diststore.Core.Replication;
+
 namespace Diststore.Core.Nodes;
 
 /// <summary>Removes expired copies, old tombstones and expired idempotency records. Node scheduler only.</summary>

@@ -1,3 +1,6 @@
+using Diststore.Core.Model.Views;
+using Diststore.Core.Replication;
+
 namespace Diststore.Core.Nodes;
 
 /// <summary>Finds the primary, and reports it to the registry if it fails. Node scheduler only.</summary>

@@ -1,3 +1,9 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Replication;
+
 namespace Diststore.Core.Nodes;
 
 /// <summary>Changes roles at an operator's request, and before the node stops. Node scheduler only.</summary>

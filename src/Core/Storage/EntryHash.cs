@@ -1,6 +1,8 @@
 using System.IO.Hashing;
 using System.Runtime.InteropServices;
 using System.Text;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
 
 namespace Diststore.Core.Storage;
 

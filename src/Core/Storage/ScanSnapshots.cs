@@ -1,3 +1,5 @@
+using Diststore.Core.Model.Stores;
+
 namespace Diststore.Core.Storage;
 
 /// <summary>Keeps snapshots between the pages of scans (<see cref="HeadScan.Snapshot"/>). Thread-safe.</summary>

@@ -1,6 +1,7 @@
-using Diststore.Settings;
+using Diststore.Server.Settings.Sections;
+using Diststore.Server.Settings.Values;
 
-namespace Diststore.Gateway;
+namespace Diststore.Gateway.Settings;
 
 /// <summary>The section <c>Cluster</c> of a gateway.</summary>
 internal sealed record GatewayClusterOptions : ClusterOptions

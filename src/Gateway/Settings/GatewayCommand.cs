@@ -1,7 +1,8 @@
 using System.CommandLine;
-using Diststore.Settings;
+using Diststore.Server.Hosting;
+using Diststore.Server.Settings;
 
-namespace Diststore.Gateway;
+namespace Diststore.Gateway.Settings;
 
 /// <summary>The command line of <c>diststore-gateway</c>.</summary>
 internal sealed class GatewayCommand()

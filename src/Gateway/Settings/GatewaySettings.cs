@@ -1,7 +1,8 @@
-using Diststore.Connections;
-using Diststore.Settings;
+using Diststore.Server.Connections.Cluster;
+using Diststore.Server.Hosting;
+using Diststore.Server.Settings;
 
-namespace Diststore.Gateway;
+namespace Diststore.Gateway.Settings;
 
 /// <summary>The settings of the gateway.</summary>
 internal sealed record GatewaySettings : CommonSettings

@@ -1,10 +1,13 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
 using Diststore.Contracts;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Monitoring;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 
-namespace Diststore.Grains;
+namespace Diststore.Grains.Events;
 
 /// <summary>
 /// Shares the events of all nodes. A node sends its new events to the others. It also asks the others for events after

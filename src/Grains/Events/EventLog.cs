@@ -1,6 +1,8 @@
 using Diststore.Contracts;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Monitoring;
 
-namespace Diststore.Grains;
+namespace Diststore.Grains.Events;
 
 /// <summary>
 /// The latest events that a node knows: its own ones and those of other nodes. It can outlive the node's host.

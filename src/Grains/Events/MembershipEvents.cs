@@ -1,7 +1,8 @@
+using Diststore.Core.Model.Monitoring;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 
-namespace Diststore.Grains;
+namespace Diststore.Grains.Events;
 
 /// <summary>Reports which nodes join the cluster, leave it or are lost. Every node observes that itself.</summary>
 internal sealed partial class MembershipEvents(

@@ -1,12 +1,20 @@
 using System.Diagnostics.Metrics;
 using System.Globalization;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Nodes;
+using Diststore.Core.Replication;
+using Diststore.Grains.Events;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Logging;
 using Orleans.Configuration;
 using Orleans.Runtime.Hosting;
 
-namespace Diststore.Grains;
+namespace Diststore.Grains.Hosting;
 
 /// <summary>Adds a node and its grains to a silo.</summary>
 public static class DiststoreGrainsExtensions

@@ -3,7 +3,7 @@ using Microsoft.Extensions.DependencyInjection.Extensions;
 using Orleans.Configuration;
 using Orleans.Statistics;
 
-namespace Diststore.Grains;
+namespace Diststore.Grains.Hosting;
 
 /// <summary>Reduces the background work of Orleans in an idle silo (docs/performance.md).</summary>
 internal static class OrleansIdleTuning

@@ -1,6 +1,6 @@
 using System.Diagnostics;
 
-namespace Diststore.Grains;
+namespace Diststore.Grains.Hosting;
 
 /// <summary>Extends the traces of requests to the calls between nodes.</summary>
 public static class RequestTracing

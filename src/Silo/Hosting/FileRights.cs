@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace Diststore.Silo;
+namespace Diststore.Silo.Hosting;
 
 /// <summary>Permissions of the files that the process creates.</summary>
 internal static class FileRights

@@ -1,10 +1,11 @@
-using Diststore.Files;
-using Diststore.Grains;
-using Diststore.Hosting;
-using Diststore.Logging;
-using Diststore.Settings;
+using Diststore.Grains.Events;
+using Diststore.Server.Hosting;
+using Diststore.Server.Settings;
+using Diststore.Silo.Membership;
+using Diststore.Silo.Settings;
+using Diststore.Storage.Files;
 
-namespace Diststore.Silo;
+namespace Diststore.Silo.Hosting;
 
 /// <summary>The nodes of the process: one, or several with <c>--nodes</c>.</summary>
 internal sealed class NodeGroup : IAsyncDisposable

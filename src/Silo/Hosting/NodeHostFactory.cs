@@ -1,12 +1,23 @@
 using System.Diagnostics.Metrics;
-using Diststore.Connections;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Nodes;
+using Diststore.Core.Replication;
 using Diststore.Grains;
-using Diststore.Hosting;
-using Diststore.Logging;
+using Diststore.Grains.Events;
+using Diststore.Grains.Hosting;
+using Diststore.Server.Connections.Cluster;
+using Diststore.Server.Hosting;
+using Diststore.Server.Http;
+using Diststore.Silo.Masters;
+using Diststore.Silo.Membership;
+using Diststore.Silo.Multicast;
+using Diststore.Silo.Settings;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Orleans.Configuration;
 
-namespace Diststore.Silo;
+namespace Diststore.Silo.Hosting;
 
 /// <summary>Builds the host of one node: its silo, its sockets and its HTTP API.</summary>
 internal static class NodeHostFactory

@@ -1,7 +1,9 @@
-using Diststore.Grains;
-using Diststore.Logging;
+using Diststore.Grains.Events;
+using Diststore.Server.Hosting;
+using Diststore.Server.Http;
+using Diststore.Silo.Settings;
 
-namespace Diststore.Silo;
+namespace Diststore.Silo.Hosting;
 
 /// <summary>The log of a node, and the events that it records.</summary>
 internal sealed record NodeLog(ILoggerFactory Loggers, EventLog Events);

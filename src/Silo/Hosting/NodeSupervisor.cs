@@ -1,9 +1,13 @@
-using Diststore.Grains;
-using Diststore.Hosting;
-using Diststore.Logging;
-using Diststore.Settings;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Nodes;
+using Diststore.Core.Paxos;
+using Diststore.Grains.Events;
+using Diststore.Server.Hosting;
+using Diststore.Server.Settings;
+using Diststore.Silo.Membership;
+using Diststore.Silo.Settings;
 
-namespace Diststore.Silo;
+namespace Diststore.Silo.Hosting;
 
 /// <summary>
 /// Keeps one node running. If the cluster declares its silo dead, or the store fails, the supervisor starts a new host

@@ -1,13 +1,16 @@
 using System.Globalization;
 using System.Text.Json;
-using Diststore.Connections;
-using Diststore.Files;
-using Diststore.Hosting;
-using Diststore.Settings;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Views;
+using Diststore.Server.Connections.Cluster;
+using Diststore.Server.Settings;
+using Diststore.Silo.Membership;
+using Diststore.Silo.Settings;
+using Diststore.Silo.Voters;
 using Diststore.Storage;
-using Diststore.Voters;
+using Diststore.Storage.Files;
 
-namespace Diststore.Silo;
+namespace Diststore.Silo.Hosting;
 
 /// <summary>Runs an operation on a backup, the voters or the data of a stopped node.</summary>
 internal static class OfflineOperations

@@ -1,7 +1,8 @@
 using System.Net.Sockets;
-using Diststore.Logging;
+using Diststore.Server.Hosting;
+using Diststore.Silo.Settings;
 
-namespace Diststore.Silo;
+namespace Diststore.Silo.Hosting;
 
 /// <summary>
 /// Listens on the node's HTTP port while the node's host is down. Health checks then see a live process that is not

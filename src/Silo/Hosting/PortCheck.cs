@@ -1,9 +1,10 @@
 using System.Net;
 using System.Net.Sockets;
-using Diststore.Hosting;
-using Diststore.Settings;
+using Diststore.Server.Settings;
+using Diststore.Silo.Multicast;
+using Diststore.Silo.Settings;
 
-namespace Diststore.Silo;
+namespace Diststore.Silo.Hosting;
 
 /// <summary>Binds every port once, because a silo that fails to start does not name the port or its setting.</summary>
 internal static class PortCheck

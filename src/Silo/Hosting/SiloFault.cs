@@ -1,6 +1,6 @@
 using Diststore.Grains;
 
-namespace Diststore.Silo;
+namespace Diststore.Silo.Hosting;
 
 /// <summary>
 /// Receives fatal errors of a silo. The default handler of Orleans ends the process. This one lets the supervisor

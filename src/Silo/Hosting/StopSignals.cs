@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace Diststore.Silo;
+namespace Diststore.Silo.Hosting;
 
 /// <summary>
 /// Handles termination signals. The first one starts an orderly stop, the second one ends the process.

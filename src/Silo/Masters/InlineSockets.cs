@@ -7,7 +7,7 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Networking.Shared;
 
-namespace Diststore.Silo;
+namespace Diststore.Silo.Masters;
 
 /// <summary>
 /// Kestrel's sockets for the connections between nodes. The thread that receives bytes also handles them, as on the HTTP port. Orleans'

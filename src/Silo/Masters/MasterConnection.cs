@@ -2,11 +2,14 @@ using System.Buffers;
 using System.Buffers.Binary;
 using System.Collections.Concurrent;
 using System.IO.Pipelines;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Nodes;
 using Microsoft.AspNetCore.Connections;
 using Orleans.Serialization;
 using ReadResult = System.IO.Pipelines.ReadResult;
 
-namespace Diststore.Silo;
+namespace Diststore.Silo.Masters;
 
 /// <summary>What a message between the masters asks for.</summary>
 internal enum MasterCall : byte

@@ -1,15 +1,17 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using System.Net.Sockets;
-using Diststore.Connections;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Nodes;
 using Diststore.Grains;
+using Diststore.Server.Connections.Cluster;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Orleans.Serialization;
 using ReadResult = System.IO.Pipelines.ReadResult;
 
-namespace Diststore.Silo;
+namespace Diststore.Silo.Masters;
 
 /// <summary>
 /// Sends short batches to the other master on a connection of its own (<see cref="MasterConnection"/>), through its silo port. Everything

@@ -2,7 +2,7 @@ using System.Net;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 
-namespace Diststore.Silo;
+namespace Diststore.Silo.Membership;
 
 /// <summary>
 /// The identity of this silo. Orleans derives the generation of an endpoint from the clock. After a run with its clock

@@ -1,4 +1,6 @@
-namespace Diststore.Silo;
+using Diststore.Core.Concurrency;
+
+namespace Diststore.Silo.Membership;
 
 /// <summary>
 /// Restores the membership table if the voters have lost it together with their disks. Orleans writes the row of a silo

@@ -1,6 +1,7 @@
-using Diststore.Voters;
+using Diststore.Core.Model;
+using Diststore.Silo.Voters;
 
-namespace Diststore.Silo;
+namespace Diststore.Silo.Membership;
 
 /// <summary>The nodes that are down and the names of the voters, from the last read of the membership table. Thread-safe.</summary>
 /// <param name="voter">Returns the address of this process as a voter, if it is one.</param>

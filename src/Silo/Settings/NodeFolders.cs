@@ -1,9 +1,11 @@
 using System.Globalization;
-using Diststore.Files;
-using Diststore.Hosting;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+using Diststore.Silo.Hosting;
 using Diststore.Storage;
+using Diststore.Storage.Files;
 
-namespace Diststore.Silo;
+namespace Diststore.Silo.Settings;
 
 /// <summary>Chooses the nodes of <c>--nodes N</c> by the folders that an earlier run has left.</summary>
 internal static class NodeFolders

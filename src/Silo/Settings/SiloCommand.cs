@@ -1,7 +1,8 @@
 using System.CommandLine;
-using Diststore.Settings;
+using Diststore.Server.Hosting;
+using Diststore.Server.Settings;
 
-namespace Diststore.Silo;
+namespace Diststore.Silo.Settings;
 
 /// <summary>The parsed arguments and settings of the process.</summary>
 /// <param name="Nodes">The settings of each node.</param>

@@ -1,12 +1,14 @@
 using System.Net;
 using System.Text;
-using Diststore.Connections;
-using Diststore.Hosting;
-using Diststore.Redis;
-using Diststore.Settings;
-using Diststore.Voters;
+using Diststore.Core.Replication;
+using Diststore.Server.Connections.Cluster;
+using Diststore.Server.Hosting;
+using Diststore.Server.Redis.Commands;
+using Diststore.Server.Settings;
+using Diststore.Silo.Settings.Sections;
+using Diststore.Silo.Voters;
 
-namespace Diststore.Silo;
+namespace Diststore.Silo.Settings;
 
 /// <summary>The settings of one node.</summary>
 internal sealed record SiloSettings : CommonSettings

@@ -1,7 +1,7 @@
 using System.IO.Pipelines;
 using Microsoft.AspNetCore.Connections;
 
-namespace Diststore.Voters;
+namespace Diststore.Silo.Voters;
 
 /// <summary>A connection as the stream that an HTTP client needs.</summary>
 internal sealed class ConnectionStream(ConnectionContext connection) : Stream

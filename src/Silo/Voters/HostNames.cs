@@ -1,9 +1,9 @@
 using System.Net;
 using System.Net.NetworkInformation;
 using System.Net.Sockets;
-using Diststore.Settings;
+using Diststore.Server.Settings;
 
-namespace Diststore.Voters;
+namespace Diststore.Silo.Voters;
 
 /// <summary>Checks the host names in <c>Cluster:Join</c>.</summary>
 internal static class HostNames

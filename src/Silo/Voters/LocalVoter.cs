@@ -1,4 +1,6 @@
-namespace Diststore.Voters;
+using Diststore.Core.Paxos;
+
+namespace Diststore.Silo.Voters;
 
 /// <summary>Runs all calls to the voter of this process on its scheduler. Thread-safe.</summary>
 internal sealed class LocalVoter(Voter voter, TaskScheduler scheduler) : IVoter

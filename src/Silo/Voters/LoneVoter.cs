@@ -1,6 +1,8 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Paxos;
 using Microsoft.Extensions.Logging;
 
-namespace Diststore.Voters;
+namespace Diststore.Silo.Voters;
 
 /// <summary>
 /// The only voter of a cluster whose nodes all run in this process. It listens on no port, and keeps its state in memory: after a

@@ -1,8 +1,9 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
-using Diststore.Silo;
+using Diststore.Core.Paxos;
+using Diststore.Silo.Membership;
 
-namespace Diststore.Voters;
+namespace Diststore.Silo.Voters;
 
 /// <summary>
 /// Orleans' membership table as a document of the register. Its tag is the ETag of the table and of all rows: each change of a

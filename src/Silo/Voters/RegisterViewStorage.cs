@@ -1,7 +1,10 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Paxos;
 
-namespace Diststore.Voters;
+namespace Diststore.Silo.Voters;
 
 /// <summary>Keeps the masters' view in a document of the register. Thread-safe.</summary>
 /// <param name="register">The register.</param>

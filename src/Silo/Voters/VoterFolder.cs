@@ -1,9 +1,10 @@
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
+using Diststore.Core.Paxos;
 using Microsoft.Win32.SafeHandles;
 
-namespace Diststore.Voters;
+namespace Diststore.Silo.Voters;
 
 /// <summary>
 /// Keeps the state of a voter in a folder of its own, which is locked. Two files take turns, so that a write that is cut

@@ -1,7 +1,8 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using Diststore.Core.Paxos;
 
-namespace Diststore.Voters;
+namespace Diststore.Silo.Voters;
 
 /// <summary>The JSON of voters, on disk and between processes.</summary>
 [JsonSourceGenerationOptions(

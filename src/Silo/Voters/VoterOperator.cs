@@ -1,10 +1,11 @@
 using System.Text.Json;
-using Diststore.Connections;
-using Diststore.Settings;
-using Diststore.Silo;
+using Diststore.Core.Paxos;
+using Diststore.Server.Connections.Cluster;
+using Diststore.Server.Hosting;
+using Diststore.Server.Settings;
 using Microsoft.Extensions.DependencyInjection;
 
-namespace Diststore.Voters;
+namespace Diststore.Silo.Voters;
 
 /// <summary>Shows and replaces the voters, for an operator. Works while no node is ready.</summary>
 public sealed class VoterOperator : IDisposable

@@ -1,12 +1,16 @@
 using System.Net;
-using Diststore.Connections;
-using Diststore.Logging;
-using Diststore.Settings;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Paxos;
+using Diststore.Server.Connections.Cluster;
+using Diststore.Server.Hosting;
+using Diststore.Server.Settings;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 
-namespace Diststore.Voters;
+namespace Diststore.Silo.Voters;
 
 /// <summary>Where the voters of a cluster are, and where this process keeps its own state.</summary>
 /// <param name="Endpoint">The address and port at which this process answers other voters.</param>

@@ -1,14 +1,15 @@
 using System.Diagnostics;
 using System.Net;
 using System.Text.Json;
-using Diststore.Connections;
+using Diststore.Core.Paxos;
+using Diststore.Server.Connections.Cluster;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 
-namespace Diststore.Voters;
+namespace Diststore.Silo.Voters;
 
 /// <summary>
 /// Answers the calls of other nodes to the voter of this process: HTTP/1.1 with JSON, behind the handshake that all ports

@@ -3,7 +3,7 @@ using System.Globalization;
 using System.IO.Enumeration;
 using Microsoft.Win32.SafeHandles;
 
-namespace Diststore.Files;
+namespace Diststore.Storage.Files;
 
 /// <summary>What the files of a store must have.</summary>
 /// <param name="Sequence">

@@ -1,6 +1,6 @@
 using System.Runtime.InteropServices;
 
-namespace Diststore.Files;
+namespace Diststore.Storage.Files;
 
 /// <summary>The owner of a file or directory, as Linux reports them.</summary>
 /// <param name="User">User id of the owner.</param>

@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace Diststore.Files;
+namespace Diststore.Storage.Files;
 
 /// <summary>
 /// The stores that a data directory has set aside, each in a folder of its own below <c>kept</c>. To keep a store, a marker with its

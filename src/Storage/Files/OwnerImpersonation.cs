@@ -1,7 +1,7 @@
 using System.Runtime.ExceptionServices;
 using System.Runtime.InteropServices;
 
-namespace Diststore.Files;
+namespace Diststore.Storage.Files;
 
 /// <summary>
 /// Lets root work in another user's data directory with only that user's file permissions. New files belong to that user,

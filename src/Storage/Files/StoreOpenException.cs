@@ -1,4 +1,4 @@
-namespace Diststore.Files;
+namespace Diststore.Storage.Files;
 
 /// <summary>The reason why a data directory was not opened.</summary>
 public enum StoreOpenProblem

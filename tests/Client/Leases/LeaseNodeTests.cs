@@ -1,4 +1,6 @@
-namespace Diststore.Client.Tests;
+using Diststore.Tests.Common;
+
+namespace Diststore.Client.Tests.Leases;
 
 /// <summary>Leases on a real node. <see cref="LeaseSimulationTests"/> proves their rules with simulated clocks.</summary>
 public sealed class LeaseNodeTests

@@ -2,7 +2,7 @@ using System.Globalization;
 using System.Net;
 using System.Text;
 
-namespace Diststore.Client.Tests;
+namespace Diststore.Client.Tests.Leases;
 
 /// <summary>One key of a cluster, with versions, conditions and idempotency keys. Its rules can be weakened.</summary>
 internal sealed class LeaseServer(LeaseWorld world)

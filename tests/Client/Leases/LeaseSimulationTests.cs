@@ -1,6 +1,6 @@
-using Diststore.Testing;
+using Diststore.Tests.Common;
 
-namespace Diststore.Client.Tests;
+namespace Diststore.Client.Tests.Leases;
 
 /// <summary>
 /// Runs contenders on machines with wrong clocks, pauses and a bad network. <c>DISTSTORE_INPUTS</c> sets the number of seeds.

@@ -1,6 +1,7 @@
 using System.Text;
+using Diststore.Tests.Common;
 
-namespace Diststore.Client.Tests;
+namespace Diststore.Client.Tests.Leases;
 
 public sealed class LeaseTests
 {

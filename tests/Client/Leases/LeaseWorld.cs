@@ -1,4 +1,4 @@
-namespace Diststore.Client.Tests;
+namespace Diststore.Client.Tests.Leases;
 
 /// <summary>Events in the order of a simulated time, on one thread. Each machine has its own clock and can be paused.</summary>
 internal sealed class LeaseWorld(int seed)

@@ -1,7 +1,7 @@
 using System.ComponentModel.DataAnnotations;
-using Diststore.Settings;
+using Diststore.Server.Settings.Values;
 
-namespace Diststore.Silo;
+namespace Diststore.Silo.Settings.Sections;
 
 /// <summary>The section <c>Masters</c>.</summary>
 internal sealed record MastersOptions

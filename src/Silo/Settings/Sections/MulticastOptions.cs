@@ -1,7 +1,7 @@
 using System.ComponentModel.DataAnnotations;
 using System.Net;
 
-namespace Diststore.Silo;
+namespace Diststore.Silo.Settings.Sections;
 
 /// <summary>The section <c>Multicast</c>.</summary>
 internal sealed record MulticastOptions

@@ -1,9 +1,10 @@
 using System.ComponentModel.DataAnnotations;
 using System.Globalization;
 using System.Net;
-using Diststore.Settings;
+using Diststore.Server.Settings.Sections;
+using Diststore.Server.Settings.Values;
 
-namespace Diststore.Silo;
+namespace Diststore.Silo.Settings.Sections;
 
 /// <summary>The section <c>Cluster</c> of a node.</summary>
 internal sealed record NodeClusterOptions : ClusterOptions, IValidatableObject

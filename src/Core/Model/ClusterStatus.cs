@@ -1,0 +1,129 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Model;
+
+/// <summary>The role of a node in a view.</summary>
+public enum NodeRole
+{
+    /// <summary>Not a master. It keeps copies of entries that it has read.</summary>
+    Copies = 0,
+
+    /// <summary>Orders all writes.</summary>
+    Primary = 1,
+
+    /// <summary>The other in-sync master.</summary>
+    Secondary = 2,
+
+    /// <summary>Chosen as a master, still syncing.</summary>
+    Learner = 3,
+}
+
+/// <summary>The names of the roles in responses and metrics.</summary>
+public static class NodeRoles
+{
+    /// <summary>Returns the name of a role.</summary>
+    public static string ToName(this NodeRole role) => role switch
+    {
+        NodeRole.Primary => "primary",
+        NodeRole.Secondary => "secondary",
+        NodeRole.Learner => "learner",
+        _ => "copies",
+    };
+}
+
+/// <summary>The state of one live node.</summary>
+/// <param name="Name">Its name.</param>
+/// <param name="Role">Its role in the newest view that it, or the answering node, knows.</param>
+/// <param name="Reachable">Whether it answered. If not, the numbers are zero.</param>
+/// <param name="Keys">The number of keys that it holds, as a master, as copies, or local-only.</param>
+/// <param name="Applied">The last position that its reads include.</param>
+/// <param name="Last">The end of its log.</param>
+/// <param name="Epoch">The highest epoch that it has seen.</param>
+/// <param name="Url">The URL of its HTTP API.</param>
+/// <param name="Version">Its release.</param>
+/// <param name="RequiresToken">Whether its HTTP API requires a bearer token.</param>
+[GenerateSerializer, Immutable, Alias("diststore.nodestatus")]
+public sealed record NodeStatus(
+    [property: Id(0)] string Name,
+    [property: Id(1)] NodeRole Role,
+    [property: Id(2)] bool Reachable,
+    [property: Id(3)] long Keys,
+    [property: Id(4)] LogPosition Applied,
+    [property: Id(5)] LogPosition Last,
+    [property: Id(6)] long Epoch,
+    [property: Id(7)] string? Url = null,
+    [property: Id(8)] string? Version = null,
+    [property: Id(9)] bool RequiresToken = false);
+
+/// <summary>A missing master that the cluster waits for: one in sync, or one with a reserved place.</summary>
+/// <param name="Name">Its name.</param>
+/// <param name="Since">When the answering node first missed it, by that node's clock.</param>
+/// <param name="IsInMaintenance">Whether an operator announced that it stops for a while.</param>
+[GenerateSerializer, Immutable, Alias("diststore.missingmaster")]
+public sealed record MissingMaster(
+    [property: Id(0)] string Name, [property: Id(1)] DateTimeOffset Since, [property: Id(2)] bool IsInMaintenance = false);
+
+/// <summary>The state of the masters, as one node sees it.</summary>
+/// <param name="View">The newest view that the node knows.</param>
+/// <param name="Missing">The masters that the cluster waits for.</param>
+[GenerateSerializer, Immutable, Alias("diststore.mastersstatus")]
+public sealed record MastersStatus([property: Id(0)] MasterView View, [property: Id(1)] MissingMaster[] Missing);
+
+/// <summary>A node that keeps the membership and the masters' view.</summary>
+/// <param name="Address">Its address as a voter, <c>host:port</c>.</param>
+/// <param name="Answers">Whether it answered the last call.</param>
+/// <param name="Name">The name of its node, if it is known.</param>
+[GenerateSerializer, Immutable, Alias("diststore.voterstatus")]
+public sealed record VoterStatus([property: Id(0)] string Address, [property: Id(1)] bool Answers, [property: Id(2)] string? Name = null)
+{
+    /// <summary>Returns the name, or else the address.</summary>
+    public override string ToString() => Name ?? Address;
+}
+
+/// <summary>A node that has ended without leaving the cluster. It counts for a day, or until it is back or an operator removes it.</summary>
+/// <param name="Name">Its name.</param>
+/// <param name="Since">When the others declared it dead.</param>
+[GenerateSerializer, Immutable, Alias("diststore.downnode")]
+public sealed record DownNode([property: Id(0)] string Name, [property: Id(1)] DateTimeOffset Since);
+
+/// <summary>The voters, as one of them sees them.</summary>
+/// <param name="Number">Counts the changes of the voters. The highest one is current.</param>
+/// <param name="Voters">The voters; none if the node is no voter.</param>
+/// <param name="Own">The address of the voter that reports.</param>
+[GenerateSerializer, Immutable, Alias("diststore.voterreport")]
+public sealed record VoterReport([property: Id(0)] long Number, [property: Id(1)] VoterStatus[] Voters, [property: Id(2)] string? Own = null)
+{
+    /// <summary>The report of a node that is no voter.</summary>
+    public static VoterReport None { get; } = new(0, []);
+
+    /// <summary>Merges reports. A voter that one of the others reaches is alive.</summary>
+    public static VoterReport Merge(IReadOnlyCollection<VoterReport> reports)
+    {
+        long number = reports.Select(static report => report.Number).DefaultIfEmpty().Max();
+        return new VoterReport(number, [.. reports
+            .Where(report => report.Number == number)
+            .SelectMany(static report => report.Voters)
+            .GroupBy(static voter => voter.Address)
+            .Select(static seen => new VoterStatus(seen.Key, seen.Any(static voter => voter.Answers), seen.Max(static voter => voter.Name)))]);
+    }
+}
+
+/// <summary>The state of the cluster, as one node sees it.</summary>
+/// <param name="Masters">The masters; null before the first election.</param>
+/// <param name="Nodes">All live nodes, by name.</param>
+/// <param name="Node">The node that answered the caller.</param>
+/// <param name="Availability">Whether writes can be acknowledged now.</param>
+/// <param name="Warnings">The problems that operators should act on. Each begins with the name of a process.</param>
+/// <param name="Voters">The voters, if the cluster has any.</param>
+/// <param name="Down">The nodes that are down.</param>
+[GenerateSerializer, Immutable, Alias("diststore.clusterstatus")]
+public sealed record ClusterStatus(
+    [property: Id(0)] MastersStatus? Masters,
+    [property: Id(1)] NodeStatus[] Nodes,
+    [property: Id(2)] string Node,
+    [property: Id(3)] Availability Availability,
+    [property: Id(4)] string[]? Warnings = null,
+    [property: Id(5)] VoterStatus[]? Voters = null,
+    [property: Id(6)] DownNode[]? Down = null);

@@ -1,0 +1,27 @@
+namespace Diststore.Core.Model.Entries;
+
+/// <summary>Selects the changes that a watcher receives: by default all, with their values.</summary>
+/// <param name="Text">A prefix of the keys, or one key; <see langword="null"/> for all keys.</param>
+/// <param name="IsKey">Whether <paramref name="Text"/> is a key, not a prefix.</param>
+/// <param name="OmitsValues">Whether to leave out the values.</param>
+[GenerateSerializer, Immutable, Alias("diststore.changefilter")]
+public readonly record struct ChangeFilter(
+    [property: Id(0)] string? Text, [property: Id(1)] bool IsKey = false, [property: Id(2)] bool OmitsValues = false)
+{
+    /// <summary>Selects keys by their prefix; an empty prefix selects all.</summary>
+    public static ChangeFilter OfPrefix(string prefix)
+    {
+        ArgumentNullException.ThrowIfNull(prefix);
+        return new ChangeFilter(prefix.Length == 0 ? null : prefix);
+    }
+
+    /// <summary>Selects one key.</summary>
+    public static ChangeFilter OfKey(string key) => new(key, IsKey: true);
+
+    /// <summary>Returns whether the watcher receives changes of a key. Internal rows are never included.</summary>
+    public bool Matches(string key)
+    {
+        ArgumentNullException.ThrowIfNull(key);
+        return !InternalKeys.Is(key) && (Text is null || (IsKey ? key == Text : key.StartsWith(Text, StringComparison.Ordinal)));
+    }
+}

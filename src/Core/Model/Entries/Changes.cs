@@ -1,0 +1,142 @@
+namespace Diststore.Core.Model.Entries;
+
+/// <summary>
+/// The position from which a watcher continues.
+/// <para>
+/// The first pass reads all entries from the beginning. A key that is deleted during the pass must appear again as a
+/// tombstone. The token therefore carries <paramref name="SnapshotThrough"/> until the pass has reached it. The pass
+/// can continue as long as no later tombstone was purged.
+/// </para>
+/// <para>
+/// A key that has changed again before its page is read appears only with the later change. A forced election or a
+/// restored backup can lose that change and make the earlier one valid again. A watcher that continues after the
+/// earlier change would miss it. The token therefore carries <paramref name="ReadAt"/>, which must still be in the
+/// history.
+/// </para>
+/// </summary>
+/// <param name="Position">The last received change, or a position through which there was none.</param>
+/// <param name="SnapshotThrough">The applied position when the first pass began; zero after that pass.</param>
+/// <param name="ReadAt">The applied position when the page was read; zero unless it is later than the others.</param>
+[GenerateSerializer, Immutable, Alias("diststore.resumetoken")]
+public readonly record struct ResumeToken(
+    [property: Id(0)] LogPosition Position, [property: Id(1)] LogPosition SnapshotThrough = default, [property: Id(2)] LogPosition ReadAt = default)
+{
+    /// <summary>The token of a new watcher.</summary>
+    public static ResumeToken Start => default;
+
+    /// <summary>Whether the first pass begins here.</summary>
+    public bool IsStart => this == Start;
+
+    /// <summary>The position after which no tombstone may have been purged.</summary>
+    public LogPosition CompactionBound => SnapshotThrough == LogPosition.Zero ? Position : SnapshotThrough;
+
+    /// <summary>The latest position that the watcher has seen. It must still be in the history.</summary>
+    public LogPosition HistoryBound => ReadAt == LogPosition.Zero ? CompactionBound : ReadAt;
+
+    /// <summary>Creates the token for a position in a page.</summary>
+    public static ResumeToken At(LogPosition position, LogPosition snapshotThrough, LogPosition readAt)
+    {
+        var token = new ResumeToken(position, position.Sequence < snapshotThrough.Sequence ? snapshotThrough : LogPosition.Zero);
+        return token.CompactionBound.Sequence < readAt.Sequence ? token with { ReadAt = readAt } : token;
+    }
+
+    /// <summary>Creates the token of a watcher that has seen everything through a position.</summary>
+    public static implicit operator ResumeToken(LogPosition position) => new(position);
+
+    /// <summary>Parses the exact format of <see cref="ToString"/>.</summary>
+    public static bool TryParse(string text, out ResumeToken token)
+    {
+        ArgumentNullException.ThrowIfNull(text);
+        ReadOnlySpan<char> rest = text;
+        bool isValid = TryCutSuffix(ref rest, '~', out LogPosition readAt);
+        isValid &= TryCutSuffix(ref rest, '.', out LogPosition snapshotThrough);
+        isValid &= LogPosition.TryParse(rest, out LogPosition position);
+        token = new ResumeToken(position, snapshotThrough, readAt);
+        isValid &= snapshotThrough == LogPosition.Zero || IsBefore(position, snapshotThrough);
+        isValid &= readAt == LogPosition.Zero || IsBefore(token.CompactionBound, readAt);
+        return isValid;
+    }
+
+    /// <summary>Returns <c>position[.snapshotThrough][~readAt]</c>, each as <c>epoch-sequence</c>.</summary>
+    public override string ToString() =>
+        $"{Position}{(SnapshotThrough == LogPosition.Zero ? "" : $".{SnapshotThrough}")}{(ReadAt == LogPosition.Zero ? "" : $"~{ReadAt}")}";
+
+    private static bool IsBefore(LogPosition one, LogPosition other) => one.Sequence < other.Sequence && one.Epoch <= other.Epoch;
+
+    // Removes the separator and the position after it from the text. The position is zero if there is no separator.
+    private static bool TryCutSuffix(ref ReadOnlySpan<char> text, char separator, out LogPosition position)
+    {
+        position = default;
+        int at = text.IndexOf(separator);
+        bool isValid = at < 0 || (LogPosition.TryParse(text[(at + 1)..], out position) && position != LogPosition.Zero);
+        text = at < 0 ? text : text[..at];
+        return isValid;
+    }
+}
+
+/// <summary>A read of the change feed.</summary>
+/// <param name="Since">The token after which to read; <see cref="ResumeToken.Start"/> for all entries.</param>
+/// <param name="Wait">How long to wait for the first change, at most <see cref="MaxWait"/>.</param>
+/// <param name="Filter">Selects keys, and values or only heads.</param>
+[GenerateSerializer, Immutable, Alias("diststore.changesquery")]
+public sealed record ChangesQuery(
+    [property: Id(0)] ResumeToken Since, [property: Id(1)] TimeSpan Wait, [property: Id(2)] ChangeFilter Filter = default)
+{
+    /// <summary>The maximum wait of a read.</summary>
+    public static TimeSpan MaxWait { get; } = TimeSpan.FromSeconds(2);
+
+    /// <summary>The approximate maximum size of a page, in bytes of entries.</summary>
+    public const int MaxBytes = 1 << 20;
+}
+
+/// <summary>The outcome of a read of the change feed.</summary>
+public enum ChangesOutcome
+{
+    /// <summary>A page of changes. It is empty if there was no matching change during the wait.</summary>
+    Page = 0,
+
+    /// <summary>The token is compacted or not in the history. The watcher must start over with a listing.</summary>
+    Gone = 1,
+
+    /// <summary>No primary answered.</summary>
+    Unavailable = 2,
+
+    /// <summary>Too many reads are in progress. Try again later.</summary>
+    Busy = 3,
+}
+
+/// <summary>A page of changes in ascending order.</summary>
+/// <param name="Outcome">The outcome.</param>
+/// <param name="Entries">The changed entries, including tombstones; empty if the filter omits values.</param>
+/// <param name="Node">The name of the node that answered.</param>
+/// <param name="Detail">An explanation for the caller if there is no page.</param>
+/// <param name="Through">
+/// The position through which the feed was *scanned*; zero if it was not. It can be later than the last change, because
+/// the filter and internal rows are skipped.
+/// </param>
+/// <param name="SnapshotThrough">The position that the first pass must reach, or zero.</param>
+/// <param name="ReadAt">The applied position when the page was read.</param>
+/// <param name="Heads">The heads of the changed entries if the filter omits values.</param>
+[GenerateSerializer, Immutable, Alias("diststore.changesresult")]
+public sealed record ChangesResult(
+    [property: Id(0)] ChangesOutcome Outcome,
+    [property: Id(1)] Entry[] Entries,
+    [property: Id(2)] string Node,
+    [property: Id(3)] string? Detail = null,
+    [property: Id(4)] LogPosition Through = default,
+    [property: Id(5)] LogPosition SnapshotThrough = default,
+    [property: Id(6)] LogPosition ReadAt = default,
+    [property: Id(7)] EntryHead[]? Heads = null)
+{
+    /// <summary>The number of changes.</summary>
+    public int Count => Heads?.Length ?? Entries.Length;
+
+    /// <summary>The version of the last change; zero if there is none.</summary>
+    public LogPosition Last => Count == 0 ? LogPosition.Zero : Heads is null ? Entries[^1].Version : Heads[^1].Version;
+
+    /// <summary>Whether this is a page without changes.</summary>
+    public bool IsEmptyPage => Outcome == ChangesOutcome.Page && Count == 0;
+
+    /// <summary>Returns the token for a change of this page, or for <see cref="Through"/>.</summary>
+    public ResumeToken TokenAt(LogPosition change) => ResumeToken.At(change, SnapshotThrough, ReadAt);
+}

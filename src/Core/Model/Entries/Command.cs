@@ -1,0 +1,59 @@
+namespace Diststore.Core.Model.Entries;
+
+/// <summary>
+/// A command that the primary evaluates against the newest state of its keys. Only an <see cref="ICommandEvaluator"/> knows what it
+/// means. Its result is ordinary entries, so replicas, copies and backups know nothing of commands.
+/// </summary>
+/// <param name="Arguments">The name and the arguments, as the client sent them.</param>
+/// <param name="Keys">The keys that it may read or write, as they are stored.</param>
+/// <param name="ReadsValues">Whether it needs the values of these keys, and not only their heads.</param>
+/// <param name="Protocol">The version of the protocol for the reply.</param>
+/// <param name="Parts">The commands of a transaction. They have no parts themselves.</param>
+/// <param name="Versions">For each key, the version that it is expected to have.</param>
+[GenerateSerializer, Immutable, Alias("diststore.command")]
+public sealed record Command(
+    [property: Id(0)] byte[][] Arguments,
+    [property: Id(1)] string[] Keys,
+    [property: Id(2)] bool ReadsValues = false,
+    [property: Id(3)] int Protocol = 2,
+    [property: Id(4)] Command[]? Parts = null,
+    [property: Id(5)] LogPosition[]? Versions = null)
+{
+    /// <summary>The bytes of loaded values, new entries and replies at which a batch ends. A transaction may have so many, and no more.</summary>
+    public const int MaxBytes = 4 << 20;
+
+    /// <summary>The maximum number of keys, including those of the parts.</summary>
+    public const int MaxKeys = 10_000;
+
+    /// <summary>The approximate memory of an argument without its bytes.</summary>
+    public const int ArgumentOverheadBytes = 32;
+
+    /// <summary>The approximate memory of this command and of an entry for each key, in bytes.</summary>
+    public int SizeBytes => Arguments.Sum(static argument => ArgumentOverheadBytes + argument.Length)
+        + Keys.Sum(static key => Entry.OverheadBytes + (2 * key.Length)) + (Parts?.Sum(static part => part.SizeBytes) ?? 0);
+
+    /// <summary>The number of <see cref="AllKeys"/>.</summary>
+    public int KeyCount => Keys.Length + (Parts?.Sum(static part => part.Keys.Length) ?? 0);
+
+    /// <summary>The keys, including those of the parts. A key can occur several times.</summary>
+    public IEnumerable<string> AllKeys => Parts is null ? Keys : Keys.Concat(Parts.SelectMany(static part => part.Keys));
+
+    /// <summary>The keys whose values are needed, including those of the parts.</summary>
+    public IEnumerable<string> ValueKeys => Parts?.SelectMany(static part => part.ValueKeys) ?? (ReadsValues ? Keys : []);
+}
+
+/// <summary>The result of a run of commands.</summary>
+/// <param name="Replies">
+/// The replies to the first commands, at least one. The others were not evaluated, because the batch was full. A reply is
+/// <see langword="null"/> if the run was repeated, and the reply was too long to be remembered.
+/// </param>
+/// <param name="Versions">The newest version of each key of these commands, tombstones included; zero for none.</param>
+[GenerateSerializer, Immutable, Alias("diststore.runresult")]
+public sealed record RunResult([property: Id(0)] byte[]?[] Replies, [property: Id(1)] KeyVersion[] Versions);
+
+/// <summary>Gives commands their meaning. Does no I/O, has no state, and never throws.</summary>
+public interface ICommandEvaluator
+{
+    /// <summary>Evaluates a command, and returns its reply. It must be refused if <see cref="KeySpace.HasValuesFor"/> is false.</summary>
+    byte[] Evaluate(Command command, KeySpace keys);
+}

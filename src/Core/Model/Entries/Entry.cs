@@ -1,0 +1,42 @@
+namespace Diststore.Core.Model.Entries;
+
+/// <summary>
+/// A key with its value, or the tombstone of a deleted key. Immutable, including the bytes of the value: threads,
+/// copies and messages share entries.
+/// </summary>
+/// <param name="Key">The key, see <see cref="KeyRules"/>.</param>
+/// <param name="Value">The value; <see langword="null"/> for a tombstone.</param>
+/// <param name="ContentType">The media type of the value.</param>
+/// <param name="Version">The log position of the write; zero for a local-only entry.</param>
+/// <param name="ExpiresAt">When the entry expires, by the primary's clock. Never compare it with another clock.</param>
+public sealed record Entry(string Key, byte[]? Value, string? ContentType, LogPosition Version, DateTimeOffset? ExpiresAt = null)
+{
+    /// <summary>The approximate memory of an entry without key and value, in bytes.</summary>
+    internal const int OverheadBytes = 160;
+
+    private string? _etag;
+
+    /// <summary>Whether this marks a deleted key.</summary>
+    public bool IsTombstone => Value is null;
+
+    /// <summary>Returns a shared string for a common media type, to save memory.</summary>
+    public static string? SharedContentType(string? contentType) =>
+        contentType is null ? null : string.IsInterned(contentType) ?? contentType;
+
+    /// <summary>Returns whether the entry has expired at a time of the primary's clock.</summary>
+    public bool HasExpired(DateTimeOffset now) => ExpiresAt is { } at && at <= now;
+
+    /// <summary>The approximate memory of this entry, in bytes.</summary>
+    public int SizeBytes => OverheadBytes + (2 * Key.Length) + (Value?.Length ?? 0);
+
+    /// <summary>The version as an entity tag (RFC 9110, section 8.8.3), with quotes.</summary>
+    public string ETag => _etag ??= $"\"{Version}\"";
+
+    /// <summary>Compares all members, including the bytes of the value.</summary>
+    public bool Equals(Entry? other) =>
+        other is not null && Key == other.Key && Version == other.Version && ContentType == other.ContentType && ExpiresAt == other.ExpiresAt
+        && IsTombstone == other.IsTombstone && Value.AsSpan().SequenceEqual(other.Value);
+
+    /// <inheritdoc/>
+    public override int GetHashCode() => HashCode.Combine(Key, Version);
+}

@@ -1,0 +1,31 @@
+namespace Diststore.Core.Model.Entries;
+
+/// <summary>An entry without its value. Conditions, listings and expiry need no more.</summary>
+/// <param name="Key">The key.</param>
+/// <param name="Version">The log position of the write.</param>
+/// <param name="IsTombstone">Whether this marks a deleted key.</param>
+/// <param name="ValueBytes">The length of the value in bytes; 0 for a tombstone.</param>
+/// <param name="ContentType">The media type of the value.</param>
+/// <param name="ExpiresAt">When the entry expires, by the primary's clock.</param>
+[GenerateSerializer, Immutable, Alias("diststore.entryhead")]
+public sealed record EntryHead(
+    [property: Id(0)] string Key,
+    [property: Id(1)] LogPosition Version,
+    [property: Id(2)] bool IsTombstone,
+    [property: Id(3)] int ValueBytes,
+    [property: Id(4)] string? ContentType,
+    [property: Id(5)] DateTimeOffset? ExpiresAt)
+{
+    /// <summary>Returns the head of an entry.</summary>
+    public static EntryHead Of(Entry entry)
+    {
+        ArgumentNullException.ThrowIfNull(entry);
+        return new EntryHead(entry.Key, entry.Version, entry.IsTombstone, entry.Value?.Length ?? 0, entry.ContentType, entry.ExpiresAt);
+    }
+
+    /// <summary>Returns whether the entry has expired at a time of the primary's clock.</summary>
+    public bool HasExpired(DateTimeOffset now) => ExpiresAt is { } at && at <= now;
+
+    /// <summary>The approximate size of this head in memory and in a listing, in bytes.</summary>
+    public int SizeBytes => Entry.OverheadBytes + (2 * Key.Length) + (ContentType?.Length ?? 0);
+}

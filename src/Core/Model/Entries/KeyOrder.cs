@@ -1,0 +1,24 @@
+namespace Diststore.Core.Model.Entries;
+
+/// <summary>Orders keys by code points, like their UTF-8 bytes. Ordinal order of UTF-16 is different.</summary>
+public sealed class KeyOrder : IComparer<string>
+{
+    /// <summary>The one instance.</summary>
+    public static KeyOrder Instance { get; } = new();
+
+    /// <inheritdoc/>
+    public int Compare(string? x, string? y)
+    {
+        ReadOnlySpan<char> left = x, right = y;
+        int same = left.CommonPrefixLength(right);
+        if (same == left.Length || same == right.Length)
+        {
+            return left.Length.CompareTo(right.Length);
+        }
+
+        return Rank(left[same]).CompareTo(Rank(right[same]));
+    }
+
+    // Surrogates encode code points above U+FFFF, so they rank above all other units.
+    private static int Rank(char unit) => char.IsSurrogate(unit) ? unit + 0x10000 : unit;
+}

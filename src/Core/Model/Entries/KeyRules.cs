@@ -1,0 +1,48 @@
+using System.Text;
+
+namespace Diststore.Core.Model.Entries;
+
+/// <summary>The rules for keys: 1 to 1,024 bytes of UTF-8, without NUL.</summary>
+public static class KeyRules
+{
+    /// <summary>The maximum length of a key, in bytes of UTF-8.</summary>
+    public const int MaxBytes = 1024;
+
+    /// <summary>Returns an error message for the caller, or <see langword="null"/> if the key is valid.</summary>
+    public static string? FindError(string key)
+    {
+        ArgumentNullException.ThrowIfNull(key);
+        if (key.Length == 0)
+        {
+            return "the key is empty";
+        }
+
+        if (key.Contains('\0', StringComparison.Ordinal))
+        {
+            return "the key contains NUL";
+        }
+
+        if (!IsWellFormed(key))
+        {
+            return "the key is not valid UTF-8";
+        }
+
+        // A UTF-16 unit takes at most three bytes of UTF-8, so the bytes of short keys need not be counted.
+        return key.Length * 3 > MaxBytes && Encoding.UTF8.GetByteCount(key) > MaxBytes
+            ? $"the key is longer than {MaxBytes} bytes of UTF-8"
+            : null;
+    }
+
+    private static bool IsWellFormed(string key)
+    {
+        for (int i = 0; i < key.Length; i++)
+        {
+            if (char.IsSurrogate(key[i]) && !(i + 1 < key.Length && char.IsSurrogatePair(key[i], key[++i])))
+            {
+                return false;
+            }
+        }
+
+        return true;
+    }
+}

@@ -1,0 +1,12 @@
+namespace Diststore.Core.Model.Entries;
+
+/// <summary>The newest state of a key, tombstones included.</summary>
+/// <param name="Head">The entry without its value; <see langword="null"/> if the key never existed.</param>
+/// <param name="Value">The value, if it was read.</param>
+internal readonly record struct KeyState(EntryHead? Head, byte[]? Value)
+{
+    /// <summary>The head, if the key exists.</summary>
+    public EntryHead? Live => Head is { IsTombstone: false } ? Head : null;
+
+    public static KeyState Of(Entry entry) => new(EntryHead.Of(entry), entry.Value);
+}

@@ -1,0 +1,12 @@
+namespace Diststore.Core.Model.Entries;
+
+/// <summary>One version of a key.</summary>
+/// <param name="Key">The key.</param>
+/// <param name="Version">The version. Its epoch is 0 if only the sequence is known.</param>
+[GenerateSerializer, Immutable, Alias("diststore.keyversion")]
+public readonly record struct KeyVersion([property: Id(0)] string Key, [property: Id(1)] LogPosition Version)
+{
+    /// <summary>Returns whether an entry is this version of the key.</summary>
+    public bool Matches(Entry? entry) =>
+        entry is not null && entry.Key == Key && entry.Version.Sequence == Version.Sequence && (Version.Epoch == 0 || entry.Version == Version);
+}

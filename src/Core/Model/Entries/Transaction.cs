@@ -1,0 +1,98 @@
+namespace Diststore.Core.Model.Entries;
+
+/// <summary>
+/// Writes that are evaluated against one state and done together or not at all. They have consecutive sequences in one
+/// batch. A write of one key is a transaction too.
+/// </summary>
+/// <param name="Operations">The writes, at most one for each key.</param>
+/// <param name="Conditions">Conditions in addition to those of the operations.</param>
+/// <param name="IsSingleKey">Whether this is a write of one key. Deleting a missing key is then not found.</param>
+/// <param name="IdempotencyToken">Identifies the request, so that it is done only once if it is sent again.</param>
+/// <param name="MaxBytes">The maximum bytes of all resulting values, including unchanged ones, and of those in conditions.</param>
+/// <param name="Commands">A run of commands instead of operations, see <see cref="OfRun"/>.</param>
+/// <param name="IsRepeat">
+/// Whether an earlier attempt may still be on its way. The outcome is then recorded even without a change.
+/// </param>
+[GenerateSerializer, Immutable, Alias("diststore.transaction")]
+public sealed record Transaction(
+    [property: Id(0)] Write[] Operations,
+    [property: Id(1)] KeyCondition[] Conditions,
+    [property: Id(2)] bool IsSingleKey = false,
+    [property: Id(3)] IdempotencyToken? IdempotencyToken = null,
+    [property: Id(4)] long MaxBytes = long.MaxValue,
+    [property: Id(5)] Command[]? Commands = null,
+    [property: Id(6)] bool IsRepeat = false)
+{
+    /// <summary>The maximum number of operations.</summary>
+    public const int MaxOperations = 64;
+
+    /// <summary>The maximum number of conditions.</summary>
+    public const int MaxConditions = 64;
+
+    // A node that does not know commands, or has no evaluator, refuses the run because of this. Otherwise it would acknowledge it.
+    private static readonly KeyCondition[] NeverHolds = [new("-", Condition.Exists with { IfNoneMatch = Condition.Exists.IfMatch })];
+
+    /// <summary>The approximate memory of this transaction, in bytes.</summary>
+    public int SizeBytes => Operations.Sum(static operation => operation.SizeBytes)
+        + Conditions.Sum(static condition => Entry.OverheadBytes + (2 * condition.Key.Length) + (condition.Value?.Length ?? 0))
+        + (Commands?.Sum(static command => command.SizeBytes) ?? 0);
+
+    /// <summary>The number of keys that must be read to evaluate it.</summary>
+    public int KeyCount => Operations.Length + Conditions.Length + (IdempotencyToken is null ? 0 : 1)
+        + (Commands?.Sum(static command => command.KeyCount) ?? 0);
+
+    /// <summary>Creates a write of one key.</summary>
+    public static Transaction Of(Write write, IdempotencyToken? token = null) => new([write], [], IsSingleKey: true, token);
+
+    /// <summary>Creates a run: commands that are evaluated one after the other, in one batch. Each fails alone.</summary>
+    /// <param name="commands">At least one command.</param>
+    /// <param name="token">A short-lived token, if a command may write.</param>
+    /// <param name="maxValueBytes">The maximum length of each value.</param>
+    public static Transaction OfRun(Command[] commands, IdempotencyToken? token, int maxValueBytes) =>
+        new([], NeverHolds, IsSingleKey: false, token, maxValueBytes, commands);
+
+    /// <summary>Returns this transaction with another <see cref="IdempotencyToken.Position"/>.</summary>
+    public Transaction WithPosition(CommittedPosition? position) =>
+        this with { IdempotencyToken = IdempotencyToken! with { Position = position } };
+}
+
+/// <summary>A condition for a key that a transaction does not have to write.</summary>
+/// <param name="Key">The key.</param>
+/// <param name="Condition">The condition for the version. Ignored if there is a <paramref name="Value"/>.</param>
+/// <param name="Value">The value that the key must have, or null.</param>
+[GenerateSerializer, Immutable, Alias("diststore.keycondition")]
+public sealed record KeyCondition([property: Id(0)] string Key, [property: Id(1)] Condition Condition, [property: Id(2)] byte[]? Value = null)
+{
+    /// <summary>Creates a condition for the value.</summary>
+    public static KeyCondition HasValue(string key, byte[] value) => new(key, Condition.Exists, value);
+}
+
+/// <summary>Identifies a request with an <c>Idempotency-Key</c>.</summary>
+/// <param name="Key">The internal key of its idempotency record, see <see cref="InternalKeys"/>.</param>
+/// <param name="Fingerprint">The SHA-256 of the request, to detect a key that is used for another one.</param>
+/// <param name="Lifetime">How long the client may repeat the request, if it said so.</param>
+/// <param name="Position">
+/// A committed position from before the first attempt. The record of the request can only lie after it. Only the
+/// process that made the token sets it. Without it the request is always <see cref="WriteOutcome.Outdated"/>.
+/// </param>
+[GenerateSerializer, Immutable, Alias("diststore.idempotencytoken")]
+public sealed record IdempotencyToken(
+    [property: Id(0)] string Key,
+    [property: Id(1)] byte[] Fingerprint,
+    [property: Id(2)] TimeSpan? Lifetime = null,
+    [property: Id(3)] CommittedPosition? Position = null)
+{
+    /// <summary>The longest <see cref="Lifetime"/> of a short-lived record. It is the default timeout of the .NET client.</summary>
+    public static TimeSpan MaxShortLifetime { get; } = TimeSpan.FromSeconds(30);
+
+    /// <summary>Whether the record is short-lived. Others stay for <c>NodeSettings.IdempotencyRetention</c>.</summary>
+    public bool IsShortLived => Lifetime <= MaxShortLifetime;
+}
+
+/// <summary>The result of an operation of a transaction that was done.</summary>
+/// <param name="Outcome">The outcome; <see cref="WriteOutcome.NotFound"/> if there was no key to delete.</param>
+/// <param name="Version">The new version; zero if nothing has changed.</param>
+/// <param name="Number">The new number after an addition.</param>
+[GenerateSerializer, Immutable, Alias("diststore.operationresult")]
+public readonly record struct OperationResult(
+    [property: Id(0)] WriteOutcome Outcome, [property: Id(1)] LogPosition Version, [property: Id(2)] long? Number = null);

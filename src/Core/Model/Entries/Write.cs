@@ -1,0 +1,79 @@
+namespace Diststore.Core.Model.Entries;
+
+/// <summary>The kind of a write.</summary>
+public enum WriteKind
+{
+    /// <summary>Stores the value, or deletes the key if there is no value.</summary>
+    PutOrDelete = 0,
+
+    /// <summary>Changes only the expiry. The key must exist.</summary>
+    Touch = 1,
+
+    /// <summary>Adds to a number. A missing key counts as 0. An existing key keeps its media type and expiry.</summary>
+    Add = 2,
+}
+
+/// <summary>A request to write a key.</summary>
+/// <param name="Key">The key.</param>
+/// <param name="Value">The value; <see langword="null"/> to delete the key.</param>
+/// <param name="ContentType">The media type of the value.</param>
+/// <param name="TimeToLive">The time to live from when the primary evaluates the write; null for no expiry.</param>
+/// <param name="Condition">The condition for the write.</param>
+/// <param name="ExpiresAt">When the entry expires, by the primary's clock; instead of a time to live.</param>
+/// <param name="Kind">The kind of the write.</param>
+/// <param name="Increment">The number to add. The expiry of an addition applies only to a new key.</param>
+[GenerateSerializer, Immutable, Alias("diststore.write")]
+public sealed record Write(
+    [property: Id(0)] string Key,
+    [property: Id(1)] byte[]? Value,
+    [property: Id(2)] string? ContentType = null,
+    [property: Id(3)] TimeSpan? TimeToLive = null,
+    [property: Id(4)] Condition? Condition = null,
+    [property: Id(5)] DateTimeOffset? ExpiresAt = null,
+    [property: Id(6)] WriteKind Kind = WriteKind.PutOrDelete,
+    [property: Id(7)] long Increment = 0)
+{
+    /// <summary>Writes above this size in bytes wait in their own queue. They do not delay short ones.</summary>
+    public const int LongBytes = 64 << 10;
+
+    /// <summary>The approximate memory of this write, in bytes.</summary>
+    public int SizeBytes => Entry.OverheadBytes + (2 * Key.Length) + (Value?.Length ?? 0);
+
+    /// <summary>The maximum <see cref="TimeToLive"/>.</summary>
+    public static TimeSpan MaxTimeToLive { get; } = TimeSpan.FromDays(36_500);
+
+    /// <summary>Returns when the entry expires if the primary evaluates the write at <paramref name="now"/>.</summary>
+    public DateTimeOffset? ExpiryFrom(DateTimeOffset now) => ExpiresAt ?? (now + TimeToLive);
+}
+
+/// <summary>The value of an <c>If-Match</c> or <c>If-None-Match</c> (RFC 9110, sections 13.1.1 and 13.1.2).</summary>
+/// <param name="Any">Whether all versions match: the <c>*</c>.</param>
+/// <param name="Versions">Otherwise, the versions that match.</param>
+[GenerateSerializer, Immutable, Alias("diststore.versionmatch")]
+public sealed record VersionMatch([property: Id(0)] bool Any, [property: Id(1)] LogPosition[] Versions)
+{
+    /// <summary>The maximum number of versions.</summary>
+    public const int MaxVersions = 32;
+
+    /// <summary>Returns whether a key's version matches; <see langword="null"/>, a missing key, never does.</summary>
+    public bool Matches(LogPosition? version) => version is { } exists && (Any || Array.IndexOf(Versions, exists) >= 0);
+}
+
+/// <summary>A condition for the current version of a key.</summary>
+/// <param name="IfMatch">The version must match this.</param>
+/// <param name="IfNoneMatch">The version must not match this.</param>
+[GenerateSerializer, Immutable, Alias("diststore.condition")]
+public sealed record Condition([property: Id(0)] VersionMatch? IfMatch, [property: Id(1)] VersionMatch? IfNoneMatch)
+{
+    /// <summary>The key exists.</summary>
+    public static Condition Exists { get; } = new(new VersionMatch(Any: true, []), null);
+
+    /// <summary>The key does not exist.</summary>
+    public static Condition Absent { get; } = new(null, new VersionMatch(Any: true, []));
+
+    /// <summary>The key has the given version.</summary>
+    public static Condition Is(LogPosition version) => new(new VersionMatch(Any: false, [version]), null);
+
+    /// <summary>Returns whether a version satisfies the condition; <see langword="null"/> for a missing key.</summary>
+    public bool Holds(LogPosition? version) => IfMatch?.Matches(version) != false && IfNoneMatch?.Matches(version) != true;
+}

@@ -1,0 +1,103 @@
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Model.Health;
+
+/// <summary>The state of the registry, as a node last observed it.</summary>
+public enum RegistryState
+{
+    /// <summary>The registry can store a new view.</summary>
+    Working = 0,
+
+    /// <summary>The registry can read the view, but cannot store a new one.</summary>
+    ReadOnly = 1,
+
+    /// <summary>The registry or its storage does not answer.</summary>
+    Silent = 2,
+}
+
+/// <summary>The problems that a primary reports. Each prevents it from acknowledging some or all writes.</summary>
+[Flags]
+public enum PrimaryProblems
+{
+    /// <summary>Nothing.</summary>
+    None = 0,
+
+    /// <summary>The primary still applies its log, hands over its role, or knows a newer view.</summary>
+    Changing = 1,
+
+    /// <summary>Its store accepts no writes. As the last master in sync it still serves reads.</summary>
+    DiskFailed = 2,
+
+    /// <summary>The secondary does not answer. Writes wait until the registry has removed it.</summary>
+    SecondaryLost = 4,
+
+    /// <summary>The in-sync set is smaller than <c>Masters:MinInSync</c>.</summary>
+    TooFewInSync = 8,
+
+    /// <summary>No ordered write has been applied for too long.</summary>
+    Stalled = 16,
+
+    /// <summary>Its store has reached <c>Data:MaxBytes</c>.</summary>
+    QuotaReached = 32,
+
+    /// <summary>Its store has reached the limit of idempotency records.</summary>
+    IdempotencyFull = 64,
+
+    /// <summary>Its store has reached 90 % of <c>Data:MaxBytes</c>, the limit for Redis commands.</summary>
+    RedisQuotaReached = 128,
+}
+
+/// <summary>The latest observation of the registry and the masters by one node.</summary>
+public sealed record ClusterObservation
+{
+    /// <summary>The newest view; <see langword="null"/> before the first election.</summary>
+    public MasterView? View { get; init; }
+
+    /// <summary>The state of the registry.</summary>
+    public RegistryState Registry { get; init; }
+
+    /// <summary>The conflict that prevents an election: the nodes hold data of different clusters.</summary>
+    public string? Conflict { get; init; }
+
+    /// <summary>Whether the registry failed to elect the first masters.</summary>
+    public bool HasFailedToElect { get; init; }
+
+    /// <summary>The masters in sync that replied and have not restarted since the view was made.</summary>
+    public IReadOnlyCollection<MasterId> InSync { get; init; } = [];
+
+    /// <summary>Whether a node replied that has the store of a master in sync. It may have restarted.</summary>
+    public bool HasLiveMasterStore { get; init; }
+
+    /// <summary>A node that keeps a damaged store, if any.</summary>
+    public string? DamagedAt { get; init; }
+
+    /// <summary>What that store lacks after its repair; <see langword="null"/> if it was not repaired yet.</summary>
+    public string? LostByDamage { get; init; }
+
+    /// <summary>Whether the registry's storage has lost the view that the masters act in.</summary>
+    public bool IsViewLost { get; init; }
+
+    /// <summary>The master that must reply before the registry restores a lost view.</summary>
+    public string? MissingMaster { get; init; }
+
+    /// <summary>The store that was refused as the primary because acknowledged writes are missing in it, if any.</summary>
+    public OlderStore? OlderStore { get; init; }
+
+    /// <summary>The problems that the primary reports; <see langword="null"/> if it did not reply.</summary>
+    public PrimaryProblems? Primary { get; init; }
+
+    /// <summary>Whether the node knows a view, and has not reached its primary for some time.</summary>
+    public bool HasLostPrimary { get; init; }
+
+    /// <summary>The voters that keep the registry's view; none if it is kept elsewhere, or if no voter replied.</summary>
+    public IReadOnlyCollection<VoterStatus> Voters { get; init; } = [];
+
+    /// <summary>The address of the voter on the primary's node, if it has one.</summary>
+    public string? PrimaryVoter { get; init; }
+
+    /// <summary>The voters that do not answer, by name if it is known.</summary>
+    internal string[] SilentVoters => [.. Voters.Where(static voter => !voter.Answers).Select(static voter => $"{voter}")];
+
+    /// <summary>Whether so many voters can decide, or none are needed.</summary>
+    internal bool IsMajority(int voters) => Voters.Count == 0 || voters > Voters.Count / 2;
+}

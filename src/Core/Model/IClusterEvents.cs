@@ -1,0 +1,81 @@
+namespace Diststore.Core.Model;
+
+/// <summary>Provides the latest events of the cluster, such as elections and lost nodes.</summary>
+public interface IClusterEvents
+{
+    /// <summary>The number of events that the cluster keeps.</summary>
+    const int MaxEvents = 1000;
+
+    /// <summary>Returns the latest events.</summary>
+    /// <param name="limit">The maximum number of events, 1 to <see cref="MaxEvents"/>.</param>
+    /// <param name="cancellation">Ends the wait for other nodes.</param>
+    ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellation = default);
+
+    /// <summary>Records a request of an operator that was done.</summary>
+    ValueTask ReportAsync(OperatorRequest request);
+}
+
+/// <summary>The importance of an event to an operator.</summary>
+public enum EventLevel
+{
+    /// <summary>A normal change.</summary>
+    Info = 0,
+
+    /// <summary>Something works again.</summary>
+    Good = 1,
+
+    /// <summary>The cluster works, but with less protection against the next fault.</summary>
+    Warning = 2,
+
+    /// <summary>Something failed, or data may be lost.</summary>
+    Bad = 3,
+}
+
+/// <summary>An event of the cluster.</summary>
+/// <param name="Id">Identifies the event. All nodes use the same id.</param>
+/// <param name="Time">When it happened, by the clock of the node that recorded it.</param>
+/// <param name="Node">The node that recorded it, or whose start or end it is.</param>
+/// <param name="Kind">The kind of the event, for programs.</param>
+/// <param name="Level">The importance.</param>
+/// <param name="Text">A short sentence for operators, without a final period.</param>
+/// <param name="Detail">The reason or the consequences, if known.</param>
+[GenerateSerializer, Immutable, Alias("diststore.event")]
+public sealed record ClusterEvent(
+    [property: Id(0)] string Id,
+    [property: Id(1)] DateTimeOffset Time,
+    [property: Id(2)] string Node,
+    [property: Id(3)] string Kind,
+    [property: Id(4)] EventLevel Level,
+    [property: Id(5)] string Text,
+    [property: Id(6)] string? Detail = null);
+
+/// <summary>The latest events.</summary>
+/// <param name="Node">The node that answered the caller; empty if none did.</param>
+/// <param name="Events">The events, the newest first.</param>
+[GenerateSerializer, Immutable, Alias("diststore.eventlist")]
+public sealed record EventList([property: Id(0)] string Node, [property: Id(1)] ClusterEvent[] Events);
+
+/// <summary>The administrative requests that are events.</summary>
+public enum OperatorAction
+{
+    /// <summary>A master gave its role away.</summary>
+    StepDown = 0,
+
+    /// <summary>The maintenance of a master began, or ended if its duration is zero.</summary>
+    Maintenance = 1,
+
+    /// <summary>A node became the primary of a new history.</summary>
+    ForceElection = 2,
+
+    /// <summary>A master has sent a complete backup.</summary>
+    Backup = 3,
+}
+
+/// <summary>A request of an operator that was done.</summary>
+/// <param name="Action">The request.</param>
+/// <param name="Node">The node that it concerns.</param>
+/// <param name="Token">The name of the operator's token; <see langword="null"/> if none is required.</param>
+/// <param name="Duration">The length of a maintenance.</param>
+[GenerateSerializer, Immutable, Alias("diststore.operatorrequest")]
+public sealed record OperatorRequest(
+    [property: Id(0)] OperatorAction Action, [property: Id(1)] string Node, [property: Id(2)] string? Token, [property: Id(3)] TimeSpan Duration = default);

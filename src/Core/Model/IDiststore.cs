@@ -1,0 +1,369 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+
+namespace Diststore.Core.Model;
+
+/// <summary>The key/value store as its users see it, implemented by nodes and gateways.</summary>
+/// <remarks>Keys and values have been validated. Expected failures are results, never exceptions.</remarks>
+public interface IDiststore
+{
+    /// <summary>Whether this process reaches no primary, see <see cref="Availability.HasLostPrimary"/>.</summary>
+    bool HasLostPrimary { get; }
+
+    /// <summary>Reads a key from this node if its entry is fresh enough, otherwise from another node.</summary>
+    ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellation = default);
+
+    /// <summary>Reads many keys, each like <see cref="GetAsync"/>. A strong read returns all from one state.</summary>
+    ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellation = default);
+
+    /// <summary>
+    /// Does all writes of a transaction or none. Returns when every in-sync master has them. After a cancellation,
+    /// the primary drops the transaction unless it has evaluated it. The result still tells the outcome.
+    /// </summary>
+    ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellation = default);
+
+    /// <summary>
+    /// Deletes keys by prefix, in limited batches. Keys that are written meanwhile may be deleted or stay. The
+    /// result says whether keys remain.
+    /// </summary>
+    ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete asked, CancellationToken cancellation = default);
+
+    /// <summary>Lists the primary's keys, in the order of their UTF-8 bytes.</summary>
+    ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellation = default);
+
+    /// <summary>
+    /// Returns each key's latest applied change after a position, ascending. Without any, waits up to
+    /// <see cref="ChangesQuery.Wait"/>.
+    /// </summary>
+    ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellation = default);
+
+    /// <summary>
+    /// Returns changed keys to a gateway or to <c>CLIENT TRACKING</c>. Waits a while for the first change. Returns
+    /// <see langword="null"/> if no node serves data now.
+    /// </summary>
+    ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellation = default);
+}
+
+/// <summary>Extensions of <see cref="IDiststore"/>.</summary>
+public static class DiststoreExtensions
+{
+    /// <summary>Writes one key. Returns when every in-sync master has persisted it.</summary>
+    public static ValueTask<WriteResult> WriteAsync(this IDiststore diststore, Write write, CancellationToken cancellation = default)
+    {
+        ArgumentNullException.ThrowIfNull(diststore);
+        return diststore.WriteAsync(Transaction.Of(write), cancellation);
+    }
+}
+
+/// <summary>Requests for one node. A node name of <see langword="null"/> means the called node.</summary>
+public interface INodeAccess
+{
+    /// <summary>Reads a key from what the node holds: as a master, as a copy, or local-only.</summary>
+    ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellation = default);
+
+    /// <summary>Writes an entry on the node only. Returns when reads on all nodes find it.</summary>
+    ValueTask<WriteResult> PutLocalAsync(string? node, string key, byte[] value, string? contentType, CancellationToken cancellation = default);
+
+    /// <summary>Deletes a local-only entry of the node.</summary>
+    ValueTask<WriteResult> DeleteLocalAsync(string? node, string key, CancellationToken cancellation = default);
+
+    /// <summary>
+    /// Returns a page of the keys that the node holds, in order, after <paramref name="after"/>. Request the next pages
+    /// from the node that the first result names.
+    /// </summary>
+    ValueTask<KeysResult> GetKeysAsync(string? node, string? after, CancellationToken cancellation = default);
+
+    /// <summary>Starts a backup of a master. Read its parts from the node that the result names.</summary>
+    ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellation = default);
+
+    /// <summary>Returns the next part of a backup that <paramref name="node"/> has started.</summary>
+    ValueTask<BackupPart> ReadBackupAsync(string node, Guid id, CancellationToken cancellation = default);
+
+    /// <summary>Ends a backup that <paramref name="node"/> has started. It would otherwise block others.</summary>
+    ValueTask EndBackupAsync(string node, Guid id);
+
+    /// <summary>Returns the view, the live nodes and their state.</summary>
+    ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellation = default);
+
+    /// <summary>Makes a master hand its role to another node.</summary>
+    ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellation = default);
+
+    /// <summary>
+    /// Makes the named node the primary of a new history, which begins with its data. Only allowed if no master that
+    /// was in sync is left. Acknowledged writes may be lost, which <paramref name="acceptsDataLoss"/> must permit.
+    /// </summary>
+    ValueTask<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss, CancellationToken cancellation = default);
+
+    /// <summary>
+    /// Reserves the place of a master that stops within <paramref name="time"/>, at most a day,
+    /// and returns soon. Zero ends this.
+    /// </summary>
+    ValueTask<RoleResult> StartMaintenanceAsync(string node, TimeSpan time, CancellationToken cancellation = default);
+
+    /// <summary>Whether writes can be acknowledged, as far as this node knows.</summary>
+    Availability Availability { get; }
+
+    /// <summary>Why the node cannot serve requests now; <see langword="null"/> if it can.</summary>
+    string? NotReadyBecause { get; }
+}
+
+/// <summary>The outcome of a write.</summary>
+public enum WriteOutcome
+{
+    /// <summary>Acknowledged. The key did not exist before.</summary>
+    Created = 0,
+
+    /// <summary>Acknowledged. The key existed before.</summary>
+    Replaced = 1,
+
+    /// <summary>Acknowledged. The key is deleted.</summary>
+    Deleted = 2,
+
+    /// <summary>The key to delete or touch does not exist. Nothing was done.</summary>
+    NotFound = 3,
+
+    /// <summary>There is no primary, or it cannot acknowledge writes. Nothing was done.</summary>
+    Unavailable = 4,
+
+    /// <summary>The primary's answer was lost. The write may or may not take effect.</summary>
+    Unknown = 5,
+
+    /// <summary>No live node has the given name. Nothing was done.</summary>
+    UnknownNode = 6,
+
+    /// <summary>A condition does not hold. Nothing was done.</summary>
+    ConditionFailed = 7,
+
+    /// <summary>The stored data has reached its quota. Nothing was done.</summary>
+    OverQuota = 8,
+
+    /// <summary>Too many writes are waiting. Nothing was done.</summary>
+    Busy = 9,
+
+    /// <summary>Acknowledged: all operations of a transaction.</summary>
+    Done = 10,
+
+    /// <summary>An operation is impossible with the key's value. Nothing was done.</summary>
+    Conflict = 11,
+
+    /// <summary>The new values are too large. Nothing was done.</summary>
+    TooLarge = 12,
+
+    /// <summary>The idempotency key was used for another request. Nothing was done.</summary>
+    IdempotencyKeyReused = 13,
+
+    /// <summary>Only between nodes: the node is not the primary of that epoch. Nothing was done, and the sender tries another one.</summary>
+    NotPrimary = 14,
+
+    /// <summary>
+    /// The primary has no record of the request, and may have lost one since <see cref="IdempotencyToken.Position"/>.
+    /// This attempt did nothing, and no attempt with that position will do anything from now on.
+    /// </summary>
+    Outdated = 15,
+}
+
+/// <summary>The result of a write.</summary>
+/// <param name="Outcome">The outcome.</param>
+/// <param name="Version">The version that the write created, if it is acknowledged.</param>
+/// <param name="Node">The node that answered the caller.</param>
+/// <param name="Detail">
+/// The reason, if the write is not acknowledged. It does not repeat the outcome, which a sender of several attempts changes.
+/// </param>
+/// <param name="History">The history of the version.</param>
+/// <param name="Results">The outcome of each operation, if <paramref name="Version"/> does not say it all.</param>
+/// <param name="Failed">The indexes of the transaction's conditions that do not hold.</param>
+/// <param name="IsReplay">Whether this is the stored outcome of an earlier request with the same key.</param>
+/// <param name="Run">The result of a run of commands, if it is acknowledged.</param>
+/// <param name="Committed">The position for the next idempotency tokens, if the primary has evaluated the write.</param>
+[GenerateSerializer, Immutable, Alias("diststore.writeresult")]
+public readonly record struct WriteResult(
+    [property: Id(0)] WriteOutcome Outcome,
+    [property: Id(1)] LogPosition Version,
+    [property: Id(2)] string Node,
+    [property: Id(3)] string? Detail = null,
+    [property: Id(4)] Guid History = default,
+    [property: Id(5)] OperationResult[]? Results = null,
+    [property: Id(6)] int[]? Failed = null,
+    [property: Id(7)] bool IsReplay = false,
+    [property: Id(8)] RunResult? Run = null,
+    [property: Id(9)] CommittedPosition? Committed = null)
+{
+    /// <summary>Whether the write is acknowledged.</summary>
+    public bool IsAcknowledged => Outcome is WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done;
+}
+
+/// <summary>Selects the keys to delete.</summary>
+/// <param name="Prefix">The prefix of the keys; empty for all.</param>
+/// <param name="Limit">The maximum number of keys, 1 to <see cref="MaxLimit"/>.</param>
+[GenerateSerializer, Immutable, Alias("diststore.prefixdelete")]
+public sealed record PrefixDelete([property: Id(0)] string Prefix, [property: Id(1)] int Limit)
+{
+    /// <summary>Keys that one request may delete.</summary>
+    public const int MaxLimit = 100_000;
+}
+
+/// <summary>The result of a delete by prefix.</summary>
+/// <param name="Outcome"><see cref="WriteOutcome.Done"/>, or why it failed.</param>
+/// <param name="Deleted">The number of keys that were surely deleted.</param>
+/// <param name="HasMore">Whether matching keys may remain.</param>
+/// <param name="Node">The node that answered the caller.</param>
+/// <param name="Detail">A text for the caller, if it failed.</param>
+/// <param name="DeletedRange">The range of keys that were deleted, if it succeeded.</param>
+/// <param name="Last">The log position that includes all deletes, if it succeeded.</param>
+[GenerateSerializer, Immutable, Alias("diststore.prefixdeleteresult")]
+public sealed record PrefixDeleteResult(
+    [property: Id(0)] WriteOutcome Outcome,
+    [property: Id(1)] long Deleted,
+    [property: Id(2)] bool HasMore,
+    [property: Id(3)] string Node,
+    [property: Id(4)] string? Detail = null,
+    [property: Id(5)] DeletedKeys? DeletedRange = null,
+    [property: Id(6)] LogPosition Last = default);
+
+/// <summary>A range of keys that were deleted together.</summary>
+/// <param name="Prefix">The prefix of the keys.</param>
+/// <param name="Through">The last key of the range; <see langword="null"/> for all with the prefix.</param>
+/// <param name="DeletedThrough">No entry of the range that was written through this position is left.</param>
+[GenerateSerializer, Immutable, Alias("diststore.deletedkeys")]
+public sealed record DeletedKeys([property: Id(0)] string Prefix, [property: Id(1)] string? Through, [property: Id(2)] LogPosition DeletedThrough)
+{
+    /// <summary>Whether the range includes the key.</summary>
+    public bool Holds(string key)
+    {
+        ArgumentNullException.ThrowIfNull(key);
+        return key.StartsWith(Prefix, StringComparison.Ordinal) && (Through is null || KeyOrder.Instance.Compare(key, Through) <= 0);
+    }
+}
+
+/// <summary>Selects the keys to list.</summary>
+/// <param name="Prefix">The prefix of the keys; empty for all.</param>
+/// <param name="After">Only keys after this one.</param>
+/// <param name="Limit">The maximum number of keys, 1 to <see cref="MaxLimit"/>.</param>
+/// <param name="IsStrong">Whether the listing is linearizable, as in <see cref="ReadOptions"/>.</param>
+/// <param name="Fields">The fields to return.</param>
+/// <param name="Cursor">A <see cref="ListResult.NextCursor"/> instead of <paramref name="After"/>. With 0 or a forgotten one, the listing begins anew.</param>
+/// <param name="Snapshot">See <see cref="HeadScan.Snapshot"/>. Such a listing has expired keys too.</param>
+[GenerateSerializer, Immutable, Alias("diststore.listquery")]
+public sealed record ListQuery(
+    [property: Id(0)] string Prefix,
+    [property: Id(1)] string? After,
+    [property: Id(2)] int Limit,
+    [property: Id(3)] bool IsStrong = false,
+    [property: Id(4)] ListFields Fields = ListFields.Keys,
+    [property: Id(5)] long? Cursor = null,
+    [property: Id(6)] Guid? Snapshot = null)
+{
+    /// <summary>Keys of one page.</summary>
+    public const int MaxLimit = 1000;
+
+    /// <summary>The approximate maximum size of one page in bytes.</summary>
+    public const int MaxBytes = 1 << 20;
+}
+
+/// <summary>The fields of a listing.</summary>
+public enum ListFields
+{
+    /// <summary>The keys with their metadata.</summary>
+    Keys = 0,
+
+    /// <summary>The values too.</summary>
+    Values = 1,
+
+    /// <summary>Only the number of keys, and the bytes of their values.</summary>
+    Count = 2,
+}
+
+/// <summary>A key of a listing.</summary>
+/// <param name="Key">The key.</param>
+/// <param name="Version">Its version.</param>
+/// <param name="SizeBytes">The size of its value in bytes.</param>
+/// <param name="ContentType">The media type of its value.</param>
+/// <param name="ExpiresAt">When it expires, by the primary's clock.</param>
+/// <param name="Value">Its value, if requested.</param>
+[GenerateSerializer, Immutable, Alias("diststore.listedkey")]
+public sealed record ListedKey(
+    [property: Id(0)] string Key,
+    [property: Id(1)] LogPosition Version,
+    [property: Id(2)] int SizeBytes,
+    [property: Id(3)] string? ContentType,
+    [property: Id(4)] DateTimeOffset? ExpiresAt = null,
+    [property: Id(5)] byte[]? Value = null);
+
+/// <summary>A page of a listing.</summary>
+/// <param name="IsAvailable">Whether a primary answered. If not, <paramref name="Detail"/> says why.</param>
+/// <param name="Keys">The keys, in order. The page may be empty although more keys follow.</param>
+/// <param name="Next">The last scanned key, if more may follow. Pass it as <see cref="ListQuery.After"/>.</param>
+/// <param name="Position">The primary's applied position when the page was read.</param>
+/// <param name="Node">The node that answered the caller.</param>
+/// <param name="Detail">A text for the caller, if no primary answered.</param>
+/// <param name="IsBusy">The primary already builds too many pages. Try again later.</param>
+/// <param name="Count">The number of keys through <paramref name="Next"/>, if only that was requested.</param>
+/// <param name="ValueBytes">The bytes of their values.</param>
+/// <param name="NextCursor">A number instead of <paramref name="Next"/>, if the query had a cursor. This primary remembers the latest ones.</param>
+[GenerateSerializer, Immutable, Alias("diststore.listresult")]
+public sealed record ListResult(
+    [property: Id(0)] bool IsAvailable,
+    [property: Id(1)] ListedKey[] Keys,
+    [property: Id(2)] string? Next,
+    [property: Id(3)] LogPosition Position,
+    [property: Id(4)] string Node,
+    [property: Id(5)] string? Detail = null,
+    [property: Id(6)] bool IsBusy = false,
+    [property: Id(7)] long Count = 0,
+    [property: Id(8)] long ValueBytes = 0,
+    [property: Id(9)] long? NextCursor = null);
+
+/// <summary>The outcome of listing a node's keys.</summary>
+public enum KeysOutcome
+{
+    /// <summary>The result has a page. It may be empty although more keys follow.</summary>
+    Page = 0,
+
+    /// <summary>No live node has the given name.</summary>
+    UnknownNode = 1,
+
+    /// <summary>The node did not answer.</summary>
+    Unavailable = 2,
+
+    /// <summary>The node already builds too many pages. Try again later.</summary>
+    Busy = 3,
+}
+
+/// <summary>A page of a node's keys, in order; at most about 1 MiB.</summary>
+/// <param name="Outcome">The outcome.</param>
+/// <param name="Keys">The keys.</param>
+/// <param name="Next">Continue after this key; <see langword="null"/> if no keys follow.</param>
+/// <param name="Node">The node that holds the keys.</param>
+/// <param name="Detail">A text for the caller, if there is no page.</param>
+[GenerateSerializer, Immutable, Alias("diststore.keysresult")]
+public sealed record KeysResult(
+    [property: Id(0)] KeysOutcome Outcome,
+    [property: Id(1)] string[] Keys,
+    [property: Id(2)] string? Next,
+    [property: Id(3)] string Node,
+    [property: Id(4)] string? Detail = null);
+
+/// <summary>The outcome of an operator's request to change roles.</summary>
+public enum RoleOutcome
+{
+    /// <summary>Done.</summary>
+    Done = 0,
+
+    /// <summary>Not allowed now. Nothing was changed.</summary>
+    Refused = 1,
+
+    /// <summary>No live node has the given name.</summary>
+    UnknownNode = 2,
+
+    /// <summary>No answer in time. Check the cluster status.</summary>
+    Unavailable = 3,
+}
+
+/// <summary>The result of an operator's request to change roles.</summary>
+/// <param name="Outcome">The outcome.</param>
+/// <param name="Node">The node that answered the caller.</param>
+/// <param name="Detail">A text for the operator, if the request was not done.</param>
+[GenerateSerializer, Immutable, Alias("diststore.roleresult")]
+public sealed record RoleResult([property: Id(0)] RoleOutcome Outcome, [property: Id(1)] string Node, [property: Id(2)] string? Detail = null);

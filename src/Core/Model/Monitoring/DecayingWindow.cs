@@ -1,0 +1,28 @@
+namespace Diststore.Core.Model.Monitoring;
+
+/// <summary>
+/// A time window in which older counts weigh less (exponential decay). The average age of a count is the same as in a
+/// plain window of that length. Counts need no timestamps: each step multiplies all of them. Not thread-safe.
+/// </summary>
+public sealed class DecayingWindow(TimeSpan length)
+{
+    private readonly double _averageAge = length.TotalSeconds / 2;
+    private double _seconds; // the sum of the weights of all past time
+
+    /// <summary>The time by which a sum of counts is divided to get a rate. At least a second: a process may have just started.</summary>
+    public double Seconds => Math.Max(1, _seconds);
+
+    /// <summary>The factor for all counts from before the last step.</summary>
+    public double Decay { get; private set; } = 1;
+
+    /// <summary>The factor for counts that are spread over the last step.</summary>
+    public double Recent { get; private set; } = 1;
+
+    /// <summary>Moves the window on.</summary>
+    public void Advance(double seconds)
+    {
+        Decay = Math.Exp(-seconds / _averageAge);
+        Recent = seconds > 0 ? _averageAge * (1 - Decay) / seconds : 1;
+        _seconds = (_seconds * Decay) + (seconds * Recent);
+    }
+}

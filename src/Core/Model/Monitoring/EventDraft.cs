@@ -1,0 +1,40 @@
+namespace Diststore.Core.Model.Monitoring;
+
+/// <summary>An event before a node records it.</summary>
+/// <param name="Kind">The kind, for programs.</param>
+/// <param name="Level">The importance.</param>
+/// <param name="Text">A short sentence without a final period.</param>
+/// <param name="Detail">The reason or the consequences, if known.</param>
+public sealed record EventDraft(string Kind, EventLevel Level, string Text, string? Detail = null)
+{
+    /// <summary>The maximum length of a text or a detail. Longer ones are cut.</summary>
+    public const int MaxLength = 500;
+
+    /// <summary>The id, if several nodes can record the same event.</summary>
+    public string? SharedId { get; init; }
+
+    /// <summary>Whether every node records the event itself, so that none has to send it.</summary>
+    public bool IsSeenByAll { get; init; }
+
+    /// <summary>The node that the event names; <see langword="null"/> for the one that records it.</summary>
+    public string? Node { get; init; }
+
+    /// <summary>Returns the event.</summary>
+    public ClusterEvent ToEvent(string id, DateTimeOffset time, string recorder) =>
+        new(id, time, Node ?? recorder, Kind, Level, Cut(Text), Detail is null ? null : Cut(Detail));
+
+    /// <summary>Checks events from another node.</summary>
+    /// <exception cref="ArgumentException">There are too many, or a text is too long.</exception>
+    public static void Check(ClusterEvent[] events)
+    {
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(events.Length, IClusterEvents.MaxEvents);
+        if (events.Any(static one => new[] { one.Id, one.Node, one.Kind, one.Text, one.Detail ?? "" }.Any(static text => text.Length > MaxLength)))
+        {
+            throw new ArgumentException("an event is too long");
+        }
+    }
+
+    // Does not cut between surrogates.
+    private static string Cut(string text) => text.Length <= MaxLength ? text
+        : text[..(char.IsHighSurrogate(text[MaxLength - 2]) ? MaxLength - 2 : MaxLength - 1)] + "…";
+}

@@ -1,0 +1,35 @@
+using System.Diagnostics;
+
+namespace Diststore.Core.Model.Monitoring;
+
+/// <summary>
+/// Creates the spans of a request within a node. Without a recorded trace there are none, and the cost is one read of a
+/// variable. Thread-safe.
+/// </summary>
+public static class RequestTrace
+{
+    /// <summary>The name of the source of all spans.</summary>
+    public const string SourceName = "Diststore";
+
+    private static readonly ActivitySource Source = new(SourceName);
+
+    /// <summary>
+    /// The span of the current request; <see langword="null"/> if it is not recorded. Loops that a request has started
+    /// run on after its end. They do not belong to it.
+    /// </summary>
+    public static Activity? Current => Activity.Current is { Recorded: true, IsStopped: false } span ? span : null;
+
+    /// <summary>Starts a step of the current request. The caller disposes the span at its end.</summary>
+    /// <param name="name">The name of the step.</param>
+    /// <param name="node">The node that the step waits for.</param>
+    public static Activity? Start(string name, string? node = null) =>
+        Current is null ? null : Source.StartActivity(name)?.SetTag("diststore.node", node);
+
+    /// <summary>Adds a step that has ended.</summary>
+    public static ActivityContext Add(ActivityContext parent, string name, string node, DateTimeOffset start, DateTimeOffset end)
+    {
+        using Activity? span = Source.StartActivity(name, ActivityKind.Internal, parent, startTime: start);
+        span?.SetTag("diststore.node", node).SetEndTime(end.UtcDateTime);
+        return span?.Context ?? parent;
+    }
+}

@@ -1,0 +1,91 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Model.Protocol;
+
+/// <summary>Carries the messages of Redis clients between processes, through the primary. Nodes and gateways implement it.</summary>
+public interface IMessageBus
+{
+    /// <summary>Sends a request to the <c>MessageHub</c> of the primary. Repeats it after a failover, if that is safe.</summary>
+    ValueTask<MessageReply> ExchangeAsync(MessageRequest request);
+}
+
+/// <summary>A message. It is never stored.</summary>
+/// <param name="Channel">Its channel.</param>
+/// <param name="Payload">Its bytes; <see langword="null"/> only to count the subscribers of the channel.</param>
+[GenerateSerializer, Immutable, Alias("diststore.message")]
+public sealed record Message([property: Id(0)] byte[] Channel, [property: Id(1)] byte[]? Payload)
+{
+    /// <summary>Its approximate memory with its place in a queue, in bytes.</summary>
+    public int SizeBytes => (2 * Command.ArgumentOverheadBytes) + Channel.Length + (Payload?.Length ?? 0);
+}
+
+/// <summary>The kinds of a <see cref="MessageRequest"/>.</summary>
+public enum MessageRequestKind
+{
+    /// <summary>Passes messages to all links, and waits until their processes have counted the receivers.</summary>
+    Publish = 0,
+
+    /// <summary>Opens a link, for a process that has subscribers.</summary>
+    Join = 1,
+
+    /// <summary>Confirms the last messages of a link, and waits a while for the next ones.</summary>
+    Poll = 2,
+
+    /// <summary>Closes a link.</summary>
+    Leave = 3,
+}
+
+/// <summary>A request of a process to the primary.</summary>
+/// <param name="Kind">What it asks for.</param>
+/// <param name="Id">The publishing process, or the link.</param>
+/// <param name="Number">
+/// For a link, the number of the last reply with messages. For a publisher, how often an outcome was unknown. The primary refuses a lower number
+/// than it has seen, so that messages that were late cannot arrive after newer ones.
+/// </param>
+/// <param name="Messages">The messages to publish.</param>
+/// <param name="Receivers">For each message of the last reply, the number of its receivers.</param>
+[GenerateSerializer, Immutable, Alias("diststore.messagerequest")]
+public sealed record MessageRequest(
+    [property: Id(0)] MessageRequestKind Kind,
+    [property: Id(1)] Guid Id = default,
+    [property: Id(2)] long Number = 0,
+    [property: Id(3)] Message[]? Messages = null,
+    [property: Id(4)] int[]? Receivers = null)
+{
+    /// <summary>Whether it may be sent again if its outcome is unknown. A message would arrive twice.</summary>
+    public bool IsRepeatable => Messages is not { Length: > 0 };
+}
+
+/// <summary>The outcome of a <see cref="MessageRequest"/>.</summary>
+public enum MessageOutcome
+{
+    /// <summary>Done.</summary>
+    Done = 0,
+
+    /// <summary>No primary has taken the request. Nothing was done.</summary>
+    Unavailable = 1,
+
+    /// <summary>The primary holds too many messages or links, or the request is late. Nothing was done.</summary>
+    Refused = 2,
+
+    /// <summary>The answer was lost. The messages may arrive.</summary>
+    Unknown = 3,
+
+    /// <summary>The primary does not know the link. Its process may have missed messages.</summary>
+    Gap = 4,
+}
+
+/// <summary>The reply to a <see cref="MessageRequest"/>.</summary>
+/// <param name="Outcome">The outcome.</param>
+/// <param name="Link">The new link.</param>
+/// <param name="Messages">The next messages of a link, if there are some. They have the next number.</param>
+/// <param name="Receivers">For each published message, the number of its receivers in all processes that have answered in time.</param>
+/// <param name="View">The newest view that a node knows, if it is not the primary.</param>
+[GenerateSerializer, Immutable, Alias("diststore.messagereply")]
+public sealed record MessageReply(
+    [property: Id(0)] MessageOutcome Outcome,
+    [property: Id(1)] Guid Link = default,
+    [property: Id(2)] Message[]? Messages = null,
+    [property: Id(3)] int[]? Receivers = null,
+    [property: Id(4)] MasterView? View = null);

@@ -1,0 +1,47 @@
+using Diststore.Core.Model.Entries;
+
+namespace Diststore.Core.Model.Protocol;
+
+/// <summary>
+/// The calls for requests that concern a certain node: those that name it, and the rest of a snapshot or a backup that
+/// it has begun. Nodes and gateways make them.
+/// </summary>
+[Alias("diststore.INamedNode")]
+public interface INamedNode
+{
+    /// <summary>Returns the part of a <see cref="IPeer.ReadSnapshotAsync"/> that begins at <paramref name="from"/>.</summary>
+    [Alias("ReadSnapshotRest"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<SnapshotPart> ReadSnapshotRestAsync(Guid id, int from);
+
+    /// <summary>Starts a backup of this node, if it is an in-sync master.</summary>
+    [Alias("StartBackup"), OperatorCall, ResponseTimeout(CallTimeouts.Limit)]
+    Task<BackupStart> StartBackupAsync();
+
+    /// <summary>Returns the next part of a backup that this node has started.</summary>
+    [Alias("ReadBackup"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<BackupPart> ReadBackupAsync(Guid id);
+
+    /// <summary>Ends a backup. Returns false if it had ended before.</summary>
+    [Alias("EndBackup"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<bool> EndBackupAsync(Guid id);
+
+    /// <summary>Hands this node's role as a master to another node.</summary>
+    [Alias("StepDown"), OperatorCall, ResponseTimeout(CallTimeouts.Limit)]
+    Task<RoleResult> StepDownAsync();
+
+    /// <summary>Writes a local-only entry on this node.</summary>
+    [Alias("PutLocal"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<WriteResult> PutLocalAsync(string key, byte[] value, string? contentType);
+
+    /// <summary>Deletes a local-only entry of this node.</summary>
+    [Alias("DeleteLocal"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<WriteResult> DeleteLocalAsync(string key);
+
+    /// <summary>Reads a key from what this node holds.</summary>
+    [Alias("GetLocal"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<ReadResult> GetLocalAsync(string key);
+
+    /// <summary>Returns a page of the keys that this node holds, in order, after <paramref name="after"/>.</summary>
+    [Alias("GetKeys"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<KeysResult> GetKeysAsync(string? after);
+}

@@ -1,0 +1,111 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Model.Protocol;
+
+/// <summary>The calls that a node accepts only from other nodes and from the registry.</summary>
+[Alias("diststore.IPeer")]
+public interface IPeer : INamedNode
+{
+    /// <summary>Orders a write, on the primary. After a cancellation it drops the write, unless it has evaluated it.</summary>
+    [Alias("Write"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellation = default);
+
+    /// <summary>Deletes the next keys with a prefix, on the primary.</summary>
+    [Alias("DeletePrefixPage"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request);
+
+    /// <summary>Persists a batch of the primary and applies what is committed, on the other master.</summary>
+    [Alias("Replicate"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<ReplicateReply> ReplicateAsync(ReplicateRequest request);
+
+    /// <summary>Compares logs in a new view. The other in-sync master drops entries that the primary lacks.</summary>
+    [Alias("Align"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<ReplicateReply> AlignAsync(AlignRequest request);
+
+    /// <summary>Asks the other master whether the epoch is still the newest.</summary>
+    [Alias("ConfirmEpoch"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request);
+
+    /// <summary>Returns the node's state. If <paramref name="write"/> is true, writes to its store first.</summary>
+    [Alias("Ping"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<PingReply> PingAsync(bool write);
+
+    /// <summary>Starts a scrub of the node's store, because the data of the other master differs.</summary>
+    [Alias("Scrub"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<MasterReply> ScrubAsync();
+
+    /// <summary>Announces a new view. Losing this call does no harm.</summary>
+    [Alias("Announce"), ResponseTimeout(CallTimeouts.Limit)]
+    Task AnnounceAsync(MasterView view);
+
+    /// <summary>Returns whether the primary's log has a position that another node has applied.</summary>
+    [Alias("FindInLog"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<LogReply> FindInLogAsync(LogRequest request);
+
+    /// <summary>
+    /// Returns exactly these versions, for the repair of a damaged store: up to <c>BatchLimits.MaxRequests</c>, from the node's store,
+    /// its kept stores and its copies. Stops at <c>BatchLimits.MaxResponseBytes</c>, but never before the first one.
+    /// </summary>
+    [Alias("ReadVersions"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<Entry?[]> ReadVersionsAsync(KeyVersion[] wanted);
+
+    /// <summary>Returns the next rows in the change indexes of this node's kept stores, see <see cref="IKeptStores.ReadIndexAsync"/>.</summary>
+    [Alias("ReadKeptIndex"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<KeyVersion[]> ReadKeptIndexAsync(long after);
+
+    /// <summary>Starts a learner's sync, on the primary.</summary>
+    [Alias("StartSync"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<SyncStartReply> StartSyncAsync(SyncStartRequest request);
+
+    /// <summary>Returns the next page of a full sync, on the primary.</summary>
+    [Alias("ReadPage"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<SyncPageReply> ReadPageAsync(SyncPageRequest request);
+
+    /// <summary>Returns the next page of changes to a learner, on the primary.</summary>
+    [Alias("ReadChanges"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<SyncChangesReply> ReadSyncChangesAsync(SyncChangesRequest request);
+
+    /// <summary>Starts to send batches to a learner from its applied position on, on the primary.</summary>
+    [Alias("StartStream"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<MasterReply> StartStreamAsync(StreamRequest request);
+
+    /// <summary>Returns whether the primary still sends batches to the learner.</summary>
+    [Alias("CheckStream"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<MasterReply> CheckStreamAsync(StreamRequest request);
+
+    /// <summary>Returns the changes since a position and their freshness, on the primary.</summary>
+    [Alias("GetInvalidations"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<InvalidationReply> GetInvalidationsAsync(InvalidationRequest request);
+
+    /// <summary>
+    /// Reads up to <c>BatchLimits.MaxRequests</c> keys that this node can serve. Replies beyond
+    /// <c>BatchLimits.MaxResponseBytes</c> are <see langword="null"/>, but never the first one.
+    /// </summary>
+    [Alias("Fetch"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<FetchReply?[]> FetchAsync(FetchRequest[] requests);
+
+    /// <summary>
+    /// Reads up to <see cref="MultiGetRequest.MaxKeys"/> keys from one state of the primary, with up to
+    /// <see cref="MultiGetRequest.MaxValueBytes"/> of values.
+    /// </summary>
+    [Alias("ReadSnapshot"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<SnapshotReply> ReadSnapshotAsync(MultiGetRequest query);
+
+    /// <summary>Reads a local-only entry of this node.</summary>
+    [Alias("FetchLocal"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<LocalReply> FetchLocalAsync(string key);
+
+    /// <summary>Lists keys, on the primary. Returns <see langword="null"/> if it cannot verify itself.</summary>
+    [Alias("ListFromPrimary"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<ListResult?> ListFromPrimaryAsync(ListQuery query);
+
+    /// <summary>Publishes or fetches messages, on the primary.</summary>
+    [Alias("ExchangeOnPrimary"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request);
+
+    /// <summary>Returns applied changes after a position, on the primary. Waits for the first one.</summary>
+    [Alias("Watch"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<WatchReply> WatchAsync(ChangesQuery query);
+}

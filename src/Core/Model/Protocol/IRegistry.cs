@@ -1,0 +1,107 @@
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Model.Protocol;
+
+/// <summary>
+/// The registry, which alone creates views. Calls that return a view return the stored one, whether they were granted
+/// or not. It is <see langword="null"/> if there is none and none could be created.
+/// </summary>
+[Alias("diststore.IRegistry")]
+public interface IRegistry
+{
+    /// <summary>Reads the stored view. Never returns one that was read before this call.</summary>
+    [Alias("Read"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<MasterView?> ReadAsync();
+
+    /// <summary>Returns the stored view, and whether the storage accepted a write within the last second.</summary>
+    [Alias("CheckStorage"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<StorageReport> CheckStorageAsync();
+
+    /// <summary>
+    /// Returns the stored view. If there is none, elects the first masters. <paramref name="writer"/> is the node that
+    /// is about to write a key, which counts as a key that it holds; <see langword="null"/> for a read.
+    /// </summary>
+    [Alias("Elect"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<MasterView?> ElectAsync(string? writer);
+
+    /// <summary>Removes the other master from the in-sync set, for the primary of that epoch. Always granted.</summary>
+    [Alias("RemoveFromInSync"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<MasterView?> RemoveFromInSyncAsync(long epoch, MasterId primary);
+
+    /// <summary>
+    /// Adds a learner to the in-sync set, for the primary of that epoch. Refused unless the learner answers that its log
+    /// reaches <paramref name="sequence"/>.
+    /// </summary>
+    [Alias("AddToInSync"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<MasterView?> AddToInSyncAsync(long epoch, MasterId primary, MasterId learner, long sequence);
+
+    /// <summary>
+    /// Swaps primary and secondary, for the primary of that epoch. It must have stopped ordering. Refused unless the
+    /// secondary answers that its log reaches <paramref name="sequence"/>.
+    /// </summary>
+    [Alias("HandOver"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<MasterView?> HandOverAsync(long epoch, MasterId primary, long sequence);
+
+    /// <summary>
+    /// Removes a master that is not the primary, at its own request. If it <paramref name="stops"/> and was in sync,
+    /// its place may be reserved for a while.
+    /// </summary>
+    [Alias("Leave"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<MasterView?> LeaveAsync(long epoch, MasterId master, bool stops);
+
+    /// <summary>Reports that a node could not reach the primary of that epoch. The registry checks it.</summary>
+    [Alias("Report"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<MasterView?> ReportAsync(long epoch);
+
+    /// <summary>
+    /// Makes the named node the primary of a new history, which begins with its data. For operators. Refused while a
+    /// master that was in sync answers, and without <paramref name="acceptsDataLoss"/>.
+    /// </summary>
+    [Alias("ForceElection"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<OperatorReply> ForceElectionAsync(string node, bool acceptsDataLoss);
+
+    /// <summary>
+    /// Reserves the place of the named master if it stops within <paramref name="time"/>. For operators. Zero ends this
+    /// and releases a reserved place. Refused if the node is not a master in sync.
+    /// </summary>
+    [Alias("StartMaintenance"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<OperatorReply> StartMaintenanceAsync(string node, TimeSpan time);
+}
+
+/// <summary>The state of the registry and its storage.</summary>
+/// <param name="View">The stored view; <see langword="null"/> if there is none.</param>
+/// <param name="IsWritable">Whether the storage accepts writes.</param>
+/// <param name="Awaited">The name of the master that must reply before the registry restores a lost view, if any.</param>
+/// <param name="Older">The store that was refused as the primary because acknowledged writes are missing in it, if any.</param>
+[GenerateSerializer, Immutable, Alias("diststore.storagereport")]
+public sealed record StorageReport(
+    [property: Id(0)] MasterView? View,
+    [property: Id(1)] bool IsWritable,
+    [property: Id(2)] string? Awaited = null,
+    [property: Id(3)] OlderStore? Older = null);
+
+/// <summary>The reply to an operator.</summary>
+/// <param name="Outcome">The outcome.</param>
+/// <param name="Detail">A text for the operator, if the request was not done.</param>
+/// <param name="View">The stored view.</param>
+[GenerateSerializer, Immutable, Alias("diststore.operatorreply")]
+public sealed record OperatorReply([property: Id(0)] RoleOutcome Outcome, [property: Id(1)] string? Detail, [property: Id(2)] MasterView? View);
+
+/// <summary>The content of the registry's storage.</summary>
+/// <param name="View">The stored view; <see langword="null"/> if there is none.</param>
+/// <param name="Tag">The storage's tag of this content, for compare-and-swap.</param>
+/// <param name="Committed">The committed position. It may belong to a former history.</param>
+public sealed record StoredView(MasterView? View, object? Tag, CommittedLog? Committed = null);
+
+/// <summary>Stores the registry's one view, and the committed position with it. Acknowledged content must be durable.</summary>
+public interface IViewStorage
+{
+    /// <summary>Reads the stored view. Throws if the storage cannot be read.</summary>
+    Task<StoredView> ReadAsync();
+
+    /// <summary>
+    /// Replaces the content that was <paramref name="read"/> with a view and a committed position. Returns false if it
+    /// has changed since. After an exception the outcome is unknown.
+    /// </summary>
+    Task<bool> TryReplaceAsync(StoredView read, MasterView next, CommittedLog? committed);
+}

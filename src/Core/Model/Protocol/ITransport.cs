@@ -1,0 +1,59 @@
+namespace Diststore.Core.Model.Protocol;
+
+/// <summary>Connects the nodes. Calls may be lost, late or out of order, but not doubled. Datagrams may be.</summary>
+public interface ITransport
+{
+    /// <summary>The names of all live nodes, this one included, in ordinal order.</summary>
+    IReadOnlyList<string> Members { get; }
+
+    /// <summary>The registry.</summary>
+    IRegistry Registry { get; }
+
+    /// <summary>
+    /// Returns the node of that name. This or its methods throw <see cref="NodeNotFoundException"/> if no live node has
+    /// the name, so that nothing was sent. After any other exception the outcome is unknown.
+    /// </summary>
+    IPeer Peer(string node);
+
+    /// <summary>
+    /// Returns <paramref name="node"/> as <paramref name="relay"/> reaches it. The relay passes each call on unchanged,
+    /// once and directly. Exceptions mean the same as with <see cref="Peer"/>.
+    /// </summary>
+    IPeer PeerThrough(string relay, string node);
+
+    /// <summary>
+    /// Calls <see cref="IPeer.ReplicateAsync"/> of the other master. Each write waits for this, so a transport can have a faster way for it.
+    /// </summary>
+    Task<ReplicateReply> ReplicateAsync(string master, ReplicateRequest request) => Peer(master).ReplicateAsync(request);
+
+    /// <summary>Calls <see cref="IPeer.ConfirmEpochAsync"/> of the other master. Strong reads wait for this.</summary>
+    Task<MasterReply> ConfirmEpochAsync(string master, ConfirmRequest request) => Peer(master).ConfirmEpochAsync(request);
+
+    /// <summary>Sends a datagram to all other nodes, by multicast or one by one. It may be lost.</summary>
+    void Multicast(ReadOnlySpan<byte> datagram);
+
+    /// <summary>Sends a datagram to one node. Never fails, but the datagram may be lost.</summary>
+    void Send(string node, ReadOnlySpan<byte> datagram);
+}
+
+/// <summary>No live node has the name. The call was not sent, and nothing was done.</summary>
+[GenerateSerializer, Alias("diststore.nodenotfoundexception")]
+public sealed class NodeNotFoundException : Exception
+{
+    /// <summary>Creates an exception without a message, for serializers.</summary>
+    public NodeNotFoundException()
+    {
+    }
+
+    /// <summary>Creates an exception with a message.</summary>
+    public NodeNotFoundException(string message)
+        : base(message)
+    {
+    }
+
+    /// <summary>Creates an exception with a message and a cause.</summary>
+    public NodeNotFoundException(string message, Exception inner)
+        : base(message, inner)
+    {
+    }
+}

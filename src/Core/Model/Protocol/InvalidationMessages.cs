@@ -1,0 +1,99 @@
+using System.Collections.Immutable;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Model.Protocol;
+
+/// <summary>A changed key and its new version.</summary>
+[GenerateSerializer, Immutable, Alias("diststore.changedkey")]
+public readonly record struct ChangedKey([property: Id(0)] string Key, [property: Id(1)] LogPosition Version);
+
+/// <summary>The changes of a node's data after a position. Copies in other processes are dropped accordingly.</summary>
+/// <param name="History">The history of the data.</param>
+/// <param name="Changes">The changes after the requested position. Later ones than <paramref name="Through"/> are hints.</param>
+/// <param name="Through">The position through which the changes are complete. It is never before the requested one.</param>
+/// <param name="IsComplete">Whether these are all changes. Only then does <paramref name="Age"/> apply.</param>
+/// <param name="RequiresReset">The position is too old or of another history. Drop all copies first.</param>
+/// <param name="Age">How long ago the data was surely the cluster's current state.</param>
+[GenerateSerializer, Immutable, Alias("diststore.invalidationpage")]
+public sealed record InvalidationPage(
+    [property: Id(0)] Guid History,
+    [property: Id(1)] ImmutableArray<ChangedKey> Changes,
+    [property: Id(2)] LogPosition Through,
+    [property: Id(3)] bool IsComplete,
+    [property: Id(4)] bool RequiresReset,
+    [property: Id(5)] TimeSpan Age);
+
+/// <summary>Polls the primary for changes. All other nodes send it repeatedly.</summary>
+/// <param name="Epoch">The epoch of the sender's view.</param>
+/// <param name="IsMaster">Whether the sender is the secondary, which needs only the committed position.</param>
+/// <param name="History">The history of the position.</param>
+/// <param name="Since">The position through which the sender has all changes; <see langword="null"/> at first.</param>
+/// <param name="LocalEntries">The sender's report on local-only entries. Null reports nothing.</param>
+[GenerateSerializer, Immutable, Alias("diststore.invalidationrequest")]
+public sealed record InvalidationRequest(
+    [property: Id(0)] long Epoch,
+    [property: Id(1)] bool IsMaster,
+    [property: Id(2)] Guid History,
+    [property: Id(3)] LogPosition? Since,
+    [property: Id(4)] LocalEntriesReport? LocalEntries = null);
+
+/// <summary>Reports whether a node holds any local-only entries.</summary>
+/// <param name="Node">The node.</param>
+/// <param name="IncarnationId">Its incarnation.</param>
+/// <param name="Number">Numbers the reports of an incarnation, ascending, so that late ones can be ignored.</param>
+/// <param name="HasAny">Whether it holds any.</param>
+/// <param name="LastTimestamp">The value from the primary's last reply, which bounds the age of this report.</param>
+[GenerateSerializer, Immutable, Alias("diststore.localentriesreport")]
+public sealed record LocalEntriesReport(
+    [property: Id(0)] string Node,
+    [property: Id(1)] Guid IncarnationId,
+    [property: Id(2)] long Number,
+    [property: Id(3)] bool HasAny,
+    [property: Id(4)] PrimaryTimestamp LastTimestamp);
+
+/// <summary>A time on a primary's monotonic clock, in one view. Only that primary can interpret it.</summary>
+[GenerateSerializer, Immutable, Alias("diststore.primarytimestamp")]
+public readonly record struct PrimaryTimestamp([property: Id(0)] long DirectoryId, [property: Id(1)] long At);
+
+/// <summary>The reply to an <see cref="InvalidationRequest"/>.</summary>
+/// <param name="View">The primary's view, or the newest one that the node knows.</param>
+/// <param name="Page">The changes. Null if the node is no verified primary.</param>
+/// <param name="Timestamp">The sender returns this with its next <see cref="LocalEntriesReport"/>.</param>
+/// <param name="PrimaryClock">The primary's wall clock, for expiry times. Null without a page.</param>
+[GenerateSerializer, Immutable, Alias("diststore.invalidationreply")]
+public sealed record InvalidationReply(
+    [property: Id(0)] MasterView? View,
+    [property: Id(1)] InvalidationPage? Page = null,
+    [property: Id(2)] PrimaryTimestamp Timestamp = default,
+    [property: Id(3)] DateTimeOffset? PrimaryClock = null);
+
+/// <summary>Polls any node for changes. Gateways and <c>CLIENT TRACKING</c> send it repeatedly.</summary>
+/// <param name="History">The history of the position.</param>
+/// <param name="Since">The position through which the gateway has all changes; <see langword="null"/> at first.</param>
+/// <param name="Wait">How long the node may wait for the next change, at most <see cref="MaxWait"/>.</param>
+/// <param name="MaxAge">If its own data is older than this, the node polls the primary before it replies.</param>
+/// <param name="LastInvalidation">The value from the previous reply.</param>
+[GenerateSerializer, Immutable, Alias("diststore.gatewayinvalidationrequest")]
+public sealed record GatewayInvalidationRequest(
+    [property: Id(0)] Guid History,
+    [property: Id(1)] LogPosition? Since,
+    [property: Id(2)] TimeSpan Wait,
+    [property: Id(3)] TimeSpan MaxAge,
+    [property: Id(4)] InvalidationNumber LastInvalidation)
+{
+    /// <summary>The maximum of <see cref="Wait"/>.</summary>
+    public static TimeSpan MaxWait { get; } = TimeSpan.FromSeconds(1);
+}
+
+/// <summary>Counts the invalidation datagrams that one incarnation of a node has relayed.</summary>
+[GenerateSerializer, Immutable, Alias("diststore.invalidationnumber")]
+public readonly record struct InvalidationNumber([property: Id(0)] Guid IncarnationId, [property: Id(1)] long Number);
+
+/// <summary>The reply to a <see cref="GatewayInvalidationRequest"/>.</summary>
+/// <param name="Page">The changes of the node's data, and the keys of relayed datagrams, each sent once.</param>
+/// <param name="LastInvalidation">The gateway sends this back with its next request.</param>
+/// <param name="IsBusy">The node did not wait for a change, because too many polls wait. Pause before the next one.</param>
+[GenerateSerializer, Immutable, Alias("diststore.gatewayinvalidationreply")]
+public sealed record GatewayInvalidationReply(
+    [property: Id(0)] InvalidationPage Page, [property: Id(1)] InvalidationNumber LastInvalidation, [property: Id(2)] bool IsBusy = false);

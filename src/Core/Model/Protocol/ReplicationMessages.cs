@@ -1,0 +1,343 @@
+using System.Collections.Immutable;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Model.Protocol;
+
+/// <summary>Asks the primary of an epoch to order a write.</summary>
+[GenerateSerializer, Immutable, Alias("diststore.writerequest")]
+public sealed record WriteRequest([property: Id(0)] long Epoch, [property: Id(1)] Transaction Transaction);
+
+/// <summary>The reply to a <see cref="WriteRequest"/>.</summary>
+/// <param name="Status">The outcome.</param>
+/// <param name="Version">The last version that the write created, if it is acknowledged.</param>
+/// <param name="View">The newest view that the node knows.</param>
+/// <param name="Detail">A text for the caller, if the write is not acknowledged.</param>
+/// <param name="Results">The outcome of each operation; <see langword="null"/> if the version says it all.</param>
+/// <param name="Failed">The indexes of a transaction's conditions that do not hold.</param>
+/// <param name="IsReplay">Whether this is the stored outcome of an earlier request.</param>
+/// <param name="Run">The result of a run of commands.</param>
+/// <param name="Committed">The primary's committed position, if it has evaluated the write.</param>
+[GenerateSerializer, Immutable, Alias("diststore.writereply")]
+public sealed record WriteReply(
+    [property: Id(0)] WriteOutcome Status,
+    [property: Id(1)] LogPosition Version,
+    [property: Id(2)] MasterView? View,
+    [property: Id(3)] string? Detail = null,
+    [property: Id(4)] OperationResult[]? Results = null,
+    [property: Id(5)] int[]? Failed = null,
+    [property: Id(6)] bool IsReplay = false,
+    [property: Id(7)] RunResult? Run = null,
+    [property: Id(8)] CommittedPosition? Committed = null);
+
+/// <summary>Asks the primary of an epoch to delete the next keys with a prefix, after a key if one is given.</summary>
+[GenerateSerializer, Immutable, Alias("diststore.prefixdeleterequest")]
+public sealed record PrefixDeleteRequest(
+    [property: Id(0)] long Epoch, [property: Id(1)] string Prefix, [property: Id(2)] string? After, [property: Id(3)] int Limit);
+
+/// <summary>The reply to a <see cref="PrefixDeleteRequest"/>.</summary>
+/// <param name="Status"><see cref="WriteOutcome.Done"/>, or the outcome of the first delete that failed.</param>
+/// <param name="Deleted">The number of deleted keys.</param>
+/// <param name="Next">The key to continue after; <see langword="null"/> if no keys follow.</param>
+/// <param name="View">The newest view that the node knows.</param>
+/// <param name="Detail">A text for the caller.</param>
+/// <param name="DeletedThrough">No matching entry that was written through this position is left.</param>
+/// <param name="Last">A state that includes this position shows all deletes.</param>
+[GenerateSerializer, Immutable, Alias("diststore.prefixdeletereply")]
+public sealed record PrefixDeleteReply(
+    [property: Id(0)] WriteOutcome Status,
+    [property: Id(1)] int Deleted,
+    [property: Id(2)] string? Next,
+    [property: Id(3)] MasterView? View,
+    [property: Id(4)] string? Detail = null,
+    [property: Id(5)] LogPosition DeletedThrough = default,
+    [property: Id(6)] LogPosition Last = default);
+
+/// <summary>The writes that the primary persists and replicates together.</summary>
+/// <param name="Before">The end of the log before this batch.</param>
+/// <param name="Entries">One or more entries, with the batch's epoch and consecutive sequences.</param>
+/// <param name="OrderedAt">The primary's wall clock at that time. The age of tombstones counts from it.</param>
+[GenerateSerializer, Immutable, Alias("diststore.batch")]
+public sealed record Batch(
+    [property: Id(0)] LogPosition Before,
+    [property: Id(1)] ImmutableArray<Entry> Entries,
+    [property: Id(2)] DateTimeOffset OrderedAt)
+{
+    /// <summary>The position of the first entry.</summary>
+    public LogPosition First => Entries[0].Version;
+
+    /// <summary>The position of the last entry.</summary>
+    public LogPosition Last => Entries[^1].Version;
+
+    /// <summary>The changes that users may see: all except internal rows.</summary>
+    public IEnumerable<ChangedKey> Changes =>
+        Entries.Where(static entry => !InternalKeys.Is(entry.Key)).Select(static entry => new ChangedKey(entry.Key, entry.Version));
+}
+
+/// <summary>The <see cref="StoreState.Digest"/> of the data at an applied position; zero if it is of no single position.</summary>
+[GenerateSerializer, Immutable, Alias("diststore.applieddigest")]
+public readonly record struct AppliedDigest([property: Id(0)] LogPosition Position, [property: Id(1)] long Digest);
+
+/// <summary>Sends a batch and the committed position to the other master.</summary>
+/// <param name="View">The primary's view.</param>
+/// <param name="To">The incarnation that the message is for.</param>
+/// <param name="Batch">The batch; <see langword="null"/> if only the committed position is new.</param>
+/// <param name="Commit">The position through which the primary has applied the log.</param>
+/// <param name="Digest">The digest of the primary's data at that position.</param>
+[GenerateSerializer, Immutable, Alias("diststore.replicaterequest")]
+public sealed record ReplicateRequest(
+    [property: Id(0)] MasterView View,
+    [property: Id(1)] MasterId To,
+    [property: Id(2)] Batch? Batch,
+    [property: Id(3)] LogPosition Commit,
+    [property: Id(4)] AppliedDigest Digest = default);
+
+/// <summary>The reply to a <see cref="ReplicateRequest"/> or an <see cref="AlignRequest"/>.</summary>
+/// <param name="Persisted">The master holds the log through this position; <see langword="null"/> if it refuses.</param>
+/// <param name="View">The newest view that it knows, if it refuses.</param>
+[GenerateSerializer, Immutable, Alias("diststore.replicatereply")]
+public sealed record ReplicateReply([property: Id(0)] LogPosition? Persisted, [property: Id(1)] MasterView? View = null);
+
+/// <summary>Describes the primary's log in a new view. The other master drops entries that are not in it.</summary>
+[GenerateSerializer, Immutable, Alias("diststore.alignrequest")]
+public sealed record AlignRequest(
+    [property: Id(0)] MasterView View,
+    [property: Id(1)] MasterId To,
+    [property: Id(2)] EpochHistory Epochs,
+    [property: Id(3)] LogPosition End);
+
+/// <summary>Asks the other master whether the epoch of this view is still the newest.</summary>
+[GenerateSerializer, Immutable, Alias("diststore.confirmrequest")]
+public sealed record ConfirmRequest([property: Id(0)] MasterView View, [property: Id(1)] MasterId To);
+
+/// <summary>A yes or no between masters, with the newest view that the sender knows.</summary>
+[GenerateSerializer, Immutable, Alias("diststore.masterreply")]
+public sealed record MasterReply([property: Id(0)] bool Granted, [property: Id(1)] MasterView? View);
+
+/// <summary>Asks the primary of a view whether its log has a position.</summary>
+[GenerateSerializer, Immutable, Alias("diststore.logrequest")]
+public sealed record LogRequest([property: Id(0)] MasterView View, [property: Id(1)] LogPosition Applied);
+
+/// <summary>The reply to a <see cref="LogRequest"/>, with the newest view that the node knows if it cannot tell.</summary>
+[GenerateSerializer, Immutable, Alias("diststore.logreply")]
+public sealed record LogReply([property: Id(0)] LogPresence Presence, [property: Id(1)] MasterView? View);
+
+/// <summary>A learner's progress in its view.</summary>
+/// <param name="PagesTaken">Pages that it has fetched in this sync.</param>
+/// <param name="WasFullySynced">Whether it has had all data at some time.</param>
+/// <param name="IsFullSync">Whether it fetches all data, and not only changes.</param>
+/// <param name="IsStreaming">Whether it receives batches.</param>
+[GenerateSerializer, Immutable, Alias("diststore.learnerreport")]
+public sealed record LearnerReport(
+    [property: Id(0)] long PagesTaken, [property: Id(1)] bool WasFullySynced, [property: Id(2)] bool IsFullSync, [property: Id(3)] bool IsStreaming);
+
+/// <summary>A node's identity and state, for the registry and for operators.</summary>
+/// <param name="Id">The node's identity.</param>
+/// <param name="View">The newest view in its store.</param>
+/// <param name="HighestEpoch">The highest epoch that its store has seen.</param>
+/// <param name="Last">The end of its log.</param>
+/// <param name="Applied">The last applied position.</param>
+/// <param name="Keys">The number of keys that it holds.</param>
+/// <param name="HasReplicatedData">Whether its store has replicated entries.</param>
+/// <param name="Candidate">The learner that it asks the registry to add to the in-sync set.</param>
+/// <param name="Role">Its role in the newest view.</param>
+/// <param name="IsLeaving">Whether it is stopping.</param>
+/// <param name="Learner">Its progress, if it is a learner.</param>
+/// <param name="History">The history of its data.</param>
+/// <param name="SyncPosition">The position from which it can sync by changes; zero if it needs a full sync.</param>
+/// <param name="CompactedThrough">Its store has lost changes up to this sequence.</param>
+/// <param name="Problems">Why it cannot acknowledge writes; <see langword="null"/> if it is not the primary.</param>
+/// <param name="Url">The URL of its HTTP API.</param>
+/// <param name="Version">Its release.</param>
+/// <param name="IsStarting">Whether it has not joined the cluster yet.</param>
+/// <param name="HasSteppedDown">Whether this incarnation gave up its role as a master at an operator's request.</param>
+/// <param name="ClusterIdentity">The cluster that its store belongs to; empty if there is none yet.</param>
+/// <param name="Warnings">The problems that its operator should act on; <see langword="null"/> for none.</param>
+/// <param name="RequiresToken">Whether its HTTP API requires a bearer token.</param>
+/// <param name="Voters">The voters that it sees; <see langword="null"/> if it is none.</param>
+/// <param name="Committed">The newest position of its view's history that it knows to be applied on a master.</param>
+/// <param name="Kept">The stores that it has set aside; <see langword="null"/> for none.</param>
+/// <param name="VerifiedThrough">The applied position at which its last scrub found its store whole; zero for none.</param>
+/// <param name="IsEligible">Whether its settings allow it to become a master.</param>
+/// <param name="Clock">Its time of day.</param>
+/// <param name="FreeBytes">The free bytes of its disk; <see langword="null"/> if they are unknown.</param>
+/// <param name="LiveBytes">The bytes of the keys and values in its store.</param>
+/// <param name="Reached">The masters that it has just reached directly; <see langword="null"/> for none.</param>
+[GenerateSerializer, Immutable, Alias("diststore.pingreply")]
+public sealed record PingReply(
+    [property: Id(0)] MasterId Id,
+    [property: Id(1)] MasterView? View,
+    [property: Id(2)] long HighestEpoch,
+    [property: Id(3)] LogPosition Last,
+    [property: Id(4)] LogPosition Applied,
+    [property: Id(5)] long Keys,
+    [property: Id(6)] bool HasReplicatedData,
+    [property: Id(7)] MasterId? Candidate,
+    [property: Id(8)] NodeRole Role,
+    [property: Id(9)] bool IsLeaving = false,
+    [property: Id(10)] LearnerReport? Learner = null,
+    [property: Id(11)] Guid History = default,
+    [property: Id(12)] LogPosition SyncPosition = default,
+    [property: Id(13)] long CompactedThrough = 0,
+    [property: Id(14)] PrimaryProblems? Problems = null,
+    [property: Id(15)] string? Url = null,
+    [property: Id(16)] string? Version = null,
+    [property: Id(17)] bool HasSteppedDown = false,
+    [property: Id(18)] bool IsStarting = false,
+    [property: Id(19)] Guid ClusterIdentity = default,
+    [property: Id(20)] string[]? Warnings = null,
+    [property: Id(21)] bool RequiresToken = false,
+    [property: Id(22)] VoterReport? Voters = null,
+    [property: Id(23)] LogPosition Committed = default,
+    [property: Id(24)] KeptStore[]? Kept = null,
+    [property: Id(25)] LogPosition VerifiedThrough = default,
+    [property: Id(26)] bool IsEligible = true,
+    [property: Id(27)] DateTimeOffset Clock = default,
+    [property: Id(28)] long? FreeBytes = null,
+    [property: Id(29)] long LiveBytes = 0,
+    [property: Id(30)] MasterId[]? Reached = null)
+{
+    /// <summary>Whether the node may get a master's role now.</summary>
+    public bool CanTakeRole => IsEligible && !IsLeaving;
+
+    /// <summary>The damaged stores that the node has set aside, if they may hold replicated entries.</summary>
+    public IEnumerable<KeptStore> DamagedStores => Kept?.Where(static store => store.HasDamagedData) ?? [];
+
+    /// <summary>What its damaged stores lack after a repair; <see langword="null"/> if none was repaired in part.</summary>
+    public string? LostByDamage => DamagedStores.Select(static store => store.Repair).FirstOrDefault(static repair => repair?.IsComplete == false)?.Lost;
+
+    /// <summary>Returns whether that master has just answered a ping of the node.</summary>
+    public bool HasReached(MasterId master) => Reached?.Contains(master) == true;
+}
+
+/// <summary>
+/// Starts a learner's sync. <paramref name="SyncedThrough"/> is the position through which it has all data.
+/// <paramref name="Attempt"/> numbers its starts, so that a late stream request of an earlier one is recognized.
+/// </summary>
+[GenerateSerializer, Immutable, Alias("diststore.syncstartrequest")]
+public sealed record SyncStartRequest(
+    [property: Id(0)] MasterView View,
+    [property: Id(1)] MasterId From,
+    [property: Id(2)] Guid History,
+    [property: Id(3)] LogPosition SyncedThrough,
+    [property: Id(4)] long Attempt);
+
+/// <summary>How a learner syncs.</summary>
+public enum SyncKind
+{
+    /// <summary>Not at all: the node is not the primary of that view, or not ready.</summary>
+    Refused = 0,
+
+    /// <summary>All entries, in key order.</summary>
+    Full = 1,
+
+    /// <summary>The changes after the learner's applied position.</summary>
+    Changes = 2,
+}
+
+/// <summary>The reply to a <see cref="SyncStartRequest"/>.</summary>
+[GenerateSerializer, Immutable, Alias("diststore.syncstartreply")]
+public sealed record SyncStartReply([property: Id(0)] SyncKind Kind, [property: Id(1)] MasterView? View);
+
+/// <summary>Requests a page of a full sync, after a key; from the start if that is <see langword="null"/>.</summary>
+[GenerateSerializer, Immutable, Alias("diststore.syncpagerequest")]
+public sealed record SyncPageRequest(
+    [property: Id(0)] MasterView View,
+    [property: Id(1)] MasterId From,
+    [property: Id(2)] string? After,
+    [property: Id(3)] long FirstSequence);
+
+/// <summary>A page of a full sync; <see langword="null"/> <paramref name="Page"/> if refused.</summary>
+[GenerateSerializer, Immutable, Alias("diststore.syncpagereply")]
+public sealed record SyncPageReply([property: Id(0)] KeyPage? Page, [property: Id(1)] MasterView? View);
+
+/// <summary>Requests a page of changes after a sequence.</summary>
+[GenerateSerializer, Immutable, Alias("diststore.syncchangesrequest")]
+public sealed record SyncChangesRequest(
+    [property: Id(0)] MasterView View,
+    [property: Id(1)] MasterId From,
+    [property: Id(2)] long Since);
+
+/// <summary>
+/// A page of changes. <paramref name="Page"/> is <see langword="null"/> if the request was refused,
+/// or if the changes are compacted.
+/// </summary>
+[GenerateSerializer, Immutable, Alias("diststore.syncchangesreply")]
+public sealed record SyncChangesReply(
+    [property: Id(0)] ChangePage? Page,
+    [property: Id(1)] bool IsCompacted,
+    [property: Id(2)] MasterView? View);
+
+/// <summary>Requests all batches after the learner's applied position.</summary>
+[GenerateSerializer, Immutable, Alias("diststore.streamrequest")]
+public sealed record StreamRequest(
+    [property: Id(0)] MasterView View,
+    [property: Id(1)] MasterId From,
+    [property: Id(2)] LogPosition Applied,
+    [property: Id(3)] long Attempt);
+
+/// <summary>Reads a key from a node.</summary>
+/// <param name="Key">The key.</param>
+/// <param name="MaxAge">The maximum age of the answer.</param>
+/// <param name="IsStrong">Whether the primary must verify itself first.</param>
+/// <param name="MinSequence">The answer must include all writes through this sequence.</param>
+/// <param name="IncludesLocalHolders">Whether the primary names the nodes that may hold the key local-only.</param>
+[GenerateSerializer, Immutable, Alias("diststore.fetchrequest")]
+public sealed record FetchRequest(
+    [property: Id(0)] string Key,
+    [property: Id(1)] TimeSpan MaxAge,
+    [property: Id(2)] bool IsStrong = false,
+    [property: Id(3)] long MinSequence = 0,
+    [property: Id(4)] bool IncludesLocalHolders = false);
+
+/// <summary>The outcome of a fetch.</summary>
+public enum FetchStatus
+{
+    /// <summary>The reply has the entry.</summary>
+    Found = 0,
+
+    /// <summary>The key does not exist. Only a verified primary says this.</summary>
+    NotFound = 1,
+
+    /// <summary>The node cannot tell.</summary>
+    Unknown = 2,
+}
+
+/// <summary>The reply to a <see cref="FetchRequest"/>.</summary>
+/// <param name="Status">The outcome.</param>
+/// <param name="Entry">The entry.</param>
+/// <param name="View">The newest view that the node knows, if it cannot tell.</param>
+/// <param name="RemainingTimeToLive">The remaining time to live of an entry that expires.</param>
+/// <param name="CompleteThrough">The reply includes all changes through this position.</param>
+/// <param name="Age">How long ago the reply was surely the cluster's current state.</param>
+/// <param name="LocalHolders">The nodes that may hold local-only entries; <see langword="null"/> for any node.</param>
+/// <param name="History">The history of the entry.</param>
+[GenerateSerializer, Immutable, Alias("diststore.fetchreply")]
+public sealed record FetchReply(
+    [property: Id(0)] FetchStatus Status,
+    [property: Id(1)] Entry? Entry = null,
+    [property: Id(2)] MasterView? View = null,
+    [property: Id(3)] TimeSpan? RemainingTimeToLive = null,
+    [property: Id(4)] LogPosition CompleteThrough = default,
+    [property: Id(5)] TimeSpan Age = default,
+    [property: Id(6)] string[]? LocalHolders = null,
+    [property: Id(7)] Guid History = default);
+
+/// <summary>A local-only entry of a node.</summary>
+/// <param name="Entry">The entry; <see langword="null"/> if there is none.</param>
+[GenerateSerializer, Immutable, Alias("diststore.localreply")]
+public sealed record LocalReply([property: Id(0)] Entry? Entry);
+
+/// <summary>The reply to a <see cref="ChangesQuery"/>.</summary>
+/// <param name="Page">The changes; <see langword="null"/> if the node is not a ready primary.</param>
+/// <param name="IsGone">The position is compacted, or of another history.</param>
+/// <param name="View">The newest view that the node knows.</param>
+/// <param name="IsBusy">The primary already reads changes for too many watchers.</param>
+[GenerateSerializer, Immutable, Alias("diststore.watchreply")]
+public sealed record WatchReply(
+    [property: Id(0)] ChangesResult? Page,
+    [property: Id(1)] bool IsGone,
+    [property: Id(2)] MasterView? View,
+    [property: Id(3)] bool IsBusy = false);

@@ -1,0 +1,69 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Model.Protocol;
+
+/// <summary>The outcome of reading many keys from one state.</summary>
+public enum SnapshotStatus
+{
+    /// <summary>The reply has the entries.</summary>
+    Read = 0,
+
+    /// <summary>The node could not verify that it is the primary.</summary>
+    Unknown = 1,
+
+    /// <summary>The primary already reads or holds too many snapshots.</summary>
+    Busy = 2,
+
+    /// <summary>Each attempt found expired entries, whose tombstones had to be written first.</summary>
+    WritesPending = 3,
+}
+
+/// <summary>
+/// Many keys from one state of the primary. It has the first entries, up to about
+/// <c>BatchLimits.MaxResponseBytes</c>. The node holds the others for a while, for
+/// <see cref="INamedNode.ReadSnapshotRestAsync"/>.
+/// </summary>
+/// <param name="Status">The outcome.</param>
+/// <param name="Entries">The first entries; <see langword="null"/> for a key that does not exist.</param>
+/// <param name="Count">The number of all entries.</param>
+/// <param name="Node">The node that holds the other entries.</param>
+/// <param name="ContinuationId">The id to fetch the other entries by, if there are any.</param>
+/// <param name="Age">How long ago this was surely the cluster's current state.</param>
+/// <param name="View">The newest view that the node knows, if it is not the primary.</param>
+[GenerateSerializer, Immutable, Alias("diststore.snapshotreply")]
+public sealed record SnapshotReply(
+    [property: Id(0)] SnapshotStatus Status,
+    [property: Id(1)] Entry?[] Entries,
+    [property: Id(2)] int Count,
+    [property: Id(3)] string Node,
+    [property: Id(4)] Guid ContinuationId = default,
+    [property: Id(5)] TimeSpan Age = default,
+    [property: Id(6)] MasterView? View = null)
+{
+    /// <summary>Creates a reply without entries.</summary>
+    internal static SnapshotReply Without(SnapshotStatus status, string node, MasterView? view = null) => new(status, [], 0, node, View: view);
+
+    /// <summary>Returns all entries, or <see langword="null"/> if a part could not be fetched.</summary>
+    /// <param name="ask">Fetches the part of a snapshot that begins at an index, from a node and by an id.</param>
+    internal async Task<IReadOnlyList<Entry?>?> GatherAsync(Func<string, Guid, int, Task<SnapshotPart?>> ask)
+    {
+        var entries = new List<Entry?>(Entries);
+        while (entries.Count < Count)
+        {
+            if (await ask(Node, ContinuationId, entries.Count) is not { Entries.Length: > 0 } part)
+            {
+                return null;
+            }
+
+            entries.AddRange(part.Entries);
+        }
+
+        return entries;
+    }
+}
+
+/// <summary>A part of a snapshot; empty if it is no longer held.</summary>
+/// <param name="Entries">The entries from the requested index on.</param>
+[GenerateSerializer, Immutable, Alias("diststore.snapshotpart")]
+public sealed record SnapshotPart([property: Id(0)] Entry?[] Entries);

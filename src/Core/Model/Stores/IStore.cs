@@ -1,0 +1,329 @@
+using System.Collections.Immutable;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Model.Stores;
+
+/// <summary>
+/// The store of a node. It holds the applied entries with their change index, the pending batches, the newest view, the
+/// epoch history, and, separately, the local-only entries.
+/// <para>
+/// Write operations run in the order of the calls. Each is atomic, and durable once its task completes, except for
+/// those that can be repeated. A crash may undo the latest of these: applying batches (they are pending again),
+/// pages of an unfinished sync, and the removal of tombstones and expired idempotency records.
+/// </para>
+/// <para>
+/// Reads are thread-safe and see only applied entries. Operations throw <see cref="StoreFailedException"/> if the
+/// medium fails. The outcome of that write is unknown, and the store accepts no more writes until it is opened again.
+/// </para>
+/// </summary>
+public interface IStore : IAsyncDisposable
+{
+    /// <summary>A random id that was created with the store.</summary>
+    Guid Id { get; }
+
+    /// <summary>The state after the last completed write operation. Thread-safe.</summary>
+    StoreState State { get; }
+
+    /// <summary>The stores that the node has set aside.</summary>
+    IKeptStores KeptStores { get; }
+
+    /// <summary>The free bytes of the disk some seconds ago, if known. Never waits for the disk. Thread-safe.</summary>
+    long? RecentFreeBytes { get; }
+
+    /// <summary>Returns the state of the disk. Thread-safe.</summary>
+    DiskActivity ReadDiskActivity();
+
+    /// <summary>
+    /// Writes a snapshot of the applied state, while the store accepts writes. A reader can detect a backup that is
+    /// incomplete. Throws if the destination or the store fails.
+    /// </summary>
+    /// <exception cref="InvalidOperationException">The store is in a full sync.</exception>
+    Task WriteBackupAsync(Stream destination, CancellationToken cancellation);
+
+    /// <summary>
+    /// Stores a view if it is newer than the stored one, and raises the highest epoch to it. If the view is of another
+    /// history and this store's node is its primary, the store's data becomes the start of that history.
+    /// </summary>
+    ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary);
+
+    /// <summary>Leaves the cluster, see <see cref="StoreState.WithoutView"/>.</summary>
+    ValueTask ForgetViewAsync(long epoch, Guid cluster);
+
+    /// <summary>
+    /// Persists a batch as pending, if it continues the log and <paramref name="epoch"/>, the request's epoch, is not
+    /// below the highest one seen.
+    /// </summary>
+    ValueTask<AppendResult> AppendAsync(long epoch, Batch batch);
+
+    /// <summary>
+    /// Drops the pending batches that are not in the log with those epochs and that end. Returns <see langword="false"/> if
+    /// a higher epoch than <paramref name="epoch"/> was seen.
+    /// </summary>
+    ValueTask<bool> AlignAsync(long epoch, EpochHistory epochs, LogPosition end);
+
+    /// <summary>
+    /// Applies the pending batches up to <paramref name="commit"/>. Does nothing if no pending batch ends there: the
+    /// position is applied already or belongs to another log.
+    /// </summary>
+    ValueTask<StoreState> ApplyAsync(LogPosition commit);
+
+    /// <summary>Stores the learner that this primary asks the registry to add to the in-sync set.</summary>
+    ValueTask RememberCandidateAsync(long epoch, MasterId candidate);
+
+    /// <summary>
+    /// Starts a sync and drops all pending batches. A full sync also resets the applied position, and continues an
+    /// earlier full sync of the same history. Returns <see langword="false"/> if the sync must not start.
+    /// </summary>
+    ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid history);
+
+    /// <summary>
+    /// Writes a page of a full sync. Its entries replace existing ones of any version, and keys of its range that it
+    /// lacks are removed. One call removes a bounded number of keys: repeat the call while it returns
+    /// <see cref="PageOutcome.Partial"/>.
+    /// </summary>
+    ValueTask<PageOutcome> WritePageAsync(long epoch, string? after, KeyPage page);
+
+    /// <summary>Writes a page of changes. Only the last page, which is complete, moves the applied position.</summary>
+    ValueTask<bool> WriteChangesAsync(long epoch, ChangePage page);
+
+    /// <summary>
+    /// Removes a bounded number of tombstones that were ordered before <paramref name="orderedBefore"/>, and raises
+    /// <see cref="StoreState.CompactedThrough"/>. Returns whether more may be left.
+    /// </summary>
+    /// <param name="orderedBefore">The end of the retention time.</param>
+    /// <param name="keepFrom">The first sequence that a learner still needs. Tombstones from there on are kept.</param>
+    ValueTask<bool> CollectTombstonesAsync(DateTimeOffset orderedBefore, long keepFrom);
+
+    /// <summary>Removes a bounded number of expired idempotency records. Returns whether more may be left.</summary>
+    ValueTask<bool> PurgeIdempotencyRecordsAsync();
+
+    /// <summary>Reads an applied entry, which may be a tombstone.</summary>
+    ValueTask<Entry?> ReadAsync(string key);
+
+    /// <summary>
+    /// Reads an applied entry, which may be a tombstone, if it is in memory. Returns <see langword="false"/> if this would need the
+    /// disk, or if the store is closed.
+    /// </summary>
+    bool TryRead(string key, out Entry? entry);
+
+    /// <summary>
+    /// Reads the applied entries of many keys, tombstones included. Stops before <paramref name="maxBytes"/> would be
+    /// exceeded, but reads at least one.
+    /// </summary>
+    ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes);
+
+    /// <summary>Does the same as <see cref="ReadManyAsync"/> on one snapshot.</summary>
+    ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes);
+
+    /// <summary>Reads the heads of many applied entries, tombstones included. Reads no large value.</summary>
+    ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys);
+
+    /// <summary>Reads applied entries in key order from one snapshot.</summary>
+    ValueTask<KeyPage> ScanAsync(KeyScan scan);
+
+    /// <summary>
+    /// Reads the heads of applied entries in key order from one snapshot. Excludes tombstones and internal rows.
+    /// </summary>
+    ValueTask<HeadPage> ScanHeadsAsync(HeadScan scan);
+
+    /// <summary>Reads the latest change of each key after a sequence, in log order, from one snapshot.</summary>
+    ValueTask<ChangePage> ReadChangesAsync(long since, int maxBytes);
+
+    /// <summary>
+    /// Reads which keys have changed after <paramref name="since"/>, from one snapshot of the change index. The page
+    /// ends at <paramref name="maxRows"/> or <see cref="ChangeIndexPage.MaxBytes"/>.
+    /// </summary>
+    ValueTask<ChangeIndexPage> ReadChangeIndexAsync(long since, int maxRows);
+
+    /// <summary>Reads the heads of expired entries, the earliest first. Scans no other entries.</summary>
+    ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(DateTimeOffset now, int limit);
+
+    /// <summary>
+    /// Scrubs the next rows: compares the content of the store with <see cref="StoreState.Digest"/>. Returns
+    /// <see langword="null"/> until the pass is complete. One caller at a time.
+    /// </summary>
+    /// <param name="restart">Whether a new pass begins. It does not see later writes.</param>
+    ValueTask<ScrubResult?> ScrubAsync(bool restart);
+
+    /// <summary>
+    /// Writes a local-only entry. Returns <see cref="WriteOutcome.OverQuota"/> if the local-only entries would exceed
+    /// <paramref name="maxBytes"/>, otherwise <see cref="WriteOutcome.Created"/> or
+    /// <see cref="WriteOutcome.Replaced"/>.
+    /// </summary>
+    ValueTask<WriteOutcome> PutLocalOnlyAsync(Entry entry, long maxBytes = long.MaxValue);
+
+    /// <summary>Deletes a local-only entry. Returns <see langword="false"/> if there is none.</summary>
+    ValueTask<bool> DeleteLocalOnlyAsync(string key);
+
+    /// <summary>Reads a local-only entry. Returns <see langword="null"/> if there is none.</summary>
+    ValueTask<Entry?> ReadLocalOnlyAsync(string key);
+
+    /// <summary>
+    /// Reads the keys of local-only entries after <paramref name="after"/>, up to and including
+    /// <paramref name="through"/> or to the end. The page ends with the key that reaches <paramref name="maxBytes"/>.
+    /// </summary>
+    ValueTask<LocalKeysPage> ScanLocalOnlyAsync(string? after, string? through, int maxBytes);
+}
+
+/// <summary>The store's medium has failed. The outcome of the current write is unknown.</summary>
+public sealed class StoreFailedException : Exception
+{
+    /// <summary>Creates an exception with a message.</summary>
+    public StoreFailedException(string message)
+        : base(message)
+    {
+    }
+
+    /// <summary>Creates an exception with a message and its cause.</summary>
+    public StoreFailedException(string message, Exception inner)
+        : base(message, inner)
+    {
+    }
+
+    /// <summary>Creates an exception without a message.</summary>
+    public StoreFailedException()
+    {
+    }
+}
+
+/// <summary>The position of an unfinished full sync.</summary>
+/// <param name="After">The last key written, or <see langword="null"/>.</param>
+/// <param name="FirstSequence">The primary's applied sequence when the first page was read.</param>
+public sealed record SyncCursor(string? After, long FirstSequence);
+
+/// <summary>The result of an append.</summary>
+public enum AppendStatus
+{
+    /// <summary>The batch is persisted, now or before.</summary>
+    Persisted = 0,
+
+    /// <summary>A higher epoch was seen.</summary>
+    StaleEpoch = 1,
+
+    /// <summary>The batch does not continue the log.</summary>
+    Gap = 2,
+}
+
+/// <summary>The result of an append, and the end of the log after it.</summary>
+public readonly record struct AppendResult(AppendStatus Status, LogPosition Last);
+
+/// <summary>A scan of entries.</summary>
+/// <param name="Prefix">The prefix of the keys; empty for all.</param>
+/// <param name="After">The key after which the scan starts; <see langword="null"/> for the first.</param>
+/// <param name="MaxKeys">The limit of keys.</param>
+/// <param name="MaxBytes">The size of the page in bytes. The page ends with the entry that reaches it.</param>
+/// <param name="Tombstones">Whether to include tombstones.</param>
+public sealed record KeyScan(string Prefix, string? After, int MaxKeys, int MaxBytes, bool Tombstones);
+
+/// <summary>The result of writing a page of a full sync.</summary>
+public enum PageOutcome
+{
+    /// <summary>The page was refused: a higher epoch was seen, or the page does not continue at the cursor.</summary>
+    Refused = 0,
+
+    /// <summary>Some keys that the page lacks are removed, others are left. Repeat the call.</summary>
+    Partial = 1,
+
+    /// <summary>The page is written.</summary>
+    Written = 2,
+}
+
+/// <summary>
+/// A scan of heads. The page ends at <paramref name="MaxKeys"/>, <paramref name="MaxBytes"/> or <see cref="MaxRows"/>.
+/// </summary>
+/// <param name="Prefix">The prefix of the keys; empty for all.</param>
+/// <param name="After">The key after which the scan starts; <see langword="null"/> for the first.</param>
+/// <param name="MaxKeys">The limit of keys.</param>
+/// <param name="MaxBytes">The size of the page in bytes. The page ends with the head that reaches it.</param>
+/// <param name="NotExpiredAt">Excludes entries that have expired at this time.</param>
+public sealed record HeadScan(string Prefix, string? After, int MaxKeys, int MaxBytes, DateTimeOffset? NotExpiredAt = null)
+{
+    /// <summary>The limit of rows that one scan reads, including tombstones and expired entries.</summary>
+    public const int MaxRows = 4096;
+
+    /// <summary>
+    /// A random id for all pages of a scan. They then have only the keys that had rows at the first page, so the scan
+    /// ends however many keys are added. A head may be as old as that page. If the store does not know the id, or no
+    /// longer, this page counts as the first.
+    /// </summary>
+    public Guid? Snapshot { get; init; }
+
+    /// <summary>The first key to scan. Internal rows are skipped.</summary>
+    public string First => Prefix.Length == 0 ? InternalKeys.FirstUserKey : Prefix;
+}
+
+/// <summary>Heads in key order.</summary>
+/// <param name="Heads">The heads. A page can be empty although keys follow.</param>
+/// <param name="Next">The last key scanned, to continue after; <see langword="null"/> if no keys follow.</param>
+/// <param name="Applied">The applied position at the time of the scan.</param>
+public sealed record HeadPage(ImmutableArray<EntryHead> Heads, string? Next, LogPosition Applied);
+
+/// <summary>Entries of many keys.</summary>
+/// <param name="Entries">The entries in the order of the keys; <see langword="null"/> for each missing one.</param>
+public sealed record ManyEntries(IReadOnlyList<Entry?> Entries);
+
+/// <summary>The result of a scrub.</summary>
+/// <param name="Applied">The applied position of the data that it read.</param>
+/// <param name="Difference">How that data differs from what was written; <see langword="null"/> if it is whole.</param>
+public sealed record ScrubResult(LogPosition Applied, string? Difference);
+
+/// <summary>Keys of local-only entries, in order.</summary>
+/// <param name="Keys">The keys.</param>
+/// <param name="HasMore">Whether keys may follow the last one.</param>
+public sealed record LocalKeysPage(IReadOnlyList<string> Keys, bool HasMore);
+
+/// <summary>Entries in key order.</summary>
+/// <param name="Entries">The entries.</param>
+/// <param name="HasMore">Whether there may be keys after the last one.</param>
+/// <param name="Applied">The applied position at the time of the scan.</param>
+/// <param name="CompactedThrough">The same value of <see cref="StoreState"/> at that time.</param>
+[GenerateSerializer, Immutable, Alias("diststore.keypage")]
+public sealed record KeyPage(
+    [property: Id(0)] ImmutableArray<Entry> Entries,
+    [property: Id(1)] bool HasMore,
+    [property: Id(2)] LogPosition Applied,
+    [property: Id(3)] long CompactedThrough)
+{
+    /// <summary>Returns the last key of the page, or <paramref name="after"/> if the page is empty.</summary>
+    public string? LastKey(string? after) => Entries.Length > 0 ? Entries[^1].Key : after;
+}
+
+/// <summary>Changes in sequence order.</summary>
+/// <param name="Entries">The entries, tombstones included.</param>
+/// <param name="Through">The sequence up to which this page is complete. The next page starts here.</param>
+/// <param name="IsComplete">Whether it reaches <paramref name="Applied"/>.</param>
+/// <param name="Applied">The applied position at the time of the read.</param>
+/// <param name="Epochs">The epoch history up to <paramref name="Applied"/>.</param>
+/// <param name="CompactedThrough">The same value of <see cref="StoreState"/> at that time.</param>
+/// <param name="IdempotencyExpiredThrough">The sequence up to which <see cref="StoreState.Idempotency"/> is expired.</param>
+/// <param name="ShortIdempotencyExpiredThrough">The same of <see cref="StoreState.ShortIdempotency"/>.</param>
+[GenerateSerializer, Immutable, Alias("diststore.changepage")]
+public sealed record ChangePage(
+    [property: Id(0)] ImmutableArray<Entry> Entries,
+    [property: Id(1)] long Through,
+    [property: Id(2)] bool IsComplete,
+    [property: Id(3)] LogPosition Applied,
+    [property: Id(4)] EpochHistory Epochs,
+    [property: Id(5)] long CompactedThrough,
+    [property: Id(6)] long IdempotencyExpiredThrough = 0,
+    [property: Id(7)] long ShortIdempotencyExpiredThrough = 0);
+
+/// <summary>A row of the change index: a key and the sequence of its latest change.</summary>
+public readonly record struct IndexedChange(long Sequence, string Key);
+
+/// <summary>Rows of the change index in sequence order.</summary>
+/// <param name="Rows">The rows, including those of tombstones.</param>
+/// <param name="Through">The sequence up to which this page is complete. The next page starts here.</param>
+/// <param name="IsComplete">Whether it reaches <paramref name="Applied"/>.</param>
+/// <param name="Applied">The applied position at the time of the read.</param>
+/// <param name="Epochs">The epoch history up to <paramref name="Applied"/>.</param>
+/// <param name="CompactedThrough">The same value of <see cref="StoreState"/> at that time.</param>
+public sealed record ChangeIndexPage(
+    ImmutableArray<IndexedChange> Rows, long Through, bool IsComplete, LogPosition Applied, EpochHistory Epochs, long CompactedThrough)
+{
+    /// <summary>The approximate limit of the keys of one page, in bytes.</summary>
+    public const int MaxBytes = 1 << 20;
+}

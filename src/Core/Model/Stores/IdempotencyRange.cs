@@ -1,0 +1,24 @@
+using Diststore.Core.Model.Entries;
+
+namespace Diststore.Core.Model.Stores;
+
+/// <summary>The idempotency records of one key range in a store.</summary>
+/// <param name="Count">Their number, including expired ones.</param>
+/// <param name="ExpiredThrough">The sequence up to which they are expired.</param>
+/// <param name="PurgedThrough">The sequence up to which expired ones are removed.</param>
+public readonly record struct IdempotencyRange(long Count = 0, long ExpiredThrough = 0, long PurgedThrough = 0)
+{
+    /// <summary>Returns the range after more records have expired.</summary>
+    public IdempotencyRange WithExpired(long through) => this with { ExpiredThrough = Math.Max(ExpiredThrough, through) };
+}
+
+/// <summary>The next removal of expired idempotency records from a store.</summary>
+/// <param name="IsShort">Whether it removes the short-lived ones.</param>
+/// <param name="After">The sequence up to which they are removed already.</param>
+/// <param name="End">The last sequence to remove.</param>
+/// <param name="IsEmpty">Whether the range has no records, so that no scan is needed.</param>
+public readonly record struct IdempotencyPurge(bool IsShort, long After, long End, bool IsEmpty)
+{
+    /// <summary>Returns whether a row is one of the range's records.</summary>
+    public bool Covers(string key) => IsShort ? InternalKeys.IsShortIdempotencyRecord(key) : InternalKeys.IsIdempotencyRecord(key);
+}

@@ -1,0 +1,31 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+
+namespace Diststore.Core.Model.Views;
+
+/// <summary>
+/// The committed position that the registry knows and stores. Writes up to it may have been acknowledged, so every store
+/// in sync has them. If the log of such a store ends earlier, its disk has lost writes, and it must not become the
+/// primary. Positions count only if they were read before the log that is compared with them.
+/// </summary>
+/// <param name="History">The history that the position belongs to.</param>
+/// <param name="Position">The newest position that a node has reported as applied.</param>
+/// <param name="At">When the registry saw the position move, by its wall clock.</param>
+[GenerateSerializer, Immutable, Alias("diststore.committedlog")]
+public sealed record CommittedLog([property: Id(0)] Guid History, [property: Id(1)] LogPosition Position, [property: Id(2)] DateTimeOffset At)
+{
+    /// <summary>Returns the known position if it is newer in that history than the stored one; otherwise the stored one.</summary>
+    internal static CommittedLog? Newest(Guid history, CommittedLog? stored, CommittedLog? known) =>
+        known?.History == history && !(stored?.History == history && stored.Position >= known.Position) ? known : stored;
+
+    /// <summary>Returns the newest position after a round of pings.</summary>
+    internal static CommittedLog? After(CommittedLog? known, Guid history, IEnumerable<PingReply> replies, DateTimeOffset now)
+    {
+        LogPosition newest = replies.Where(reply => reply.View?.History == history).Select(static reply => reply.Committed).DefaultIfEmpty().Max();
+        return newest == LogPosition.Zero ? known : Newest(history, known, new CommittedLog(history, newest, now));
+    }
+
+    /// <summary>Returns whether a store lacks writes of this view's history that may have been acknowledged.</summary>
+    internal bool IsMissingIn(PingReply store, MasterView view) =>
+        History == view.History && (store.History != History || store.Last < Position);
+}

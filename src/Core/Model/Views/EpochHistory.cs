@@ -1,0 +1,69 @@
+using System.Collections.Immutable;
+using Diststore.Core.Model.Entries;
+
+namespace Diststore.Core.Model.Views;
+
+/// <summary>The first sequence that was written in an epoch.</summary>
+[GenerateSerializer, Immutable, Alias("diststore.epochstart")]
+public readonly record struct EpochStart([property: Id(0)] long Epoch, [property: Id(1)] long FirstSequence);
+
+/// <summary>Whether a log has a position.</summary>
+public enum LogPresence
+{
+    /// <summary>The node cannot tell, because it is not the primary of that view, or not ready.</summary>
+    Unknown = 0,
+
+    /// <summary>The log has the position.</summary>
+    Contained = 1,
+
+    /// <summary>The log does not have it. It is from a discarded log, or from beyond the end.</summary>
+    Missing = 2,
+
+    /// <summary>The epochs of that time are not kept any more.</summary>
+    TooOld = 3,
+}
+
+/// <summary>
+/// The first sequence of each epoch, ascending; like Kafka's leader epoch cache. Epochs without writes are left out.
+/// Within a history each sequence belongs to exactly one epoch. A log position with another epoch is therefore from a
+/// discarded log. Only the latest <see cref="MaxEpochs"/> are kept: positions before them are unknown, and a reader
+/// that continues from such a position has to start over.
+/// </summary>
+[GenerateSerializer, Immutable, Alias("diststore.epochhistory")]
+public sealed record EpochHistory([property: Id(0)] ImmutableArray<EpochStart> Starts)
+{
+    /// <summary>The number of epochs kept. Each page of a sync contains them, so there must be few.</summary>
+    public const int MaxEpochs = 1024;
+
+    /// <summary>The history of an empty log.</summary>
+    public static EpochHistory Empty { get; } = new(ImmutableArray<EpochStart>.Empty);
+
+    /// <summary>Returns this history after a batch of that epoch was appended.</summary>
+    public EpochHistory With(long epoch, long firstSequence) =>
+        Starts.Length > 0 && Starts[^1].Epoch == epoch ? this
+        : new(Starts.RemoveRange(0, Math.Max(0, Starts.Length + 1 - MaxEpochs)).Add(new EpochStart(epoch, firstSequence)));
+
+    /// <summary>Returns whether the log up to <paramref name="last"/> contains a position.</summary>
+    public bool Contains(LogPosition position, LogPosition last) =>
+        position == LogPosition.Zero || (position.Sequence <= last.Sequence && PositionAt(position.Sequence) == position);
+
+    /// <summary>Decides whether the log up to <paramref name="last"/> has a position. Epochs that are not kept any more prove nothing.</summary>
+    public LogPresence Find(LogPosition position, LogPosition last) =>
+        Contains(position, last) ? LogPresence.Contained
+        : Starts.Length == MaxEpochs && position.Sequence < Starts[0].FirstSequence && position.Epoch < Starts[0].Epoch ? LogPresence.TooOld
+        : LogPresence.Missing;
+
+    /// <summary>Returns the log position of a sequence, if its epoch is still known.</summary>
+    public LogPosition? PositionAt(long sequence)
+    {
+        for (int i = Starts.Length - 1; i >= 0; i--)
+        {
+            if (Starts[i].FirstSequence <= sequence)
+            {
+                return new LogPosition(Starts[i].Epoch, sequence);
+            }
+        }
+
+        return null;
+    }
+}

@@ -1,0 +1,126 @@
+using Diststore.Core.Model.Entries;
+
+namespace Diststore.Core.Model.Views;
+
+/// <summary>
+/// Identifies one incarnation of a master. A master that restarts is a different master, because it may have lost
+/// writes that were not on its disk yet.
+/// </summary>
+/// <param name="Name">The node's name.</param>
+/// <param name="StoreId">A random id that was created with the store.</param>
+/// <param name="IncarnationId">A random id of this start of the node.</param>
+[GenerateSerializer, Immutable, Alias("diststore.master")]
+public sealed record MasterId(
+    [property: Id(0)] string Name,
+    [property: Id(1)] Guid StoreId,
+    [property: Id(2)] Guid IncarnationId)
+{
+    /// <inheritdoc/>
+    public override string ToString() => $"{Name}/{StoreId.ToString()[..4]}/{IncarnationId.ToString()[..4]}";
+}
+
+/// <summary>
+/// The masters of one epoch; like a configuration in PacificA. Only the registry creates views. The in-sync set is the
+/// primary and, if <paramref name="OtherInSync"/>, the other master.
+/// </summary>
+/// <param name="Epoch">The number of the view. Each new view has a higher one.</param>
+/// <param name="History">A random id of this line of writes. A forced election starts a new history.</param>
+/// <param name="Primary">The master that orders all writes.</param>
+/// <param name="Other">The secondary or the learner; <see langword="null"/> if no node is eligible.</param>
+/// <param name="OtherInSync">Whether <paramref name="Other"/> is in the in-sync set.</param>
+/// <param name="IsForced">Whether an operator forced this history. Other histories are discarded.</param>
+/// <param name="IsContested">
+/// Whether a store of another history replied that may hold acknowledged writes. Until an operator decides, no node
+/// joins and no write is acknowledged.
+/// </param>
+/// <param name="Reservation">The restart reservation of a stopped master, if any.</param>
+/// <param name="Maintenance">The masters for which an operator announced a short stop.</param>
+/// <param name="ClusterIdentity">The <see cref="Views.ClusterIdentity"/>.</param>
+[GenerateSerializer, Immutable, Alias("diststore.view")]
+public sealed record MasterView(
+    [property: Id(0)] long Epoch,
+    [property: Id(1)] Guid History,
+    [property: Id(2)] MasterId Primary,
+    [property: Id(3)] MasterId? Other,
+    [property: Id(4)] bool OtherInSync,
+    [property: Id(5)] bool IsForced = false,
+    [property: Id(6)] bool IsContested = false,
+    [property: Id(7)] RestartReservation? Reservation = null,
+    [property: Id(8)] Maintenance? Maintenance = null,
+    [property: Id(9)] Guid ClusterIdentity = default)
+{
+    /// <summary>The masters that hold every acknowledged write, the primary first.</summary>
+    public IEnumerable<MasterId> InSyncSet
+    {
+        get
+        {
+            yield return Primary;
+            if (OtherInSync && Other is not null)
+            {
+                yield return Other;
+            }
+        }
+    }
+
+    /// <summary>Returns the role of a node in this view. It may have restarted since then.</summary>
+    public NodeRole RoleOf(string node) => node == Primary.Name ? RoleOf(Primary) : node == Other?.Name ? RoleOf(Other) : NodeRole.Copies;
+
+    /// <summary>Returns the role of that master in this view.</summary>
+    public NodeRole RoleOf(MasterId id) =>
+        id == Primary ? NodeRole.Primary
+        : id != Other ? NodeRole.Copies
+        : OtherInSync ? NodeRole.Secondary
+        : NodeRole.Learner;
+
+    /// <summary>
+    /// Returns whether a master that remembers this view may hold acknowledged writes that the history of
+    /// <paramref name="other"/> lacks. Views of another cluster never conflict.
+    /// </summary>
+    public bool ConflictsWith(MasterView other, MasterId master)
+    {
+        ArgumentNullException.ThrowIfNull(other);
+        ArgumentNullException.ThrowIfNull(master);
+        return History != other.History
+            && !other.IsForced
+            && ClusterIdentity == other.ClusterIdentity
+            && InSyncSet.Any(member => member.StoreId == master.StoreId);
+    }
+
+    /// <inheritdoc/>
+    public override string ToString() =>
+        $"view {Epoch}: {Primary}{(Other is null ? "" : OtherInSync ? $" + {Other}" : $", learner {Other}")}"
+        + $"{(IsContested ? ", contested" : "")}{(Reservation is null ? "" : $", reserved for {Reservation.Name}")}";
+}
+
+/// <summary>The reserved place of a stopped master. No learner is chosen until it is back, or the time is over.</summary>
+/// <param name="Name">The master's name, for messages.</param>
+/// <param name="StoreId">The master's store.</param>
+/// <param name="AppliedThrough">The position up to which it had applied the log.</param>
+/// <param name="Duration">The longest wait, on the registry's clock.</param>
+[GenerateSerializer, Immutable, Alias("diststore.restartreservation")]
+public sealed record RestartReservation(
+    [property: Id(0)] string Name, [property: Id(1)] Guid StoreId, [property: Id(2)] LogPosition AppliedThrough, [property: Id(3)] TimeSpan Duration);
+
+/// <summary>A maintenance that an operator announced: the master will soon be back. Items form a linked list.</summary>
+/// <param name="StoreId">The master's store.</param>
+/// <param name="Duration">The length of the maintenance, on the registry's clock.</param>
+/// <param name="Next">The maintenance of the other master, if any.</param>
+[GenerateSerializer, Immutable, Alias("diststore.maintenance")]
+public sealed record Maintenance([property: Id(0)] Guid StoreId, [property: Id(1)] TimeSpan Duration, [property: Id(2)] Maintenance? Next = null)
+{
+    /// <summary>Returns the items of a list, which may be <see langword="null"/>.</summary>
+    public static IEnumerable<Maintenance> All(Maintenance? list)
+    {
+        for (; list is not null; list = list.Next)
+        {
+            yield return list;
+        }
+    }
+
+    /// <summary>Returns the list with only the items that match.</summary>
+    public static Maintenance? Where(Maintenance? list, Func<Maintenance, bool> matches)
+    {
+        ArgumentNullException.ThrowIfNull(matches);
+        return All(list).Where(matches).Reverse().Aggregate((Maintenance?)null, static (rest, one) => one with { Next = rest });
+    }
+}

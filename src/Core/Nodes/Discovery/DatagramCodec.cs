@@ -1,0 +1,284 @@
+using System.Buffers.Binary;
+using System.Collections.Immutable;
+using System.Diagnostics.CodeAnalysis;
+using System.Security.Cryptography;
+using System.Text;
+using System.Text.Unicode;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+
+namespace Diststore.Core.Nodes.Discovery;
+
+/// <summary>
+/// Writes and reads datagrams. Numbers are big-endian:
+/// <code>
+/// "DSTO" | format 1 byte | type 1 byte | sender 8 | request id 8 | body | with a cluster key: HMAC 16
+///
+/// WhoHas        flags 1 (bit 0: local-only too, bit 1: all holders) | key length 2 | key
+/// responses     empty
+/// Invalidation  count 1 | count times: key length 2 | key | epoch 8 | sequence 8
+/// </code>
+/// The HMAC is HMAC-SHA256 over all preceding bytes, truncated to 16 bytes (RFC 2104, section 5). It proves that the
+/// sender has the cluster key. It does not prevent replays: datagrams are hints, and a repeated one is harmless.
+/// <para>
+/// A response is never larger than its query. Otherwise an attacker could forge the sender's address and use the
+/// cluster to amplify traffic.
+/// </para>
+/// </summary>
+internal static class DatagramCodec
+{
+    /// <summary>The maximum size of a datagram in bytes. Common links do not fragment it.</summary>
+    public const int MaxBytes = 1200;
+
+    /// <summary>The maximum number of changes in an invalidation.</summary>
+    public const int MaxChanges = byte.MaxValue;
+
+    internal const byte Format = 1;
+
+    private const int SenderAt = 6;
+    private const int RequestAt = 14;
+    private const int HeaderBytes = 22;
+    private const byte LocalOnlyFlag = 1;
+    private const byte EveryNodeFlag = 2;
+    private const int TypeAt = 5;
+    private const int MacBytes = 16;
+    private const int PositionBytes = 16;
+    private const int QueryBytes = 3; // flags and key length
+
+    // Throws on lone surrogates, which KeyRules reject.
+    private static readonly UTF8Encoding Strict = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
+
+    private static ReadOnlySpan<byte> Magic => "DSTO"u8;
+
+    /// <summary>Returns the id of a node on the wire: the first 8 bytes of the SHA-256 of its name.</summary>
+    public static ulong SenderOf(string node)
+    {
+        Span<byte> hash = stackalloc byte[SHA256.HashSizeInBytes];
+        SHA256.HashData(Encoding.UTF8.GetBytes(node), hash);
+        return BinaryPrimitives.ReadUInt64BigEndian(hash);
+    }
+
+    /// <summary>Writes a query. Returns the length of the datagram in bytes, as all methods below.</summary>
+    /// <param name="destination">At least <see cref="MaxBytes"/> long.</param>
+    /// <param name="clusterKey">Authenticates the datagram; empty for none.</param>
+    /// <param name="sender">This node's id, see <see cref="SenderOf"/>.</param>
+    /// <param name="requestId">The id that responses repeat.</param>
+    /// <param name="key">A key that conforms to <see cref="KeyRules"/>.</param>
+    /// <param name="includingLocalOnly">Whether to search local-only entries too.</param>
+    /// <param name="asksEveryNode">Whether all holders should respond, not only a sample.</param>
+    public static int WriteWhoHas(
+        Span<byte> destination,
+        ReadOnlySpan<byte> clusterKey,
+        ulong sender,
+        ulong requestId,
+        string key,
+        bool includingLocalOnly,
+        bool asksEveryNode = false)
+    {
+        Span<byte> body = WriteHeader(destination, DatagramType.WhoHas, sender, requestId);
+        body[0] = (byte)((includingLocalOnly ? LocalOnlyFlag : 0) | (asksEveryNode ? EveryNodeFlag : 0));
+        return AppendMac(destination, clusterKey, QueryBytes + WriteKey(body[1..], key));
+    }
+
+    /// <summary>Writes the response to a query. Its type says all.</summary>
+    public static int WriteResponse(Span<byte> destination, ReadOnlySpan<byte> clusterKey, ulong sender, ulong requestId, DatagramType type)
+    {
+        WriteHeader(destination, type, sender, requestId);
+        return AppendMac(destination, clusterKey, 0);
+    }
+
+    /// <summary>Writes as many changes as fit, at least one. <paramref name="written"/> is their number.</summary>
+    public static int WriteInvalidation(
+        Span<byte> destination, ReadOnlySpan<byte> clusterKey, ulong sender, ulong requestId, ReadOnlySpan<ChangedKey> changes, out int written)
+    {
+        ArgumentOutOfRangeException.ThrowIfZero(changes.Length);
+        Span<byte> body = WriteHeader(destination, DatagramType.Invalidation, sender, requestId);
+        int maxLength = MaxBytes - HeaderBytes - (clusterKey.IsEmpty ? 0 : MacBytes);
+        int length = 1;
+        written = 0;
+        foreach (ChangedKey change in changes)
+        {
+            int bytes = sizeof(ushort) + Strict.GetByteCount(change.Key) + PositionBytes;
+            if (written == MaxChanges || length + bytes > maxLength)
+            {
+                break;
+            }
+
+            length += sizeof(ushort) + WriteKey(body[length..], change.Key);
+            WritePosition(body[length..], change.Version);
+            length += PositionBytes;
+            written++;
+        }
+
+        body[0] = (byte)written;
+        return AppendMac(destination, clusterKey, length);
+    }
+
+    /// <summary>
+    /// Reads a datagram. Returns false unless it is exactly what a method above writes with the same cluster key.
+    /// Verifies the HMAC before it parses the rest. Never throws.
+    /// </summary>
+    public static bool TryRead(ReadOnlySpan<byte> source, ReadOnlySpan<byte> clusterKey, out Datagram datagram)
+    {
+        datagram = default;
+        if (source.Length > MaxBytes || !source.StartsWith(Magic) || !TryRemoveMac(ref source, clusterKey)
+            || source.Length < HeaderBytes || source[Magic.Length] != Format)
+        {
+            return false;
+        }
+
+        var header = new Datagram(
+            (DatagramType)source[TypeAt],
+            BinaryPrimitives.ReadUInt64BigEndian(source[SenderAt..]),
+            BinaryPrimitives.ReadUInt64BigEndian(source[RequestAt..]));
+        ReadOnlySpan<byte> body = source[HeaderBytes..];
+        bool isRead = header.Type switch
+        {
+            DatagramType.WhoHas => TryReadWhoHas(body, ref header),
+            DatagramType.Have or DatagramType.HaveLocal or DatagramType.None or DatagramType.NoneLocal => body.IsEmpty,
+            DatagramType.Invalidation => TryReadInvalidation(body, ref header),
+            _ => false,
+        };
+        datagram = isRead ? header : default;
+        return isRead;
+    }
+
+    private static bool TryReadWhoHas(ReadOnlySpan<byte> body, ref Datagram datagram)
+    {
+        if (body.IsEmpty || (body[0] & ~(LocalOnlyFlag | EveryNodeFlag)) != 0)
+        {
+            return false;
+        }
+
+        ReadOnlySpan<byte> rest = body[1..];
+        if (!TryReadKey(ref rest, out string? key) || !rest.IsEmpty)
+        {
+            return false;
+        }
+
+        datagram = datagram with { Key = key, IncludingLocalOnly = (body[0] & LocalOnlyFlag) != 0, AsksEveryNode = (body[0] & EveryNodeFlag) != 0 };
+        return true;
+    }
+
+    private static bool TryReadInvalidation(ReadOnlySpan<byte> body, ref Datagram datagram)
+    {
+        if (body.IsEmpty || body[0] == 0)
+        {
+            return false;
+        }
+
+        // Do not allocate by the count, which can be wrong. The array grows with the changes that are read.
+        ImmutableArray<ChangedKey>.Builder changes = ImmutableArray.CreateBuilder<ChangedKey>();
+        int count = body[0];
+        body = body[1..];
+        while (changes.Count < count)
+        {
+            if (!TryReadKey(ref body, out string? key) || !TryReadPosition(ref body, out LogPosition version))
+            {
+                return false;
+            }
+
+            changes.Add(new ChangedKey(key, version));
+        }
+
+        datagram = datagram with { Changes = changes.DrainToImmutable() };
+        return body.IsEmpty;
+    }
+
+    private static Span<byte> WriteHeader(Span<byte> destination, DatagramType type, ulong sender, ulong requestId)
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThan(destination.Length, MaxBytes, nameof(destination));
+        Magic.CopyTo(destination);
+        destination[Magic.Length] = Format;
+        destination[TypeAt] = (byte)type;
+        BinaryPrimitives.WriteUInt64BigEndian(destination[SenderAt..], sender);
+        BinaryPrimitives.WriteUInt64BigEndian(destination[RequestAt..], requestId);
+        return destination[HeaderBytes..];
+    }
+
+    private static int WriteKey(Span<byte> destination, string key)
+    {
+        int length = Strict.GetBytes(key, destination[sizeof(ushort)..]);
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(length, KeyRules.MaxBytes, nameof(key));
+        BinaryPrimitives.WriteUInt16BigEndian(destination, (ushort)length);
+        return length;
+    }
+
+    private static void WritePosition(Span<byte> destination, LogPosition position)
+    {
+        BinaryPrimitives.WriteInt64BigEndian(destination, position.Epoch);
+        BinaryPrimitives.WriteInt64BigEndian(destination[sizeof(long)..], position.Sequence);
+    }
+
+    private static int AppendMac(Span<byte> destination, ReadOnlySpan<byte> clusterKey, int bodyBytes)
+    {
+        int length = HeaderBytes + bodyBytes;
+        if (clusterKey.IsEmpty)
+        {
+            return length;
+        }
+
+        Mac(clusterKey, destination[..length], destination.Slice(length, MacBytes));
+        return length + MacBytes;
+    }
+
+    // Compares in constant time. Otherwise an attacker could guess a valid HMAC byte by byte.
+    private static bool TryRemoveMac(ref ReadOnlySpan<byte> source, ReadOnlySpan<byte> clusterKey)
+    {
+        if (clusterKey.IsEmpty)
+        {
+            return true;
+        }
+
+        if (source.Length < HeaderBytes + MacBytes)
+        {
+            return false;
+        }
+
+        Span<byte> expected = stackalloc byte[MacBytes];
+        Mac(clusterKey, source[..^MacBytes], expected);
+        bool isValid = CryptographicOperations.FixedTimeEquals(expected, source[^MacBytes..]);
+        source = source[..^MacBytes];
+        return isValid;
+    }
+
+    private static void Mac(ReadOnlySpan<byte> clusterKey, ReadOnlySpan<byte> message, Span<byte> destination)
+    {
+        Span<byte> hash = stackalloc byte[HMACSHA256.HashSizeInBytes];
+        HMACSHA256.HashData(clusterKey, message, hash);
+        hash[..MacBytes].CopyTo(destination);
+    }
+
+    private static bool TryReadKey(ref ReadOnlySpan<byte> source, [NotNullWhen(true)] out string? key)
+    {
+        key = null;
+        if (!BinaryPrimitives.TryReadUInt16BigEndian(source, out ushort length)
+            || length > KeyRules.MaxBytes || length > source.Length - sizeof(ushort))
+        {
+            return false;
+        }
+
+        ReadOnlySpan<byte> bytes = source.Slice(sizeof(ushort), length);
+        source = source[(sizeof(ushort) + length)..];
+        if (!Utf8.IsValid(bytes))
+        {
+            return false;
+        }
+
+        key = Encoding.UTF8.GetString(bytes);
+        return KeyRules.FindError(key) is null;
+    }
+
+    private static bool TryReadPosition(ref ReadOnlySpan<byte> source, out LogPosition position)
+    {
+        position = default;
+        if (source.Length < PositionBytes)
+        {
+            return false;
+        }
+
+        position = new LogPosition(BinaryPrimitives.ReadInt64BigEndian(source), BinaryPrimitives.ReadInt64BigEndian(source[sizeof(long)..]));
+        source = source[PositionBytes..];
+        return position is { Epoch: >= 0, Sequence: >= 0 };
+    }
+}

@@ -1,0 +1,30 @@
+using Diststore.Core.Caching;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Nodes.Reads;
+using Diststore.Core.Replication;
+
+namespace Diststore.Core.Nodes.Discovery;
+
+/// <summary>Handles fetch requests of other nodes and of this one. Node scheduler only.</summary>
+internal sealed class FetchHandler(Partition partition, LocalLookup localLookup)
+{
+    /// <summary>Returns one reply per request; <see langword="null"/> for those that exceed the message size.</summary>
+    public async Task<FetchReply?[]> HandleAsync(FetchRequest[] requests)
+    {
+        if (partition.Primary is { IsReady: true } primary)
+        {
+            return await primary.Reads.FetchAsync(requests);
+        }
+
+        IReadOnlyList<LookupResult> found = await localLookup.FindManyAsync(
+            [.. requests.Select(static request => request.Key)], BatchLimits.MaxResponseBytes);
+        return [.. requests.Select((request, i) => i < found.Count ? ToReply(request, found[i]) : null)];
+    }
+
+    // The remaining time to live comes from the lookup: this node cannot compare its clock with the primary's.
+    private FetchReply ToReply(FetchRequest request, LookupResult found) =>
+        !request.IsStrong && found.Entry is not null && found.Age <= request.MaxAge && found.CompleteThrough.Sequence >= request.MinSequence
+            ? new FetchReply(FetchStatus.Found, found.Entry, null, found.RemainingTimeToLive, found.CompleteThrough, found.Age, History: found.History)
+            : new FetchReply(FetchStatus.Unknown, View: partition.Views.Newest);
+}

@@ -1,0 +1,128 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Replication;
+
+namespace Diststore.Core.Nodes.Discovery;
+
+/// <summary>The result of a search for a local-only entry.</summary>
+/// <param name="Entry">The entry, if it was found.</param>
+/// <param name="Silent">A node that may have the key but does not answer. The key may then exist.</param>
+internal readonly record struct LocalSearchResult(Entry? Entry, string? Silent = null);
+
+/// <summary>
+/// Searches the local-only entries of all nodes for a key that the masters do not have: first this node, then the nodes
+/// that respond to the who-has query, then by calls the other nodes that may have it. The key is "not found" only after
+/// each of them has answered or left the cluster. Node scheduler only.
+/// </summary>
+internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
+{
+    /// <summary>The maximum number of concurrent calls of a search.</summary>
+    public const int MaxCalls = 64;
+
+    // Counts from the query. A later response is most likely lost.
+    private static readonly TimeSpan DatagramTimeout = TimeSpan.FromMilliseconds(10);
+
+    /// <summary>Searches for a key.</summary>
+    /// <param name="key">The key.</param>
+    /// <param name="query">The who-has query of this read, if there is one.</param>
+    /// <param name="candidates">The nodes that may have the key; <see langword="null"/> for all.</param>
+    public async Task<LocalSearchResult> FindAsync(string key, WhoHasQuery? query, IReadOnlyList<string>? candidates)
+    {
+        if (await context.Store.ReadLocalOnlyAsync(key) is { } own)
+        {
+            return new LocalSearchResult(own);
+        }
+
+        List<string> silent = [.. (candidates ?? context.Transport.Members).Where(node => node != context.Settings.Name)];
+        return query is not null && await FindByQueryAsync(key, query, silent) is { } found
+            ? new LocalSearchResult(found)
+            : await FindByCallsAsync(key, silent);
+    }
+
+    // Removes the nodes that respond from the silent ones.
+    private async Task<Entry?> FindByQueryAsync(string key, WhoHasQuery query, List<string> silent)
+    {
+        for (int next = 0; ;)
+        {
+            silent.RemoveAll(query.HasNoneLocal);
+            if (next < query.LocalHolders.Count)
+            {
+                string holder = query.LocalHolders[next++];
+                LocalReply? reply = await FetchAsync(holder, key);
+                if (reply?.Entry is { } entry)
+                {
+                    return entry;
+                }
+
+                if (reply is not null)
+                {
+                    silent.Remove(holder);
+                }
+            }
+            else if (silent.Count == 0 || !await query.WaitAsync(DatagramTimeout, context.Time, context.Stopping))
+            {
+                return null;
+            }
+        }
+    }
+
+    private async Task<LocalSearchResult> FindByCallsAsync(string key, List<string> silent)
+    {
+        long started = context.Time.GetTimestamp();
+        while (silent.Count > 0)
+        {
+            foreach (string[] nodes in silent.ToArray().Chunk(MaxCalls))
+            {
+                if (await CallAsync(key, nodes, silent) is { } found)
+                {
+                    return new LocalSearchResult(found);
+                }
+            }
+
+            // A node that has left the cluster has taken its entries with it. A node that was never a member here may
+            // have joined a moment ago: the primary can learn of members earlier.
+            context.RecordMembers();
+            silent.RemoveAll(node => context.HasLeft(node));
+            if (silent.Count > 0 && context.Time.GetElapsedTime(started) >= locator.Timeout)
+            {
+                return new LocalSearchResult(null, silent[0]);
+            }
+
+            if (silent.Count > 0)
+            {
+                await context.Delay(NodeContext.RetryPause);
+            }
+        }
+
+        return default;
+    }
+
+    // Returns the first entry found, without waiting for the other nodes.
+    private async Task<Entry?> CallAsync(string key, string[] nodes, List<string> silent)
+    {
+        List<Task<(string Node, LocalReply? Reply)>> calls = [.. nodes.Select(FetchFromAsync)];
+        while (calls.Count > 0)
+        {
+            Task<(string Node, LocalReply? Reply)> ended = await Task.WhenAny(calls);
+            calls.Remove(ended);
+            (string node, LocalReply? reply) = await ended;
+            if (reply?.Entry is { } entry)
+            {
+                calls.ForEach(context.RunInBackground);
+                return entry;
+            }
+
+            if (reply is not null)
+            {
+                silent.Remove(node);
+            }
+        }
+
+        return null;
+
+        async Task<(string Node, LocalReply? Reply)> FetchFromAsync(string node) => (node, await FetchAsync(node, key));
+    }
+
+    private Task<LocalReply?> FetchAsync(string node, string key) =>
+        context.CallAsync<LocalReply>(node, peer => peer.FetchLocalAsync(key), context.Settings.ReplyTimeout);
+}

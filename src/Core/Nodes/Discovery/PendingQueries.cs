@@ -1,0 +1,79 @@
+using Diststore.Core.Replication;
+
+namespace Diststore.Core.Nodes.Discovery;
+
+/// <summary>
+/// The who-has queries of this node that are in progress. A response is matched by the random id of its query, or
+/// dropped. Responses are hints: they point to a holder, or save time. Node scheduler only.
+/// </summary>
+internal sealed class PendingQueries(NodeContext context, DatagramChannel channel)
+{
+    /// <summary>The maximum number of queries in progress. Further reads ask the primary directly.</summary>
+    public const int MaxPending = 4096;
+
+    private readonly Dictionary<ulong, WhoHasQuery> _pending = [];
+
+    /// <summary>Sends a query to all other nodes. Returns <see langword="null"/> if too many are in progress.</summary>
+    public WhoHasQuery? Send(string key, bool includingLocalOnly)
+    {
+        if (_pending.Count >= MaxPending)
+        {
+            return null;
+        }
+
+        var query = new WhoHasQuery(
+            (ulong)context.Random.NextInt64(long.MinValue, long.MaxValue), key, includingLocalOnly, context.Time.GetTimestamp());
+        _pending[query.Id] = query;
+        channel.SendWhoHas(query.Id, key, includingLocalOnly, asksEveryNode: false);
+        context.Instruments.QuerySent();
+        return query;
+    }
+
+    /// <summary>Sends a query again, to all holders instead of a sample.</summary>
+    public void SendToAll(WhoHasQuery query)
+    {
+        query.OnResent(context.Time.GetTimestamp());
+        channel.SendWhoHas(query.Id, query.Key, query.IncludesLocalOnly, asksEveryNode: true);
+        context.Instruments.QuerySent();
+    }
+
+    /// <summary>Ends a query. Later responses are dropped.</summary>
+    public void Close(WhoHasQuery? query)
+    {
+        if (query is not null)
+        {
+            _pending.Remove(query.Id);
+        }
+    }
+
+    /// <summary>Records a response of the node <paramref name="sender"/>.</summary>
+    public void OnResponse(string sender, DatagramType type, ulong id)
+    {
+        context.Instruments.AnswerReceived();
+        if (!_pending.TryGetValue(id, out WhoHasQuery? query))
+        {
+            return;
+        }
+
+        if (!query.IsAnswered)
+        {
+            context.Instruments.QueryAnswered();
+        }
+
+        switch (type)
+        {
+            case DatagramType.Have:
+                query.AddHolder(sender);
+                break;
+            case DatagramType.HaveLocal:
+                query.AddLocalHolder(sender);
+                break;
+            case DatagramType.NoneLocal:
+                query.AddNoneLocal(sender);
+                break;
+            case DatagramType.None:
+                query.AddNone();
+                break;
+        }
+    }
+}

@@ -1,0 +1,65 @@
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Replication;
+
+namespace Diststore.Core.Nodes.Health;
+
+/// <summary>
+/// Finds out whether this node reaches no other node. Load balancers must then send its clients elsewhere. Node
+/// scheduler only, except for <see cref="IsIsolated"/>.
+/// </summary>
+internal sealed class IsolationCheck(NodeContext context)
+{
+    private volatile bool _isIsolated;
+    private bool _hasReachedOthers; // at some time since its start
+    private bool _isInDoubt; // no other node replied in the last round
+    private bool _isPinging;
+
+    /// <summary>Whether no other node has replied, in a round and then to pings of all members. Thread-safe.</summary>
+    public bool IsIsolated => _isIsolated;
+
+    /// <summary>Takes the replies of a round of the observer, which usually pings only the masters.</summary>
+    public void OnRound(MasterView? view, IEnumerable<PingReply> replies)
+    {
+        bool reachesOthers = replies.Any(reply => reply.Id.Name != context.Self.Name);
+        _hasReachedOthers |= reachesOthers;
+
+        // The first node that starts must become ready. Otherwise a rolling start would never start the second one.
+        _isInDoubt = !reachesOthers && _hasReachedOthers && !ServesAlone(view);
+        if (!_isInDoubt)
+        {
+            Set(isIsolated: false);
+        }
+        else if (!_isPinging)
+        {
+            context.RunInBackground(PingAllAsync());
+        }
+    }
+
+    // The only master in sync serves all requests without other nodes. The only member can elect itself.
+    private bool ServesAlone(MasterView? view) => view is null
+        ? context.Transport.Members.Count == 1
+        : !view.OtherInSync && view.Primary.StoreId == context.Self.StoreId;
+
+    private async Task PingAllAsync()
+    {
+        _isPinging = true;
+        PingReply?[] replies = await context.PingOthersAsync();
+        _isPinging = false;
+        Set(_isInDoubt && replies.All(static reply => reply is null));
+    }
+
+    private void Set(bool isIsolated)
+    {
+        if (isIsolated && !_isIsolated)
+        {
+            context.Log.Isolated();
+        }
+        else if (!isIsolated && _isIsolated)
+        {
+            context.Log.IsolationEnded();
+        }
+
+        _isIsolated = isIsolated;
+    }
+}

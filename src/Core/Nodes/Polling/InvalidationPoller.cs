@@ -1,0 +1,122 @@
+using Diststore.Core.Caching;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Replication;
+
+namespace Diststore.Core.Nodes.Polling;
+
+/// <summary>
+/// Keeps a node current: polls the primary for changes. On the primary itself it verifies that the node still is the
+/// primary. The node is current as of the time at which the request was *sent*, less the age in the response. A primary
+/// that does not answer is reported to the <see cref="PrimaryLocator"/>. Node scheduler only.
+/// </summary>
+internal sealed class InvalidationPoller
+{
+    // At least three polls fit into the bound. The fourth part is for the response.
+    private const int PollsWithinBound = 4;
+
+    // Pages per poll, so that a node that has fallen behind does not read pages forever.
+    private const int MaxPages = 64;
+
+    private static readonly TimeSpan MinReplyTimeout = TimeSpan.FromMilliseconds(100);
+
+    private readonly NodeContext _context;
+    private readonly Partition _partition;
+    private readonly PrimaryLocator _locator;
+    private readonly SharedCalls<bool> _poll;
+
+    private PrimaryTimestamp _timestamp; // from the last response; another primary ignores it
+
+    public InvalidationPoller(NodeContext context, Partition partition, PrimaryLocator locator)
+    {
+        _context = context;
+        _partition = partition;
+        _locator = locator;
+        _poll = new SharedCalls<bool>(PollAsync);
+    }
+
+    // The requests also report whether this node has local-only entries.
+    private TimeSpan Period => _context.Settings.LocalOnlyBound / PollsWithinBound;
+
+    // A later response would not keep the node current.
+    private TimeSpan ReplyTimeout
+    {
+        get
+        {
+            TimeSpan third = _context.Settings.MaxStaleness / 3;
+            return third < MinReplyTimeout ? MinReplyTimeout : third < _context.Settings.ReplyTimeout ? third : _context.Settings.ReplyTimeout;
+        }
+    }
+
+    /// <summary>Polls until the node stops.</summary>
+    public async Task RunAsync()
+    {
+        while (true)
+        {
+            _context.RecordMembers();
+            await RefreshAsync();
+            await _context.DelayToNextPeriod(Period);
+        }
+    }
+
+    /// <summary>Runs or joins a poll that begins after this call. Returns whether the node is current.</summary>
+    public Task<bool> RefreshAsync() => _poll.NextAsync();
+
+    private async Task<bool> PollAsync()
+    {
+        if (_partition.Primary is { } primary)
+        {
+            // From now on this primary names its own node to others, if the node has local-only entries.
+            LocalEntriesReport own = _partition.LocalEntries.CreateReport(default);
+            bool isCurrent = primary.IsReady && await primary.Verifier.VerifyAsync();
+            if (isCurrent)
+            {
+                _partition.LocalEntries.OnAcknowledged(own);
+            }
+
+            return isCurrent;
+        }
+
+        for (int i = 0; i < MaxPages && _partition.Views.Active is { } view; i++)
+        {
+            bool isMaster = _partition.Role == NodeRole.Secondary;
+            LocalEntriesReport local = _partition.LocalEntries.CreateReport(_timestamp);
+            CopyCache.CopyState copies = _partition.Copies.CurrentState;
+            var request = new InvalidationRequest(view.Epoch, isMaster, copies.History, copies.CompleteThrough, local);
+            FreshnessTimestamp sent = FreshnessTimestamp.Now(_context.Time);
+            InvalidationReply? reply = await _context.CallAsync(view.Primary.Name, peer => peer.GetInvalidationsAsync(request), ReplyTimeout);
+            if (reply is not { Page: { } page })
+            {
+                _locator.OnPrimaryFailed(view, reply?.View);
+                return false;
+            }
+
+            _partition.LocalEntries.OnAcknowledged(local);
+            _timestamp = reply.Timestamp;
+            if (reply.View is { } theirs)
+            {
+                _partition.Views.Adopt(theirs);
+            }
+
+            // The response is void if this node's role or view has changed since the request.
+            if (!_partition.Views.IsActiveIn(view) || _partition.Primary is not null)
+            {
+                return false;
+            }
+
+            if (isMaster)
+            {
+                return await _partition.Replication.OnInvalidationsAsync(view, reply, sent);
+            }
+
+            _partition.OnInvalidations(copies, page, sent);
+            if (page.IsComplete)
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+}

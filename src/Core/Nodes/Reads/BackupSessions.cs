@@ -1,0 +1,138 @@
+using System.Buffers;
+using System.IO.Pipelines;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Replication;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Core.Nodes.Reads;
+
+/// <summary>
+/// Serves backups in parts. The store writes into a bounded pipe and waits for the reader. An idle backup is ended,
+/// because it holds a snapshot of the store. Node scheduler only.
+/// </summary>
+internal sealed class BackupSessions(NodeContext context)
+{
+    /// <summary>The limit of concurrent backups.</summary>
+    public const int MaxOpen = 2;
+
+    /// <summary>The size of one part in bytes.</summary>
+    public const int PartBytes = 512 << 10;
+
+    private static readonly TimeSpan IdleLimit = TimeSpan.FromSeconds(30);
+
+    private readonly Dictionary<Guid, Session> _open = [];
+
+    /// <summary>Starts a backup.</summary>
+    public BackupStart Start()
+    {
+        if (_open.Count >= MaxOpen)
+        {
+            return new BackupStart(BackupOutcome.Busy, context.Settings.Name, default);
+        }
+
+        var session = new Session(RandomIds.Create(context.Random), context.Time.GetTimestamp());
+        _open[session.Id] = session;
+        session.OnStop = context.Stopping.UnsafeRegister(_ => End(session), null); // a backup would keep the store open
+        context.RunInBackground(WriteAsync(session));
+        context.RunInBackground(EndWhenIdleAsync(session));
+        return new BackupStart(BackupOutcome.Started, context.Settings.Name, session.Id);
+    }
+
+    /// <summary>Reads the next part of a backup.</summary>
+    public async Task<BackupPart> ReadAsync(Guid id)
+    {
+        if (!_open.TryGetValue(id, out Session? session))
+        {
+            return new BackupPart(null);
+        }
+
+        session.LastReadAt = context.Time.GetTimestamp();
+        try
+        {
+            byte[] bytes = await ReadPartAsync(session.Pipe.Reader);
+            if (bytes.Length == 0)
+            {
+                End(session);
+            }
+
+            return new BackupPart(bytes);
+        }
+        catch (Exception e) when (e is not OperationCanceledException)
+        {
+            End(session);
+            return new BackupPart(null);
+        }
+    }
+
+    /// <summary>Ends a backup. Returns <see langword="false"/> if it does not exist.</summary>
+    public bool End(Guid id) => _open.TryGetValue(id, out Session? session) && End(session);
+
+    private static async Task<byte[]> ReadPartAsync(PipeReader reader)
+    {
+        // Only the awaiter of a task returns to the node scheduler.
+        System.IO.Pipelines.ReadResult read = await reader.ReadAtLeastAsync(PartBytes).AsTask();
+        byte[] bytes = read.Buffer.Slice(0, Math.Min(PartBytes, read.Buffer.Length)).ToArray();
+        reader.AdvanceTo(read.Buffer.GetPosition(bytes.Length));
+        return bytes;
+    }
+
+    private async Task WriteAsync(Session session)
+    {
+        try
+        {
+            await context.Store.WriteBackupAsync(session.Pipe.Writer.AsStream(leaveOpen: true), session.Ended.Token);
+            await session.Pipe.Writer.CompleteAsync();
+        }
+        catch (StoreFailedException e)
+        {
+            // The store is damaged, so this node must fail as after any other read.
+            await session.Pipe.Writer.CompleteAsync(e);
+            throw;
+        }
+        catch (Exception e)
+        {
+            context.Log.BackupFailed(e.Message);
+            await session.Pipe.Writer.CompleteAsync(e);
+        }
+    }
+
+    private async Task EndWhenIdleAsync(Session session)
+    {
+        while (_open.ContainsKey(session.Id))
+        {
+            await context.Delay(IdleLimit);
+            if (context.Time.GetElapsedTime(session.LastReadAt) >= IdleLimit)
+            {
+                End(session);
+            }
+        }
+    }
+
+    private bool End(Session session)
+    {
+        if (!_open.Remove(session.Id))
+        {
+            return false;
+        }
+
+        session.OnStop.Dispose();
+        session.Ended.Cancel();
+        session.Pipe.Reader.Complete();
+        return true;
+    }
+
+    private sealed class Session(Guid id, long lastReadAt)
+    {
+        public Guid Id => id;
+
+        public long LastReadAt { get; set; } = lastReadAt;
+
+        public CancellationTokenRegistration OnStop { get; set; }
+
+        public CancellationTokenSource Ended { get; } = new();
+
+        public Pipe Pipe { get; } = new(new PipeOptions(pauseWriterThreshold: 4 * PartBytes, resumeWriterThreshold: 2 * PartBytes));
+    }
+}

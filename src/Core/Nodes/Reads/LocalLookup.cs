@@ -1,0 +1,118 @@
+using Diststore.Core.Caching;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Replication;
+
+namespace Diststore.Core.Nodes.Reads;
+
+/// <summary>Finds replicated keys in this node's copies or store. Thread-safe; takes no lock.</summary>
+internal sealed class LocalLookup(NodeContext context, Partition partition, CopyCache copies)
+{
+    /// <summary>Finds an entry in the copies or, on an in-sync master, in the store.</summary>
+    public ValueTask<LookupResult> FindAsync(string key)
+    {
+        // Read the source before the value. A later source could claim more freshness than the value has.
+        ReadSource source = partition.ReadSource;
+        switch (source.Kind)
+        {
+            case ReadSourceKind.None:
+                return default;
+            case ReadSourceKind.Copies:
+                return new ValueTask<LookupResult>(copies.Find(key));
+            default:
+                LogPosition applied = context.Store.State.Applied;
+                ValueTask<Entry?> read = context.Store.ReadAsync(key);
+                return read.IsCompletedSuccessfully
+                    ? new ValueTask<LookupResult>(ToResult(read.Result, source, applied))
+                    : FindAsync(read, source, applied);
+        }
+    }
+
+    /// <summary>Finds an entry like <see cref="FindAsync(string)"/>, but only in memory.</summary>
+    public LookupResult Find(string key)
+    {
+        ReadSource source = partition.ReadSource;
+        if (!source.IsFromStore)
+        {
+            return source.Kind == ReadSourceKind.Copies ? copies.Find(key) : default;
+        }
+
+        LogPosition applied = context.Store.State.Applied;
+        return context.Store.TryRead(key, out Entry? entry) ? ToResult(entry, source, applied) : default;
+    }
+
+    /// <summary>Returns the age of this node's entry without reading its value; <see langword="null"/> if it has none.</summary>
+    public async ValueTask<TimeSpan?> FindAgeAsync(string key)
+    {
+        ReadSource source = partition.ReadSource;
+        if (source.IsFromStore)
+        {
+            EntryHead? head = (await context.Store.ReadHeadsAsync([key]))[0];
+            return IsLive(head, source) ? source.Age(context.Time) : null;
+        }
+
+        LookupResult found = await FindAsync(key);
+        return found.Entry is null ? null : found.Age;
+    }
+
+    /// <summary>Finds many keys in one read. Results end at <paramref name="maxBytes"/>, after at least one.</summary>
+    public async ValueTask<IReadOnlyList<LookupResult>> FindManyAsync(IReadOnlyList<string> keys, long maxBytes)
+    {
+        ReadSource source = partition.ReadSource;
+        if (source.IsFromStore)
+        {
+            LogPosition applied = context.Store.State.Applied;
+            ManyEntries read = await context.Store.ReadManyAsync(keys, maxBytes);
+            return [.. read.Entries.Select(entry => ToResult(entry, source, applied))];
+        }
+
+        var found = new List<LookupResult>(keys.Count);
+        long bytes = 0;
+        foreach (string key in keys)
+        {
+            // Completes synchronously, because copies are in memory.
+            LookupResult next = await FindAsync(key);
+            bytes += next.Entry?.SizeBytes ?? 0;
+            if (found.Count > 0 && bytes > maxBytes)
+            {
+                break;
+            }
+
+            found.Add(next);
+        }
+
+        return found;
+    }
+
+    /// <summary>Returns for each key whether this node has it. Has no effect on which copies are evicted.</summary>
+    public async ValueTask<bool[]> HoldsAsync(IReadOnlyList<string> keys)
+    {
+        ReadSource source = partition.ReadSource;
+        return source.IsFromStore
+            ? [.. (await context.Store.ReadHeadsAsync(keys)).Select(head => IsLive(head, source))]
+            : [.. keys.Select(copies.Contains)];
+    }
+
+    private bool IsLive(EntryHead? head, ReadSource source) =>
+        head is { IsTombstone: false } && (head.ExpiresAt is not { } at || RemainingTimeToLiveOf(at, source) > TimeSpan.Zero);
+
+    private async ValueTask<LookupResult> FindAsync(ValueTask<Entry?> read, ReadSource source, LogPosition applied) =>
+        ToResult(await read, source, applied);
+
+    // Returns null if this node has no estimate of the primary's clock, which decides about expiry.
+    private TimeSpan? RemainingTimeToLiveOf(DateTimeOffset expiresAt, ReadSource source) => expiresAt - source.PrimaryNow(context.Time);
+
+    private LookupResult ToResult(Entry? entry, ReadSource source, LogPosition applied)
+    {
+        TimeSpan age = source.Age(context.Time);
+        if (entry is not { IsTombstone: false, ExpiresAt: { } at })
+        {
+            return new LookupResult(entry is { IsTombstone: false } ? entry : null, age, applied, source.History);
+        }
+
+        TimeSpan? timeToLive = RemainingTimeToLiveOf(at, source);
+        return timeToLive > TimeSpan.Zero
+            ? new LookupResult(entry, age, applied, source.History, timeToLive)
+            : new LookupResult(null, age, applied, source.History, IsExpiryUnknown: timeToLive is null);
+    }
+}

@@ -1,0 +1,70 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Nodes.Health;
+using Diststore.Core.Replication;
+
+namespace Diststore.Core.Nodes.Reads;
+
+/// <summary>Forwards listings, reads of changes and the start of backups to a master. Node scheduler only.</summary>
+internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, ClusterObserver observer)
+{
+    private string Name => context.Settings.Name;
+
+    /// <summary>Lists a page of keys. Stops trying when the caller cancels.</summary>
+    public async Task<ListResult> ListAsync(ListQuery query, CancellationToken cancellation)
+    {
+        ListResult? page = await locator.CallPrimaryAsync<ListResult>(
+            async view =>
+            {
+                ListResult? answer = await context.CallAsync(
+                    view.Primary.Name, peer => peer.ListFromPrimaryAsync(query), context.Settings.ReplyTimeout);
+                return answer ?? PrimaryAttempt<ListResult>.Failed(null);
+            },
+            cancellation: cancellation);
+        return page is null ? new ListResult(false, [], null, default, Name, observer.Now.NoAnswerReason) : page with { Node = Name };
+    }
+
+    /// <summary>Reads a page of the change feed. Stops trying when the caller cancels.</summary>
+    public async Task<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellation)
+    {
+        WatchReply? reply = await locator.CallPrimaryAsync<WatchReply>(
+            async view =>
+            {
+                WatchReply? answer = await context.CallAsync(
+                    view.Primary.Name, peer => peer.WatchAsync(query), ChangesQuery.MaxWait + context.Settings.ReplyTimeout);
+                return answer is { Page: not null } or { IsGone: true } or { IsBusy: true }
+                    ? answer
+                    : PrimaryAttempt<WatchReply>.Failed(answer?.View);
+            },
+            atLeast: query.Since.HistoryBound.Epoch,
+            cancellation: cancellation);
+        return reply switch
+        {
+            { Page: { } page } => page with { Node = Name },
+            { IsGone: true } => new ChangesResult(
+                ChangesOutcome.Gone, [], Name, "the resume token is too old or belongs to another history; list the keys again"),
+            { IsBusy: true } => new ChangesResult(
+                ChangesOutcome.Busy, [], Name, "the primary serves its maximum number of change readers; try again later"),
+            _ => new ChangesResult(ChangesOutcome.Unavailable, [], Name, observer.Now.NoAnswerReason),
+        };
+    }
+
+    /// <summary>Starts a backup. Prefers the secondary, because the primary has more work.</summary>
+    public async Task<BackupStart> StartBackupAsync()
+    {
+        MasterView? view = await locator.CurrentAsync(writer: null);
+        foreach (MasterId master in view?.InSyncSet.Reverse() ?? [])
+        {
+            BackupStart? start = await context.CallAsync(
+                master.Name, static peer => peer.StartBackupAsync(), context.Settings.ReplyTimeout);
+            if (start is { Outcome: not BackupOutcome.Unavailable })
+            {
+                return start;
+            }
+        }
+
+        return new BackupStart(BackupOutcome.Unavailable, Name, default);
+    }
+}

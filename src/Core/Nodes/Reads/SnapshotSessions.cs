@@ -1,0 +1,104 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Replication;
+
+namespace Diststore.Core.Nodes.Reads;
+
+/// <summary>
+/// Reads many keys from one state of this primary. Parts beyond the first message are held until the caller has fetched
+/// them, or stops asking. Node scheduler only.
+/// </summary>
+internal sealed class SnapshotSessions(NodeContext context, Partition partition)
+{
+    /// <summary>Snapshots that are read at once. Each has the values of one answer, or one larger value.</summary>
+    public const int MaxReading = 16;
+
+    /// <summary>Reads that wait for a slot, each for at most one reply timeout.</summary>
+    public const int MaxWaiting = 1024;
+
+    /// <summary>Snapshots whose remaining parts are held. Beyond this number, large reads are refused.</summary>
+    public const int MaxHeld = 16;
+
+    private readonly Dictionary<Guid, Held> _held = [];
+    private readonly ConcurrencyLimiter _limiter = new(MaxReading, MaxWaiting, context.Settings.ReplyTimeout, context.Time);
+
+    // How long the remaining parts are held after the last request for one. A caller that waits longer has given up.
+    private TimeSpan IdleLimit => 4 * context.Settings.ReplyTimeout;
+
+    /// <summary>Reads a complete snapshot, for a read on this node.</summary>
+    public Task<SnapshotReply> ReadAsync(MultiGetRequest query) => _limiter.RunAsync(
+        async () => partition.Primary is { } primary
+            ? await primary.Reads.ReadSnapshotAsync(query)
+            : SnapshotReply.Without(SnapshotStatus.Unknown, context.Settings.Name, partition.Views.Newest),
+        () => SnapshotReply.Without(SnapshotStatus.Busy, context.Settings.Name));
+
+    /// <summary>Reads a snapshot, returns its first part and holds the rest.</summary>
+    public async Task<SnapshotReply> HandleAsync(MultiGetRequest query)
+    {
+        SnapshotReply snapshot = await ReadAsync(query);
+        Entry?[] first = TakePart(snapshot.Entries, 0);
+        if (first.Length == snapshot.Entries.Length)
+        {
+            return snapshot;
+        }
+
+        if (_held.Count >= MaxHeld)
+        {
+            return SnapshotReply.Without(SnapshotStatus.Busy, context.Settings.Name);
+        }
+
+        var held = new Held(RandomIds.Create(context.Random), snapshot.Entries) { AskedAt = context.Time.GetTimestamp() };
+        _held.Add(held.Id, held);
+        context.RunInBackground(RemoveWhenIdleAsync(held.Id));
+        return snapshot with { Entries = first, ContinuationId = held.Id };
+    }
+
+    /// <summary>Returns the part that begins at index <paramref name="from"/>; empty if it is no longer held.</summary>
+    public SnapshotPart ReadRest(Guid id, int from)
+    {
+        if (!_held.TryGetValue(id, out Held? held) || from < 0 || from >= held.Entries.Length)
+        {
+            return new SnapshotPart([]);
+        }
+
+        Entry?[] part = TakePart(held.Entries, from);
+        held.AskedAt = context.Time.GetTimestamp();
+        if (from + part.Length == held.Entries.Length)
+        {
+            _held.Remove(id);
+        }
+
+        return new SnapshotPart(part);
+    }
+
+    private static Entry?[] TakePart(Entry?[] entries, int from)
+    {
+        long bytes = 0;
+        return [.. entries.Skip(from).TakeWhile((entry, i) => (bytes += entry?.SizeBytes ?? 0) <= BatchLimits.MaxResponseBytes || i == 0)];
+    }
+
+    // Captures only the id. Otherwise the entries would stay in memory while this method waits.
+    private async Task RemoveWhenIdleAsync(Guid id)
+    {
+        while (_held.ContainsKey(id))
+        {
+            await context.Delay(IdleLimit);
+            RemoveIfIdle(id);
+        }
+    }
+
+    private void RemoveIfIdle(Guid id)
+    {
+        if (_held.TryGetValue(id, out Held? held) && context.Time.GetElapsedTime(held.AskedAt) >= IdleLimit)
+        {
+            _held.Remove(id);
+        }
+    }
+
+    private sealed record Held(Guid Id, Entry?[] Entries)
+    {
+        public long AskedAt { get; set; }
+    }
+}

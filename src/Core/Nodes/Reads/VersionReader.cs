@@ -1,0 +1,51 @@
+using Diststore.Core.Caching;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Replication;
+
+namespace Diststore.Core.Nodes.Reads;
+
+/// <summary>
+/// Searches exact versions in all that this node has: its store, pending batches included, its copies, and the stores that it keeps.
+/// Node scheduler only.
+/// </summary>
+internal sealed class VersionReader(NodeContext context, CopyCache copies)
+{
+    /// <summary>Returns the versions in their order, as <see cref="IPeer.ReadVersionsAsync"/> describes it.</summary>
+    public async Task<Entry?[]> ReadAsync(KeyVersion[] wanted)
+    {
+        var found = new List<Entry?>();
+        long bytes = 0;
+        foreach (KeyVersion version in wanted)
+        {
+            if (bytes >= BatchLimits.MaxResponseBytes)
+            {
+                break;
+            }
+
+            found.Add(await FindAsync(version));
+            bytes += found[^1]?.SizeBytes ?? 0;
+        }
+
+        return [.. found];
+    }
+
+    /// <summary>Reads the change indexes of the kept stores, see <see cref="IKeptStores.ReadIndexAsync"/>.</summary>
+    public async Task<KeyVersion[]> ReadKeptIndexAsync(long after) => await context.KeptStores.ReadIndexAsync(after);
+
+    private async Task<Entry?> FindAsync(KeyVersion wanted)
+    {
+        Entry? applied = await context.Store.ReadAsync(wanted.Key);
+        if (wanted.Matches(applied))
+        {
+            return applied;
+        }
+
+        Entry? copy = copies.Find(wanted.Key).Entry;
+        return wanted.Matches(copy) ? copy
+            : context.Store.State.Pending.SelectMany(static batch => batch.Entries).FirstOrDefault(entry => wanted.Matches(entry))
+            ?? await context.KeptStores.ReadVersionAsync(wanted);
+    }
+}

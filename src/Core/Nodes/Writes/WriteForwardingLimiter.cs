@@ -1,0 +1,38 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Entries;
+
+namespace Diststore.Core.Nodes.Writes;
+
+/// <summary>
+/// Limits the bytes of writes that are being forwarded to another node. They share a connection with the replication
+/// between the masters, which must not wait behind hundreds of megabytes. Long writes have their own limit, so that
+/// they do not delay short ones. Thread-safe.
+/// </summary>
+/// <param name="timeout">The maximum wait of a write.</param>
+/// <param name="time">The clock.</param>
+/// <param name="options">See <see cref="ConcurrencyLimiter"/>.</param>
+public sealed class WriteForwardingLimiter(TimeSpan timeout, TimeProvider time, TaskCreationOptions options = TaskCreationOptions.None)
+{
+    /// <summary>The message for a rejected write.</summary>
+    public const string RejectionMessage = "too many writes are in progress";
+
+    /// <summary>The maximum bytes of short writes in progress.</summary>
+    public const long MaxShortBytes = 4L << 20;
+
+    /// <summary>The maximum bytes of long writes in progress.</summary>
+    public const long MaxLongBytes = 16L << 20;
+
+    /// <summary>The maximum number of waiting writes, short and long ones each.</summary>
+    public const int MaxWaiting = 4096;
+
+    private readonly ConcurrencyLimiter _short = new(MaxShortBytes, MaxWaiting, timeout, time, options);
+    private readonly ConcurrencyLimiter _long = new(MaxLongBytes, MaxWaiting, timeout, time, options);
+
+    /// <summary>Waits until a write of this size may be forwarded. Returns false if it is rejected.</summary>
+    public ValueTask<bool> AcquireAsync(int bytes) => LimiterFor(bytes).AcquireAsync(bytes);
+
+    /// <summary>Ends a write that <see cref="AcquireAsync"/> has admitted.</summary>
+    public void Release(int bytes) => LimiterFor(bytes).Release(bytes);
+
+    private ConcurrencyLimiter LimiterFor(int bytes) => bytes > Write.LongBytes ? _long : _short;
+}

@@ -1,0 +1,43 @@
+using System.Text.Json.Serialization;
+
+namespace Diststore.Core.Paxos;
+
+/// <summary>A voter. One that lost its disk has a new id and is another voter.</summary>
+/// <param name="Address">The address at which others reach it, as the settings name it.</param>
+/// <param name="Id">A random id that was created with its state on disk.</param>
+public sealed record VoterId(string Address, Guid Id)
+{
+    /// <inheritdoc/>
+    public override string ToString() => $"{Id.ToString()[..4]} at {Address}";
+}
+
+/// <summary>
+/// The voters that keep the register. While they change, a majority of the new ones and a majority of the leaving ones
+/// are needed, as with joint consensus in Raft.
+/// </summary>
+/// <param name="Number">Counts the changes of the voters.</param>
+/// <param name="Members">The voters.</param>
+/// <param name="Leaving">The former voters until the change is complete; empty otherwise.</param>
+public sealed record VoterSet(long Number, VoterId[] Members, VoterId[] Leaving)
+{
+    /// <summary>All voters to ask, each once.</summary>
+    [JsonIgnore]
+    public IEnumerable<VoterId> All => Members.Union(Leaving);
+
+    /// <summary>The set that follows when the leaving voters have left; <see langword="null"/> if there are none.</summary>
+    [JsonIgnore]
+    public VoterSet? Completed => Leaving.Length == 0 ? null : new VoterSet(Number + 1, Members, []);
+
+    /// <summary>Returns whether these voters suffice to change the register.</summary>
+    public bool HasMajority(IReadOnlySet<Guid> voters) =>
+        IsMajority(Members, voters) && (Leaving.Length == 0 || IsMajority(Leaving, voters));
+
+    /// <summary>Returns whether both name the same voters at the same stage of a change.</summary>
+    public bool Equals(VoterSet? other) =>
+        other is not null && Number == other.Number && Members.SequenceEqual(other.Members) && Leaving.SequenceEqual(other.Leaving);
+
+    /// <inheritdoc/>
+    public override int GetHashCode() => HashCode.Combine(Number, Members.Length, Leaving.Length);
+
+    private static bool IsMajority(VoterId[] group, IReadOnlySet<Guid> voters) => group.Count(voter => voters.Contains(voter.Id)) * 2 > group.Length;
+}

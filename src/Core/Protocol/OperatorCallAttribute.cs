@@ -1,5 +1,0 @@
-namespace Diststore.Core.Protocol;
-
-/// <summary>Marks a call that a gateway may make only with the token of an operator.</summary>
-[AttributeUsage(AttributeTargets.Method)]
-public sealed class OperatorCallAttribute : Attribute;

@@ -1,0 +1,61 @@
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Registry;
+
+/// <summary>Ranks nodes for the roles of masters. Pure functions of the nodes' ping replies.</summary>
+internal static class Election
+{
+    /// <summary>
+    /// Creates the first view of a cluster. Returns <see langword="null"/> if several
+    /// stores hold replicated entries: their logs cannot be compared, so an operator has to force an election.
+    /// Also returns <see langword="null"/> if no node is eligible, or if the node with the entries is not.
+    /// </summary>
+    /// <param name="nodes">The replies of the live nodes.</param>
+    /// <param name="writer">The node that is about to write a key, if any. It is ranked as if it held that key.</param>
+    /// <param name="history">The random id of the new history.</param>
+    /// <param name="cluster">The cluster's identity.</param>
+    public static MasterView? CreateFirstView(IReadOnlyCollection<PingReply> nodes, string? writer, Guid history, Guid cluster)
+    {
+        if (nodes.Count(static node => node.HasReplicatedData) > 1)
+        {
+            return null;
+        }
+
+        PingReply[] ranked =
+        [
+            .. nodes
+                .Where(static node => node.IsEligible || node.HasReplicatedData)
+                .OrderByDescending(static node => node.HasReplicatedData)
+                .ThenBy(node => NodeComparison.HasWrongClock(node, nodes))
+                .ThenByDescending(node => node.Keys + (node.Id.Name == writer ? 1 : 0))
+                .ThenBy(static node => node.Id.Name, StringComparer.Ordinal),
+        ];
+        return ranked is not [{ IsEligible: true }, ..] ? null : new MasterView(
+            nodes.Max(static node => node.HighestEpoch) + 1,
+            history,
+            ranked[0].Id,
+            ranked.Skip(1).FirstOrDefault(static node => node.IsEligible)?.Id,
+            OtherInSync: false,
+            ClusterIdentity: cluster);
+    }
+
+    /// <summary>Returns the member of the in-sync set with the longest log, even if it is no longer eligible: it may have the only copy of a write.</summary>
+    /// <param name="members">The replies of the members.</param>
+    /// <param name="all">The replies of all nodes. Of equal logs, the one whose clock agrees with theirs is chosen.</param>
+    public static PingReply LongestLog(IEnumerable<PingReply> members, IEnumerable<PingReply> all) =>
+        members
+            .OrderByDescending(static node => node.Last)
+            .ThenByDescending(static node => node.IsEligible)
+            .ThenBy(node => NodeComparison.HasWrongClock(node, all))
+            .ThenBy(static node => node.Id.Name, StringComparer.Ordinal)
+            .First();
+
+    /// <summary>Returns the node with the most keys, if there is any.</summary>
+    public static MasterId? PickLearner(IEnumerable<PingReply> nodes) =>
+        nodes
+            .OrderByDescending(static node => node.Keys)
+            .ThenBy(static node => node.Id.Name, StringComparer.Ordinal)
+            .FirstOrDefault()?.Id;
+}

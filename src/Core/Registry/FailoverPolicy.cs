@@ -1,0 +1,214 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Registry;
+
+/// <summary>
+/// Decides about failover: a view and the replies of the nodes give the next view. Pure functions. Three rules protect
+/// acknowledged writes:
+/// <list type="number">
+/// <item>Only a member of the in-sync set becomes the primary.</item>
+/// <item>Its log must reach the committed position: a disk may have lost writes, or may be restored from an older state.</item>
+/// <item>A member is removed from the in-sync set only after a remaining member has replied to the latest ping.</item>
+/// </list>
+/// </summary>
+internal static class FailoverPolicy
+{
+    // After an outage of all masters: how long to wait for the stores that are still missing.
+    private static readonly TimeSpan StoreWaitLimit = TimeSpan.FromSeconds(5);
+
+    /// <summary>Decides which view follows the stored one, if any.</summary>
+    /// <param name="view">The stored view.</param>
+    /// <param name="detector">The observations, including the latest round of pings.</param>
+    /// <param name="settings">The registry's settings.</param>
+    /// <param name="random">A random id that decides how many epochs are skipped after all masters were down.</param>
+    public static FailoverDecision Decide(MasterView view, FailureDetector detector, RegistrySettings settings, Guid random)
+    {
+        if (view.IsContested)
+        {
+            return new FailoverDecision(null, detector);
+        }
+
+        if (ViewRecovery.FindConflict(view, detector.Replies) is { } conflict)
+        {
+            return new FailoverDecision(conflict, detector);
+        }
+
+        if (detector.IsAlive(view.Primary))
+        {
+            return detector.Replies.ContainsKey(view.Primary.Name)
+                ? DecideOther(view, detector, settings)
+                : new FailoverDecision(null, detector);
+        }
+
+        if (view.OtherInSync && view.Other is { } secondary && detector.IsAlive(secondary))
+        {
+            return detector.FindByStore(secondary) is { } reply
+                ? ElectInSync(view, [reply], "the primary is lost", detector)
+                : new FailoverDecision(null, detector);
+        }
+
+        return ReplaceAllMasters(view, detector, random);
+    }
+
+    /// <summary>Returns the next view with that primary alone in sync, and a learner if possible.</summary>
+    public static MasterView NextView(MasterView view, MasterId primary, FailureDetector detector) =>
+        view with { Epoch = view.Epoch + 1, Primary = primary, Other = PickLearner(primary, detector), OtherInSync = false, Reservation = null };
+
+    /// <summary>Returns the best learner for that primary, or <see langword="null"/> if no node is eligible.</summary>
+    public static MasterId? PickLearner(MasterId primary, FailureDetector detector) =>
+        Election.PickLearner(detector.Replies.Values.Where(reply => reply.Id.StoreId != primary.StoreId && detector.CanLearn(reply)));
+
+    /// <summary>Returns a restart reservation for a master that stops, if its place may be kept.</summary>
+    public static RestartReservation? TryReserve(MasterView view, MasterId master, FailureDetector detector, RegistrySettings settings)
+    {
+        Maintenance? planned = Maintenance.All(view.Maintenance).FirstOrDefault(one => one.StoreId == master.StoreId);
+        TimeSpan maintenance = planned is null ? TimeSpan.Zero : detector.RemainingTime(planned);
+        TimeSpan duration = maintenance > settings.RestartGrace ? maintenance : settings.RestartGrace;
+        if (duration <= TimeSpan.Zero || !view.OtherInSync
+            || detector.Replies.GetValueOrDefault(master.Name) is not { } reply || reply.Id != master)
+        {
+            return null;
+        }
+
+        var reservation = new RestartReservation(master.Name, master.StoreId, reply.Applied, duration);
+        return CanReserve(view, reservation, detector, settings) ? reservation : null;
+    }
+
+    /// <summary>Returns whether that store belongs to a master of the view or to its restart reservation.</summary>
+    public static bool IsMaster(MasterView view, Guid store) =>
+        view.Primary.StoreId == store || view.Other?.StoreId == store || view.Reservation?.StoreId == store;
+
+    // The primary has replied. Decides about the secondary, the restart reservation or the learner.
+    private static FailoverDecision DecideOther(MasterView view, FailureDetector detector, RegistrySettings settings)
+    {
+        if (view.OtherInSync)
+        {
+            ViewChange? change = detector.IsAlive(view.Other!)
+                ? EndMaintenance(view, detector)
+                : new ViewChange(NextView(view, view.Primary, detector), "the secondary is lost");
+            return new FailoverDecision(change, detector);
+        }
+
+        if (view.Reservation is { } reservation && IsStillReserved(view, reservation, detector, settings))
+        {
+            PingReply? returned = detector.Replies.Values.FirstOrDefault(reply => reply.Id.StoreId == reservation.StoreId && !reply.IsLeaving);
+            return new FailoverDecision(returned is null ? null : WithLearner(view, returned.Id, "the stopped master is back"), detector);
+        }
+
+        return view.Other is { } learner && detector.IsAlive(learner)
+            ? DecideLearner(view, learner, detector)
+            : new FailoverDecision(ChooseLearner(view, detector), detector);
+    }
+
+    private static FailoverDecision DecideLearner(MasterView view, MasterId learner, FailureDetector detector)
+    {
+        if (detector.HasStalled(learner) || detector.NeedsFullSyncAfterAll(learner))
+        {
+            FailureDetector next = detector.WithBackOff(learner, detector.Now);
+            return new FailoverDecision(ChooseLearner(view, next), next);
+        }
+
+        if (detector.Replies.GetValueOrDefault(learner.Name)?.Learner is not { IsFullSync: true, IsStreaming: false })
+        {
+            return new FailoverDecision(EndMaintenance(view, detector), detector);
+        }
+
+        MasterId? returned = FindReturnedMaster(view, learner, detector);
+        ViewChange? change = returned is null
+            ? EndMaintenance(view, detector)
+            : WithLearner(view, returned, "a returned master needs only changes, the learner a full sync");
+        return new FailoverDecision(change, detector with { ReturnedMaster = returned });
+    }
+
+    private static ViewChange? ChooseLearner(MasterView view, FailureDetector detector)
+    {
+        MasterId? learner = PickLearner(view.Primary, detector);
+        return learner is null ? EndReservation(view) ?? EndMaintenance(view, detector) : WithLearner(view, learner, "a second master is needed");
+    }
+
+    private static ViewChange WithLearner(MasterView view, MasterId learner, string reason) =>
+        new(view with { Epoch = view.Epoch + 1, Other = learner, OtherInSync = false, Reservation = null }, reason);
+
+    private static ViewChange? EndReservation(MasterView view) =>
+        view.Reservation is null ? null : new ViewChange(view with { Epoch = view.Epoch + 1, Reservation = null }, "the reservation has ended");
+
+    // No member of the in-sync set is alive as the process that the view names.
+    private static FailoverDecision ReplaceAllMasters(MasterView view, FailureDetector detector, Guid random)
+    {
+        List<MasterId> members = [.. view.InSyncSet];
+        List<PingReply> returned = [.. members.Select(detector.FindByStore).OfType<PingReply>()];
+        string reason = returned.Count == members.Count ? "the masters restarted" : "all masters had stopped, and only this one is back";
+        return returned.Count == 0 || (returned.Count < members.Count && detector.OutageDuration < StoreWaitLimit)
+            ? new FailoverDecision(null, detector)
+            : ElectInSync(view with { Epoch = ViewRecovery.SkipEpochs(view.Epoch, random) }, returned, reason, detector);
+    }
+
+    // Elects the master in sync with the longest log, unless each log misses acknowledged writes.
+    private static FailoverDecision ElectInSync(MasterView view, IReadOnlyCollection<PingReply> inSync, string reason, FailureDetector detector)
+    {
+        PingReply[] whole = [.. inSync.Where(reply => !detector.IsOlder(reply, view))];
+        if (whole.Length > 0)
+        {
+            MasterId elected = Election.LongestLog(whole, detector.Replies.Values).Id;
+            return new FailoverDecision(new ViewChange(NextView(view, elected, detector), reason), detector);
+        }
+
+        PingReply longest = Election.LongestLog(inSync, detector.Replies.Values);
+        string? missing = view.InSyncSet.FirstOrDefault(member => detector.FindByStore(member) is null)?.Name;
+        KeptStore? damaged = missing is null ? null : detector.Replies.GetValueOrDefault(missing)?.DamagedStores.LastOrDefault();
+        return new FailoverDecision(null, detector, new OlderStore(
+            longest.Id.Name,
+            longest.Last,
+            detector.Committed!.Position,
+            damaged?.Repair is null ? missing : null,
+            IsBeingRepaired: damaged is { Repair: null }));
+    }
+
+    private static bool IsStillReserved(MasterView view, RestartReservation reservation, FailureDetector detector, RegistrySettings settings)
+    {
+        bool isGivenUp = detector.Replies.Values.Any(reply =>
+            reply.Id.StoreId == reservation.StoreId ? !reply.IsEligible : reply.Id.Name == reservation.Name);
+        return !isGivenUp && detector.ReservationAge(reservation) < reservation.Duration && CanReserve(view, reservation, detector, settings);
+    }
+
+    // The primary must be able to continue alone, and must have all changes that the stopped master misses.
+    private static bool CanReserve(MasterView view, RestartReservation reservation, FailureDetector detector, RegistrySettings settings) =>
+        settings.MinInSync <= 1
+        && detector.Replies.GetValueOrDefault(view.Primary.Name) is { IsLeaving: false } primary
+        && primary.Id == view.Primary
+        && primary.CompactedThrough <= reservation.AppliedThrough.Sequence;
+
+    // Removes ended maintenances from the view. Otherwise a restarted registry would count them again.
+    private static ViewChange? EndMaintenance(MasterView view, FailureDetector detector)
+    {
+        Maintenance? current = Maintenance.Where(view.Maintenance, one => IsMaster(view, one.StoreId) && detector.RemainingTime(one) > TimeSpan.Zero);
+        return current == view.Maintenance
+            ? null
+            : new ViewChange(view with { Epoch = view.Epoch + 1, Maintenance = current }, "a maintenance has ended");
+    }
+
+    // Finds a node that can replace a learner in full sync, because its store has this history and needs only changes.
+    // It must reach the primary. Otherwise it would stall, and interrupt each further full sync again.
+    private static MasterId? FindReturnedMaster(MasterView view, MasterId learner, FailureDetector detector)
+    {
+        long compactedThrough = detector.Replies[view.Primary.Name].CompactedThrough;
+        return detector.Replies.Values
+            .Where(reply => reply.Id.StoreId != view.Primary.StoreId && reply.Id.StoreId != learner.StoreId)
+            .Where(reply => detector.CanLearn(reply) && !reply.HasSteppedDown)
+            .Where(reply => reply.HasReached(view.Primary))
+            .Where(reply => reply.History == view.History && reply.SyncPosition != LogPosition.Zero && reply.SyncPosition.Sequence >= compactedThrough)
+            .MaxBy(static reply => reply.SyncPosition)?.Id;
+    }
+}
+
+/// <summary>A view to store, and the reason for the log.</summary>
+internal sealed record ViewChange(MasterView Next, string Reason);
+
+/// <summary>The result of <see cref="FailoverPolicy.Decide"/>.</summary>
+/// <param name="Change">The next view; <see langword="null"/> if the stored view stays.</param>
+/// <param name="Detector">The observations to continue with.</param>
+/// <param name="Older">The store that cannot become the primary because acknowledged writes are missing in it, if any.</param>
+internal sealed record FailoverDecision(ViewChange? Change, FailureDetector Detector, OlderStore? Older = null);

@@ -1,0 +1,85 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Views;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Core.Registry;
+
+/// <summary>
+/// The registry's events and log messages. The messages have the event ids 100 to 199, whose meaning never changes.
+/// Repeated failures are reported once for each reason, and their end once. Registry scheduler only.
+/// </summary>
+internal sealed partial class MasterRegistryLog(ILogger log, EventRecorder events)
+{
+    private readonly RetryLog _elections = new();
+    private readonly RetryLog _recoveries = new();
+    private readonly RetryLog _storage = new();
+
+    /// <summary>Logs a stored view. It ends the failures of elections and recoveries.</summary>
+    public void NewView(MasterView? former, MasterView view, string reason)
+    {
+        LogNewView(view, reason, former);
+        events.NewView(former, view, reason);
+        _elections.OnSuccess();
+        _recoveries.OnSuccess();
+    }
+
+    /// <summary>Logs why no first masters were elected.</summary>
+    public void NotElected(string reason)
+    {
+        if (_elections.OnFailure(reason))
+        {
+            LogNotElected(reason);
+            events.NotElected(reason);
+        }
+    }
+
+    /// <summary>Logs which master has to reply before a lost view is restored.</summary>
+    public void WaitingForMaster(MasterView remembered, MasterId missing)
+    {
+        if (_recoveries.OnFailure($"{remembered} {missing}"))
+        {
+            LogWaitingForMaster(remembered, missing);
+            events.WaitingForMaster(missing.Name);
+        }
+    }
+
+    /// <summary>Logs that the storage refused a view or did not answer.</summary>
+    public void StorageFailed(string reason)
+    {
+        if (_storage.OnFailure(reason))
+        {
+            LogStorageFailed(reason);
+            events.ViewStorageFailed(reason);
+        }
+    }
+
+    /// <summary>Logs that the storage accepts views again.</summary>
+    public void StorageRecovered()
+    {
+        if (_storage.OnSuccess())
+        {
+            LogStorageRecovered();
+            events.ViewStorageRecovered();
+        }
+    }
+
+    /// <summary>Logs a failed call to a node.</summary>
+    [LoggerMessage(104, LogLevel.Debug, "{Node} did not answer: {Reason}")]
+    public partial void CallFailed(string node, string reason);
+
+    [LoggerMessage(100, LogLevel.Information, "{View}, because {Reason}; before: {Former}")]
+    private partial void LogNewView(MasterView view, string reason, MasterView? former);
+
+    [LoggerMessage(101, LogLevel.Warning, "No masters are elected yet: {Reason}")]
+    private partial void LogNotElected(string reason);
+
+    [LoggerMessage(102, LogLevel.Warning, "The storage has no view or an old one; {Remembered} is restored when {Missing} answers")]
+    private partial void LogWaitingForMaster(MasterView remembered, MasterId missing);
+
+    [LoggerMessage(103, LogLevel.Warning, "The storage cannot store a view, so no lost master is replaced: {Reason}")]
+    private partial void LogStorageFailed(string reason);
+
+    [LoggerMessage(105, LogLevel.Information, "The storage accepts views again")]
+    private partial void LogStorageRecovered();
+}

@@ -1,0 +1,172 @@
+using System.Buffers.Binary;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Replication.Primary;
+
+namespace Diststore.Core.Replication.Idempotency;
+
+/// <summary>
+/// Encodes the stored outcome of a request with an <c>Idempotency-Key</c>: a fingerprint of the request, and its
+/// response. The record is the value of an internal row. Its first byte is the version of the disk format. Short-lived
+/// records have only half of the fingerprint.
+/// </summary>
+internal static class IdempotencyRecord
+{
+    private const byte FormatVersion = 1;
+    private const byte ShortFormatVersion = 2;
+    private const byte RunFormatVersion = 3;
+    private const int MaxRepliesBytes = 4 << 10;
+    private const int FingerprintBytes = 32;
+    private const int PositionBytes = 16;
+    private const int HeaderBytes = 1 + 1 + PositionBytes + 2; // without the fingerprint
+    private const int ResultBytes = 1 + PositionBytes + 1 + 8;
+
+    /// <summary>Encodes the record of a request. The indexes of failed conditions come last, one byte each.</summary>
+    public static byte[] Of(WriteEvaluation evaluation, byte[] fingerprint, bool isShort)
+    {
+        OperationResult[] results = evaluation.Results ?? [];
+        int[] failed = evaluation.Failed ?? [];
+        byte version = isShort ? ShortFormatVersion : FormatVersion;
+        ReadOnlySpan<byte> storedFingerprint = fingerprint.AsSpan(0, FingerprintBytesOf(version));
+        byte[] record = new byte[HeaderBytes + storedFingerprint.Length + (results.Length * ResultBytes) + failed.Length];
+        Span<byte> rest = record;
+        Put(ref rest, version);
+        storedFingerprint.CopyTo(rest);
+        rest = rest[storedFingerprint.Length..];
+        Put(ref rest, (byte)evaluation.Status);
+        Put(ref rest, evaluation.Version);
+        BinaryPrimitives.WriteInt16LittleEndian(rest, (short)(evaluation.Results is null ? -1 : results.Length));
+        rest = rest[2..];
+        foreach (OperationResult result in results)
+        {
+            Put(ref rest, (byte)result.Outcome);
+            Put(ref rest, result.Version);
+            Put(ref rest, result.Number is null ? (byte)0 : (byte)1);
+            BinaryPrimitives.WriteInt64LittleEndian(rest, result.Number ?? 0);
+            rest = rest[8..];
+        }
+
+        foreach (int index in failed)
+        {
+            Put(ref rest, (byte)index);
+        }
+
+        return record;
+    }
+
+    /// <summary>Returns the stored outcome, if the key was used for the same request.</summary>
+    public static WriteEvaluation Replay(byte[] record, byte[] fingerprint)
+    {
+        int fingerprintBytes = record is [byte formatVersion, ..] ? FingerprintBytesOf(formatVersion) : 0;
+        if (fingerprintBytes == 0 || record.Length < HeaderBytes + fingerprintBytes)
+        {
+            return new WriteEvaluation(WriteOutcome.Unavailable, Detail: "this release cannot read the record of this Idempotency-Key; upgrade the node");
+        }
+
+        ReadOnlySpan<byte> rest = record.AsSpan(1);
+        if (!rest[..fingerprintBytes].SequenceEqual(fingerprint.AsSpan(0, fingerprintBytes)))
+        {
+            return new WriteEvaluation(WriteOutcome.IdempotencyKeyReused);
+        }
+
+        rest = rest[fingerprintBytes..];
+        var status = (WriteOutcome)Take(ref rest);
+        LogPosition version = TakePosition(ref rest);
+        int count = BinaryPrimitives.ReadInt16LittleEndian(rest);
+        rest = rest[2..];
+        OperationResult[]? results = count < 0 ? null : new OperationResult[count];
+        for (int i = 0; i < count; i++)
+        {
+            var outcome = (WriteOutcome)Take(ref rest);
+            LogPosition written = TakePosition(ref rest);
+            bool hasNumber = Take(ref rest) != 0;
+            results![i] = new OperationResult(outcome, written, hasNumber ? BinaryPrimitives.ReadInt64LittleEndian(rest) : null);
+            rest = rest[8..];
+        }
+
+        var replay = new WriteEvaluation(status, version, Results: results, IsReplay: true);
+        if (replay.IsAcknowledged)
+        {
+            return replay;
+        }
+
+        int[] failed = Array.ConvertAll(rest.ToArray(), static index => (int)index);
+        return replay with { Failed = failed, Detail = "the primary has refused an earlier attempt of this request" };
+    }
+
+    /// <summary>
+    /// Encodes the record of a run of commands: the number of its replies, then each after its length. Has only the number if they
+    /// are longer than 4 KiB together, or if <paramref name="keepsReplies"/> is false. The token of a run is random, so it needs no fingerprint.
+    /// </summary>
+    public static byte[] OfRun(byte[]?[] replies, bool keepsReplies)
+    {
+        long bytes = replies.Sum(static reply => sizeof(ushort) + (long)reply!.Length);
+        keepsReplies &= bytes <= MaxRepliesBytes;
+        byte[] record = new byte[1 + sizeof(int) + (keepsReplies ? bytes : 0)];
+        record[0] = RunFormatVersion;
+        BinaryPrimitives.WriteInt32LittleEndian(record.AsSpan(1), replies.Length);
+        Span<byte> rest = record.AsSpan(1 + sizeof(int));
+        foreach (byte[]? reply in keepsReplies ? replies : [])
+        {
+            BinaryPrimitives.WriteUInt16LittleEndian(rest, (ushort)reply!.Length);
+            reply.CopyTo(rest[sizeof(ushort)..]);
+            rest = rest[(sizeof(ushort) + reply.Length)..];
+        }
+
+        return record;
+    }
+
+    /// <summary>Returns the replies in the record of a run, null for each that was not kept; <see langword="null"/> for another record.</summary>
+    public static byte[]?[]? RepliesOf(byte[] record)
+    {
+        if (record is not [RunFormatVersion, ..])
+        {
+            return null;
+        }
+
+        var replies = new byte[]?[BinaryPrimitives.ReadInt32LittleEndian(record.AsSpan(1))];
+        ReadOnlySpan<byte> rest = record.AsSpan(1 + sizeof(int));
+        for (int i = 0; !rest.IsEmpty; i++)
+        {
+            byte[] reply = replies[i] = rest.Slice(sizeof(ushort), BinaryPrimitives.ReadUInt16LittleEndian(rest)).ToArray();
+            rest = rest[(sizeof(ushort) + reply.Length)..];
+        }
+
+        return replies;
+    }
+
+    // Returns 0 for an unknown version.
+    private static int FingerprintBytesOf(byte version) => version switch
+    {
+        FormatVersion => FingerprintBytes,
+        ShortFormatVersion => FingerprintBytes / 2,
+        _ => 0,
+    };
+
+    private static void Put(ref Span<byte> rest, byte value)
+    {
+        rest[0] = value;
+        rest = rest[1..];
+    }
+
+    private static void Put(ref Span<byte> rest, LogPosition position)
+    {
+        BinaryPrimitives.WriteInt64LittleEndian(rest, position.Epoch);
+        BinaryPrimitives.WriteInt64LittleEndian(rest[8..], position.Sequence);
+        rest = rest[PositionBytes..];
+    }
+
+    private static byte Take(ref ReadOnlySpan<byte> rest)
+    {
+        byte value = rest[0];
+        rest = rest[1..];
+        return value;
+    }
+
+    private static LogPosition TakePosition(ref ReadOnlySpan<byte> rest)
+    {
+        var position = new LogPosition(BinaryPrimitives.ReadInt64LittleEndian(rest), BinaryPrimitives.ReadInt64LittleEndian(rest[8..]));
+        rest = rest[PositionBytes..];
+        return position;
+    }
+}

@@ -1,0 +1,62 @@
+using System.Diagnostics;
+using Diststore.Core.Model.Monitoring;
+
+namespace Diststore.Core.Replication.Primary;
+
+/// <summary>
+/// Records when a batch was ordered, persisted and applied, and adds these steps to the traces of its writes. A batch
+/// without a traced write has none. Node scheduler only.
+/// </summary>
+internal sealed class BatchTrace
+{
+    private readonly NodeContext _context;
+    private readonly IEnumerable<WaitingWrite> _writes;
+    private readonly DateTimeOffset _orderedAt;
+    private DateTimeOffset? _persistedAt;
+    private DateTimeOffset? _persistedByOtherAt;
+
+    private BatchTrace(NodeContext context, IEnumerable<WaitingWrite> writes) =>
+        (_context, _writes, _orderedAt) = (context, writes, context.Time.GetUtcNow());
+
+    /// <summary>Begins to record a batch. Returns <see langword="null"/> if none of its writes is traced.</summary>
+    public static BatchTrace? Start(NodeContext context, IEnumerable<WaitingWrite> writes) =>
+        writes.Any(static write => write.Trace is not null) ? new BatchTrace(context, writes) : null;
+
+    /// <summary>Records that this master has persisted the batch.</summary>
+    public void OnPersisted() => _persistedAt = _context.Time.GetUtcNow();
+
+    /// <summary>Records that the other master has persisted the batch.</summary>
+    public void OnPersistedByOther() => _persistedByOtherAt ??= _context.Time.GetUtcNow();
+
+    /// <summary>Adds the steps to the traces, after the batch was applied.</summary>
+    /// <param name="other">The other master; <see langword="null"/> if it was not required.</param>
+    public void End(string? other)
+    {
+        DateTimeOffset now = _context.Time.GetUtcNow();
+        string self = _context.Self.Name;
+        DateTimeOffset persistedAt = _persistedAt ?? now;
+        DateTimeOffset committedAt = other is not null && _persistedByOtherAt > persistedAt ? _persistedByOtherAt.Value : persistedAt;
+        foreach (WaitingWrite write in _writes)
+        {
+            if (write.Trace is not { } trace)
+            {
+                continue;
+            }
+
+            RequestTrace.Add(trace.Parent, "order", self, trace.ArrivedAt, _orderedAt);
+            ActivityContext commit = RequestTrace.Add(trace.Parent, "commit", self, _orderedAt, committedAt);
+            RequestTrace.Add(commit, "persist", self, _orderedAt, persistedAt);
+            if (other is not null && _persistedByOtherAt is { } persistedByOtherAt)
+            {
+                RequestTrace.Add(commit, "persist", other, _orderedAt, persistedByOtherAt);
+            }
+
+            RequestTrace.Add(trace.Parent, "apply", self, committedAt, now);
+        }
+    }
+}
+
+/// <summary>The trace of a write.</summary>
+/// <param name="Parent">The span that its steps belong to.</param>
+/// <param name="ArrivedAt">When it reached the primary.</param>
+internal sealed record WriteTrace(ActivityContext Parent, DateTimeOffset ArrivedAt);

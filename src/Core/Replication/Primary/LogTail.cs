@@ -1,0 +1,80 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Replication.Primary;
+
+/// <summary>
+/// The newest batches of the primary's log, in memory, for the other master. Holds all uncommitted batches, and
+/// committed ones up to a size limit.
+/// </summary>
+internal sealed class LogTail
+{
+    /// <summary>Committed batches are removed beyond this many bytes.</summary>
+    public const long MaxBytes = 32L << 20;
+
+    private readonly LinkedList<Batch> _batches = new();
+    private long _bytes;
+
+    /// <summary>Begins with the uncommitted batches of a store. A new primary keeps all of them.</summary>
+    public LogTail(StoreState state)
+    {
+        (Start, Epochs) = (state.Applied, state.Epochs);
+        state.Pending.ForEach(Add);
+    }
+
+    /// <summary>The epochs of the whole log.</summary>
+    public EpochHistory Epochs { get; private set; }
+
+    /// <summary>The last ordered position.</summary>
+    public LogPosition Last => _batches.Last?.Value.Last ?? Start;
+
+    /// <summary>The position before the oldest batch.</summary>
+    public LogPosition Start { get; private set; }
+
+    public void Add(Batch batch)
+    {
+        _batches.AddLast(batch);
+        _bytes += Size(batch);
+        Epochs = Epochs.With(batch.First.Epoch, batch.First.Sequence);
+    }
+
+    /// <summary>Removes the oldest committed batches while the size limit is exceeded.</summary>
+    public void Trim(long committedSequence)
+    {
+        while (_bytes > MaxBytes && _batches.First is { } first && first.Value.Last.Sequence <= committedSequence)
+        {
+            _bytes -= Size(first.Value);
+            Start = first.Value.Last;
+            _batches.RemoveFirst();
+        }
+    }
+
+    /// <summary>Returns the first batch that ends after a sequence, or <see langword="null"/>.</summary>
+    public Batch? After(long sequence)
+    {
+        // Callers need a batch near the end, so search from there.
+        LinkedListNode<Batch>? found = null;
+        for (LinkedListNode<Batch>? node = _batches.Last; node is not null && node.Value.Last.Sequence > sequence; node = node.Previous)
+        {
+            found = node;
+        }
+
+        return found?.Value;
+    }
+
+    /// <summary>Whether all batches after <paramref name="sequence"/> are here.</summary>
+    public bool Covers(long sequence) => sequence >= Start.Sequence;
+
+    private static long Size(Batch batch)
+    {
+        long bytes = 0;
+        foreach (Entry entry in batch.Entries)
+        {
+            bytes += entry.SizeBytes;
+        }
+
+        return bytes;
+    }
+}

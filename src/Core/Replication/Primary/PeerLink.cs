@@ -1,0 +1,83 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Replication.Primary;
+
+/// <summary>
+/// Sends the log to the other master in one view, and tracks what it has persisted. One message is under way at a time. With
+/// more, most would arrive out of order, because the thread pool runs the newest message first. Node scheduler only.
+/// </summary>
+internal sealed class PeerLink(NodeContext context, MasterView view, MasterId peer, LogTail log, ReplicaProgress owner)
+{
+    // The next batch carries the committed position. If none follows within this time, the position is sent alone.
+    private static readonly TimeSpan CommitPause = TimeSpan.FromMilliseconds(5);
+
+    private readonly AsyncCondition _changed = new();
+    private long _committed; // the sequence that the other master knows to be committed
+
+    public MasterId Peer => peer;
+
+    /// <summary>The last sequence that the other master has persisted; -1 until it reports one in this view.</summary>
+    public long Acknowledged { get; private set; } = -1;
+
+    /// <summary>Starts to send batches after <paramref name="sequence"/>. Both logs are equal up to there.</summary>
+    public void StartAt(long sequence)
+    {
+        Acknowledged = sequence;
+        context.RunInBackground(RunAsync());
+    }
+
+    /// <summary>Makes the link check for a new batch, and for a new committed position.</summary>
+    public void Wake() => _changed.NotifyAll();
+
+    private async Task RunAsync()
+    {
+        while (owner.IsCurrent(this))
+        {
+            if (!log.Covers(Acknowledged))
+            {
+                owner.OnLost(this, "it needs batches that are no longer in memory");
+                return;
+            }
+
+            if (log.After(Acknowledged) is { } batch)
+            {
+                await SendAsync(batch);
+            }
+            else if (context.Store.State.Applied.Sequence <= _committed)
+            {
+                await _changed.WaitAsync();
+            }
+            else if (!await _changed.WaitAsync(CommitPause, context.Time, context.Stopping) && owner.IsCurrent(this))
+            {
+                await SendAsync(log.After(Acknowledged));
+            }
+        }
+    }
+
+    private async Task SendAsync(Batch? batch)
+    {
+        StoreState state = context.Store.State;
+        var request = new ReplicateRequest(view, peer, batch, state.Applied, state.AppliedDigest);
+        ReplicateReply? reply = await context.CallAsync(
+            peer.Name, (ITransport transport) => transport.ReplicateAsync(peer.Name, request), context.Settings.ReplyTimeout);
+        if (!owner.IsCurrent(this))
+        {
+            return;
+        }
+
+        if (reply?.Persisted is { } persisted)
+        {
+            _committed = request.Commit.Sequence;
+            Acknowledged = Math.Max(Acknowledged, persisted.Sequence);
+            owner.OnProgress();
+            return;
+        }
+
+        // The link goes on until a new view ends it. Without the registry, writes then continue as soon as the master answers again.
+        owner.OnRefused(this, reply?.View, reply is null ? "it did not answer a batch in time" : "it refused a batch");
+        await context.Delay(NodeContext.RetryPause);
+    }
+}

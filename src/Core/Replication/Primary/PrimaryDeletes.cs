@@ -1,0 +1,65 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+
+namespace Diststore.Core.Replication.Primary;
+
+/// <summary>
+/// Deletes keys by prefix, one page at a time. The deletes use the normal write queue, so that other clients can write
+/// in between. Node scheduler only.
+/// </summary>
+internal sealed class PrimaryDeletes(NodeContext context, PrimaryRole primary)
+{
+    /// <summary>Keys that one page deletes.</summary>
+    public const int MaxKeys = 256;
+
+    /// <summary>Pages in progress. Further requests are rejected.</summary>
+    public const int MaxPages = 16;
+
+    private int _activePages;
+
+    /// <summary>Deletes the next page of keys. A key that is written at the same time may be deleted or stay.</summary>
+    public async Task<PrefixDeleteReply> DeleteAsync(PrefixDeleteRequest request)
+    {
+        if (primary.HasEnded || request.Epoch != primary.View.Epoch)
+        {
+            return new PrefixDeleteReply(WriteOutcome.NotPrimary, 0, request.After, primary.Newest);
+        }
+
+        if (primary.WriteRefusal is { } reason)
+        {
+            return new PrefixDeleteReply(WriteOutcome.Unavailable, 0, request.After, primary.View, reason);
+        }
+
+        if (_activePages >= MaxPages)
+        {
+            return new PrefixDeleteReply(
+                WriteOutcome.Busy, 0, request.After, primary.View, $"the primary is already deleting {MaxPages} pages of keys; try again later");
+        }
+
+        _activePages++;
+        try
+        {
+            return await DeletePageAsync(request);
+        }
+        finally
+        {
+            _activePages--;
+        }
+    }
+
+    private async Task<PrefixDeleteReply> DeletePageAsync(PrefixDeleteRequest request)
+    {
+        var scan = new HeadScan(request.Prefix, request.After, Math.Clamp(request.Limit, 1, MaxKeys), ListQuery.MaxBytes, context.Time.GetUtcNow());
+        HeadPage page = await context.Store.ScanHeadsAsync(scan);
+        WriteReply[] replies = await Task.WhenAll(page.Heads.Select(head =>
+            primary.Writes.EnqueueAsync(new WaitingWrite(Transaction.Of(new Write(head.Key, null)), context.Instruments))));
+        int deleted = replies.Count(static reply => reply.Status == WriteOutcome.Deleted);
+        WriteReply? failure = Array.Find(replies, static reply => reply.Status is not (WriteOutcome.Deleted or WriteOutcome.NotFound));
+        LogPosition last = replies.Select(static reply => reply.Version).Append(page.Applied).Max();
+        return failure is null
+            ? new PrefixDeleteReply(WriteOutcome.Done, deleted, page.Next, primary.View, DeletedThrough: page.Applied, Last: last)
+            : new PrefixDeleteReply(failure.Status, deleted, request.After, failure.View, failure.Detail);
+    }
+}

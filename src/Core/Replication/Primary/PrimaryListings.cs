@@ -1,0 +1,131 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+
+namespace Diststore.Core.Replication.Primary;
+
+/// <summary>Lists keys on the primary. Node scheduler only.</summary>
+internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
+{
+    /// <summary>
+    /// Pages in progress. Further requests are rejected. A page with values may have one of the largest size, so it
+    /// counts as <see cref="ValuesWeight"/> pages.
+    /// </summary>
+    public const int MaxListings = 64;
+
+    private const int ValuesWeight = 8;
+
+    // Scans of one count. Each reads a limited number of rows, and other work can run in between.
+    private const int MaxCountScans = 16;
+
+    // The keys behind the latest cursors, at most 32 MiB.
+    private const int MaxCursors = 16_384;
+
+    private readonly Dictionary<long, string> _cursors = [];
+    private long _lastCursor;
+    private int _activePages;
+
+    /// <summary>Returns a page, or <see langword="null"/> if this node cannot verify that it is the primary.</summary>
+    public async Task<ListResult?> ListAsync(ListQuery query)
+    {
+        int weight = query.Fields == ListFields.Values ? ValuesWeight : 1;
+        if (_activePages + weight > MaxListings)
+        {
+            string detail = $"the primary is already building {MaxListings} pages of keys; try again later";
+            return new ListResult(false, [], null, default, context.Settings.Name, detail, IsBusy: true);
+        }
+
+        _activePages += weight;
+        try
+        {
+            bool isCurrent = query.IsStrong
+                ? primary.IsReady && await primary.Verifier.VerifyAsync()
+                : await primary.Verifier.IsCurrentAsync(context.Settings.MaxStaleness);
+            if (!isCurrent)
+            {
+                return null;
+            }
+
+            ListResult page = await (query.Fields switch
+            {
+                _ when query.Cursor is { } cursor => ContinueAsync(query, cursor),
+                ListFields.Values => ListValuesAsync(query),
+                ListFields.Count => CountAsync(query),
+                _ => ListKeysAsync(query),
+            });
+            return primary.HasEnded ? null : page;
+        }
+        finally
+        {
+            _activePages -= weight;
+        }
+    }
+
+    private async Task<ListResult> ListKeysAsync(ListQuery query)
+    {
+        HeadPage page = await ScanPageAsync(query);
+        return Page(page, [.. page.Heads.Select(static head => ToListedKey(head))]);
+    }
+
+    // Cursors begin at a random number, so that those of a former primary are unknown. They stay below 2^53, for clients in JavaScript.
+    private async Task<ListResult> ContinueAsync(ListQuery query, long cursor)
+    {
+        ListResult page = await ListKeysAsync(query with { After = _cursors.GetValueOrDefault(cursor) });
+        if (page.Next is null)
+        {
+            return page;
+        }
+
+        _lastCursor = _lastCursor == 0 ? context.Random.NextInt64(1, 1L << 52) : _lastCursor + 1;
+        _cursors[_lastCursor] = page.Next;
+        _cursors.Remove(_lastCursor - MaxCursors);
+        return page with { Next = null, NextCursor = _lastCursor };
+    }
+
+    // The values are read after the keys: one may be newer than the page's position, and a key may be gone. A client
+    // that continues with the change feed from that position gets both changes.
+    private async Task<ListResult> ListValuesAsync(ListQuery query)
+    {
+        HeadPage page = await ScanPageAsync(query);
+        ManyEntries read = await context.Store.ReadManyAsync([.. page.Heads.Select(static head => head.Key)], ListQuery.MaxBytes);
+        DateTimeOffset now = context.Time.GetUtcNow();
+        ListedKey[] keys =
+        [
+            .. read.Entries.OfType<Entry>()
+                .Where(entry => !entry.IsTombstone && !entry.HasExpired(now))
+                .Select(static entry => ToListedKey(EntryHead.Of(entry), entry.Value)),
+        ];
+        int count = read.Entries.Count;
+        return Page(count < page.Heads.Length ? page with { Next = page.Heads[count - 1].Key } : page, keys);
+    }
+
+    private async Task<ListResult> CountAsync(ListQuery query)
+    {
+        long count = 0, bytes = 0;
+        HeadPage page = new([], query.After, default);
+        for (int scan = 0; scan < MaxCountScans && (scan == 0 || page.Next is not null); scan++)
+        {
+            page = await ScanAsync(query, page.Next, int.MaxValue, int.MaxValue);
+            count += page.Heads.Length;
+            bytes += page.Heads.Sum(static head => (long)head.ValueBytes);
+        }
+
+        return Page(page, []) with { Count = count, ValueBytes = bytes };
+    }
+
+    private ValueTask<HeadPage> ScanAsync(ListQuery query, string? after, int limit, int maxBytes)
+    {
+        // A key that has expired in a snapshot may have got a later expiry since.
+        DateTimeOffset? now = query.Snapshot is null ? context.Time.GetUtcNow() : null;
+        var scan = new HeadScan(query.Prefix, after, limit, maxBytes, now) { Snapshot = query.Snapshot };
+        return context.Store.ScanHeadsAsync(scan);
+    }
+
+    private ValueTask<HeadPage> ScanPageAsync(ListQuery query) =>
+        ScanAsync(query, query.After, Math.Clamp(query.Limit, 1, ListQuery.MaxLimit), ListQuery.MaxBytes);
+
+    private static ListedKey ToListedKey(EntryHead head, byte[]? value = null) =>
+        new(head.Key, head.Version, head.ValueBytes, head.ContentType, head.ExpiresAt, value);
+
+    private ListResult Page(HeadPage page, ListedKey[] keys) => new(true, keys, page.Next, page.Applied, context.Settings.Name);
+}

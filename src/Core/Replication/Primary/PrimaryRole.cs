@@ -1,0 +1,263 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Replication.ChangeFeed;
+using Diststore.Core.Replication.Idempotency;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Core.Replication.Primary;
+
+/// <summary>The primary role: orders, replicates, applies and acknowledges all writes. Node scheduler only.</summary>
+/// <remarks>Connects the parts; each owns its state. One instance lives as long as the node stays primary.</remarks>
+internal sealed class PrimaryRole
+{
+    private readonly NodeContext _context;
+    private readonly Partition _partition;
+    private readonly Action<Batch> _onApplied;
+    private bool _isHandingOver; // orders nothing more in this view
+
+    /// <param name="context">The node's services.</param>
+    /// <param name="partition">The partition that this node is the primary of.</param>
+    /// <param name="view">The first view in which this node is the primary.</param>
+    /// <param name="onApplied">Called with each batch that was applied.</param>
+    public PrimaryRole(NodeContext context, Partition partition, MasterView view, Action<Batch> onApplied)
+    {
+        (_context, _partition, _onApplied, View) = (context, partition, onApplied, view);
+        Log = new LogTail(context.Store.State);
+        Writes = new WriteLoop(context, this, OnApplied);
+        OtherMaster = new ReplicaProgress(context, partition, this);
+        Verifier = new PrimaryVerifier(context, partition, this);
+        Expiry = new ExpirySweep(context, this);
+        IdempotencyExpiry = new IdempotencyExpiry(context, this);
+        Watchers = new WatchHandler(context, this);
+        Invalidations = new InvalidationSource(context, partition, this);
+        Reads = new PrimaryReads(context, partition, this);
+        Listings = new PrimaryListings(context, this);
+        Deletes = new PrimaryDeletes(context, this);
+    }
+
+    /// <summary>The newest batches. The last one may be under way.</summary>
+    public LogTail Log { get; }
+
+    /// <summary>Orders, persists, applies and answers writes.</summary>
+    public WriteLoop Writes { get; }
+
+    /// <summary>The other master: the secondary, or a learner.</summary>
+    public ReplicaProgress OtherMaster { get; }
+
+    /// <summary>Verifies that this node is still the primary.</summary>
+    public PrimaryVerifier Verifier { get; }
+
+    /// <summary>Replaces expired entries by tombstones.</summary>
+    public ExpirySweep Expiry { get; }
+
+    /// <summary>Reads that need the primary.</summary>
+    public PrimaryReads Reads { get; }
+
+    /// <summary>Lists keys.</summary>
+    public PrimaryListings Listings { get; }
+
+    /// <summary>Deletes keys by prefix.</summary>
+    public PrimaryDeletes Deletes { get; }
+
+    /// <summary>Expires idempotency records.</summary>
+    public IdempotencyExpiry IdempotencyExpiry { get; }
+
+    /// <summary>Serves invalidations to other nodes.</summary>
+    public InvalidationSource Invalidations { get; }
+
+    /// <summary>Serves the change feed.</summary>
+    public WatchHandler Watchers { get; }
+
+    /// <summary>The view in which this node is the primary.</summary>
+    public MasterView View { get; private set; }
+
+    /// <summary>The newest view that this node knows. Refused requests return it.</summary>
+    public MasterView? Newest => _partition.Views.Newest;
+
+    /// <summary>Whether the role has ended. It never resumes.</summary>
+    public bool HasEnded { get; private set; }
+
+    /// <summary>Whether all batches of earlier primaries are applied. Only then may it answer as the primary.</summary>
+    public bool IsReady { get; private set; }
+
+    /// <summary>Whether its store has failed. As the last in-sync master it then still serves reads.</summary>
+    public bool HasStoreFailed { get; private set; }
+
+    /// <summary>Whether it may order writes.</summary>
+    public bool MayOrder => !IsChanging && !HasStoreFailed && !View.IsContested;
+
+    /// <summary>Whether it would acknowledge a write now, as far as this node knows.</summary>
+    public bool CanAcknowledgeWrites => MayOrder && HasEnoughInSync;
+
+    /// <summary>Why it refuses new writes, or <see langword="null"/>.</summary>
+    public string? WriteRefusal => HasStoreFailed ? RefusalText.DiskFailed : View.IsContested ? RefusalText.Contested : null;
+
+    /// <summary>Why it does not acknowledge committed writes, or <see langword="null"/>.</summary>
+    public string? AcknowledgementRefusal => View.IsContested ? RefusalText.Contested : HasEnoughInSync ? null : RefusalText.TooFewInSync;
+
+    /// <summary>Why it cannot acknowledge writes now.</summary>
+    public PrimaryProblems Problems =>
+        Writes.Problems
+        | If(HasStoreFailed, PrimaryProblems.DiskFailed)
+        | If(!HasEnoughInSync, PrimaryProblems.TooFewInSync)
+        | If(IsChanging, PrimaryProblems.Changing)
+        | If(OtherMaster.State == ReplicaState.Dropping, PrimaryProblems.SecondaryLost);
+
+    private bool IsChanging => !IsReady || _isHandingOver || Newest != View;
+
+    private bool HasEnoughInSync => View.InSyncSet.Count() >= _context.Settings.MinInSync;
+
+    /// <summary>Enters the first view and starts the background loops.</summary>
+    public void Start()
+    {
+        Enter(View); // first: otherwise the loop would commit the log that it takes over without the other master
+        _context.RunInBackground(Writes.RunAsync());
+        _context.RunInBackground(Expiry.RunAsync());
+        _context.RunInBackground(IdempotencyExpiry.RunAsync());
+    }
+
+    /// <summary>Enters a view in which this node is the primary.</summary>
+    public void Enter(MasterView view)
+    {
+        (View, _isHandingOver) = (view, false);
+        Invalidations.Enter();
+        OtherMaster.Enter(view);
+        Writes.Wake();
+    }
+
+    /// <summary>Records that all batches of earlier primaries are applied, unless the role has ended before.</summary>
+    public void SetReady()
+    {
+        if (!HasEnded)
+        {
+            IsReady = true;
+            _partition.OnPrimaryReady();
+        }
+    }
+
+    /// <summary>
+    /// Returns whether this log has a position. Uncommitted batches count, because another master may have applied them already.
+    /// </summary>
+    public LogReply FindInLog(LogRequest request) =>
+        IsReady && request.View.Epoch == View.Epoch && !View.IsContested
+            ? new LogReply(Log.Epochs.Find(request.Applied, Log.Last), null)
+            : new LogReply(LogPresence.Unknown, Newest);
+
+    /// <summary>
+    /// Hands the primary role to the secondary. First stops ordering, and waits until all
+    /// ordered writes are applied.
+    /// </summary>
+    /// <remarks>
+    /// After the request to the registry, this node orders nothing until it sees a higher epoch. The registry may have
+    /// granted the request even if its reply was lost.
+    /// </remarks>
+    /// <returns>False if there is no secondary, or the view changed before the request.</returns>
+    public async Task<bool> HandOverAsync()
+    {
+        MasterView view = View;
+
+        // Do not start without the registry: only a new view ends a handover.
+        if (!MayHandOver() || await _context.CallRegistryAsync(static r => r.ReadAsync()) is null || !MayHandOver())
+        {
+            return false;
+        }
+
+        _isHandingOver = true;
+        _context.Log.HandingOver(view.Other!);
+        while (IsUnchanged() && _context.Store.State.Applied.Sequence < Log.Last.Sequence)
+        {
+            await Watchers.WaitForChangeAsync(_context.Settings.ReplyTimeout);
+        }
+
+        if (!IsUnchanged())
+        {
+            return false;
+        }
+
+        await UntilHigherEpochAsync(view, static () => true, r => r.HandOverAsync(view.Epoch, _context.Self, _context.Store.State.Last.Sequence));
+        return true;
+
+        bool IsUnchanged() => !HasEnded && View == view;
+
+        bool MayHandOver() => View == view && view.OtherInSync && MayOrder;
+    }
+
+    /// <summary>Whether the registry still stores this view.</summary>
+    public async Task<bool> IsStoredAsync()
+    {
+        MasterView current = View;
+        MasterView? stored = await _context.CallRegistryAsync(static r => r.ReadAsync());
+        if (stored is not null)
+        {
+            _partition.Views.Adopt(stored);
+        }
+
+        return stored?.Epoch == current.Epoch;
+    }
+
+    /// <summary>
+    /// Repeats a request to the registry until this node sees a higher epoch, or <paramref name="isWanted"/> returns
+    /// false. A reply alone is no proof: a request without a reply may still be carried out.
+    /// </summary>
+    public async Task UntilHigherEpochAsync(MasterView current, Func<bool> isWanted, Func<IRegistry, Task<MasterView?>> ask)
+    {
+        while (!HasEnded && !HasStoreFailed && View == current && Newest == current && isWanted())
+        {
+            if (await _context.CallRegistryAsync(ask) is { } stored)
+            {
+                _partition.Views.Adopt(stored);
+            }
+
+            if (Newest == current)
+            {
+                await _context.Delay(NodeContext.RetryPause);
+            }
+        }
+    }
+
+    /// <summary>Ends the role, and completes all waiting requests.</summary>
+    public void End()
+    {
+        (HasEnded, IsReady) = (true, false);
+        Writes.FailAll("the primary changed before the write was acknowledged", WriteOutcome.NotPrimary);
+        Watchers.Wake();
+        OtherMaster.End();
+    }
+
+    /// <summary>
+    /// Handles a store that can no longer write. The last in-sync master cannot hand over its role, so it refuses
+    /// writes and still serves reads. It admits no learner and requests no view, because it could not persist one.
+    /// </summary>
+    /// <returns>False if there is another in-sync master.</returns>
+    public bool TryContinueReadOnly(StoreFailedException reason)
+    {
+        if (View.OtherInSync || HasEnded)
+        {
+            return false;
+        }
+
+        if (!HasStoreFailed)
+        {
+            HasStoreFailed = true;
+            _context.Log.StoreFailed(reason);
+            OtherMaster.AbandonLearner();
+        }
+
+        Writes.FailAll(RefusalText.DiskFailed, WriteOutcome.Unavailable);
+        return true;
+    }
+
+    private static PrimaryProblems If(bool isSo, PrimaryProblems problem) => isSo ? problem : PrimaryProblems.None;
+
+    private void OnApplied(Batch batch)
+    {
+        IdempotencyExpiry.OnApplied(batch);
+        _partition.OnApplied(batch);
+        _onApplied(batch);
+        Watchers.Wake();
+        OtherMaster.Wake();
+    }
+}

@@ -1,0 +1,81 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Replication.Primary;
+
+/// <summary>Verifies that this node is still the primary, like Raft's ReadIndex. Node scheduler only.</summary>
+internal sealed class PrimaryVerifier
+{
+    // Attempts of one verification. It repeats if a new view makes this node the primary again meanwhile.
+    private const int MaxRounds = 3;
+
+    private readonly NodeContext _context;
+    private readonly Partition _partition;
+    private readonly PrimaryRole _primary;
+    private readonly SharedCalls<bool> _round;
+
+    public PrimaryVerifier(NodeContext context, Partition partition, PrimaryRole primary)
+    {
+        (_context, _partition, _primary) = (context, partition, primary);
+        _round = new SharedCalls<bool>(VerifyOnceAsync);
+    }
+
+    /// <summary>
+    /// Verifies that this node was still the primary at some moment after this call. Asks the required acknowledger, if
+    /// there is one. Concurrent callers share one round.
+    /// </summary>
+    public async Task<bool> VerifyAsync()
+    {
+        for (int i = 0; i < MaxRounds && !_primary.HasEnded; i++)
+        {
+            MasterView view = _primary.View;
+            if (await _round.NextAsync())
+            {
+                return true;
+            }
+
+            if (_partition.Views.IsNewest(view) || _partition.Views.Newest is not { } newer)
+            {
+                return false;
+            }
+
+            await _partition.Views.AdoptAndWaitAsync(newer);
+        }
+
+        return false;
+    }
+
+    /// <summary>
+    /// Whether this node was the primary within <paramref name="bound"/> and has applied all writes acknowledged
+    /// before. Verifies it if necessary.
+    /// </summary>
+    public async ValueTask<bool> IsCurrentAsync(TimeSpan bound) =>
+        _primary.IsReady && (_partition.ReadSource.Age(_context.Time) <= bound || await VerifyAsync());
+
+    private async Task<bool> VerifyOnceAsync()
+    {
+        MasterView view = _primary.View;
+        FreshnessTimestamp sent = FreshnessTimestamp.Now(_context.Time);
+        if (_primary.HasEnded || !_partition.Views.IsNewest(view))
+        {
+            return false;
+        }
+
+        // A primary that is alone in the in-sync set cannot be deposed without its own store.
+        bool isConfirmed = _primary.OtherMaster.RequiredAcknowledger is not { } peer
+            || await _primary.OtherMaster.ConfirmAsync(view, peer);
+        if (!isConfirmed || _primary.HasEnded || _primary.View != view)
+        {
+            return false;
+        }
+
+        // Before that, acknowledged writes of earlier primaries may be missing here.
+        if (_primary.IsReady)
+        {
+            _partition.SetFreshAsOf(_primary.OtherMaster.RequiredAcknowledger is not null ? sent : FreshnessTimestamp.Always);
+        }
+
+        return true;
+    }
+}

@@ -1,0 +1,314 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Core.Replication.Primary;
+
+/// <summary>The primary's state machine for the secondary or the learner. Node scheduler only.</summary>
+/// <param name="context">The node's services.</param>
+/// <param name="partition">Receives the views that the other master knows.</param>
+/// <param name="primary">The role, with the log that is replicated.</param>
+internal sealed class ReplicaProgress(NodeContext context, Partition partition, PrimaryRole primary)
+{
+    // Bytes of one sync page.
+    private const int SyncPageBytes = 1 << 20;
+
+    private PeerLink? _link; // set while batches are sent
+    private long _attempt; // number of the learner's current sync attempt
+    private long _admissionSequence; // sequence that a learner needs to be admitted
+    private string? _dropReason; // set while the secondary is being dropped
+
+    /// <summary>The current state. Only <see cref="TransitionTo"/> changes it.</summary>
+    public ReplicaState State { get; private set; }
+
+    /// <summary>
+    /// The master that must acknowledge every batch and every verification, besides this node. It is in the in-sync
+    /// set, may be in it already, or is a learner that receives the stream.
+    /// </summary>
+    public MasterId? RequiredAcknowledger => State is ReplicaState.None or ReplicaState.Syncing ? null : primary.View.Other;
+
+    /// <summary>What it has persisted; -1 if unknown, <see cref="long.MaxValue"/> if not required.</summary>
+    public long Acknowledged => RequiredAcknowledger is null ? long.MaxValue : _link?.Acknowledged ?? -1;
+
+    /// <summary>The sequence after which a learner still needs changes. Later tombstones must be kept.</summary>
+    public long KeepTombstonesAfter { get; private set; } = long.MaxValue;
+
+    private MasterView View => primary.View;
+
+    /// <summary>Enters a new view of this primary.</summary>
+    public void Enter(MasterView view)
+    {
+        if (State == ReplicaState.Dropping && _dropReason is { } reason && !view.OtherInSync)
+        {
+            context.Log.Dropped(_link!.Peer, reason, view.Epoch);
+            context.Events.OutOfSync(_link.Peer.Name, reason, view.Epoch);
+        }
+
+        TransitionTo(ReplicaState.None);
+        if (view.OtherInSync && view.Other is { } other)
+        {
+            partition.EndAlwaysCurrent();
+            _link = new PeerLink(context, view, other, primary.Log, this);
+            TransitionTo(ReplicaState.InSync);
+            context.RunInBackground(AlignAsync(_link, view));
+        }
+    }
+
+    /// <summary>
+    /// Stops admitting a learner, because this node could not persist the new view. If the registry may have added the
+    /// learner already, it stays required.
+    /// </summary>
+    public void AbandonLearner()
+    {
+        if (State is not (ReplicaState.Admitting or ReplicaState.Dropping))
+        {
+            TransitionTo(ReplicaState.None);
+        }
+    }
+
+    /// <summary>Ends the role.</summary>
+    public void End() => TransitionTo(ReplicaState.None);
+
+    /// <summary>Sends a new batch, or a new committed position.</summary>
+    public void Wake() => _link?.Wake();
+
+    /// <summary>
+    /// Asks the other master whether the epoch is still the newest. Considers it lost if it does not
+    /// confirm and knows no higher view.
+    /// </summary>
+    public async Task<bool> ConfirmAsync(MasterView view, MasterId peer)
+    {
+        PeerLink? link = _link;
+        var request = new ConfirmRequest(view, peer);
+        MasterReply? reply = await context.CallAsync(
+            peer.Name, (ITransport transport) => transport.ConfirmEpochAsync(peer.Name, request), context.Settings.ReplyTimeout);
+        if (reply is { Granted: true })
+        {
+            return true;
+        }
+
+        OnRefused(link, reply?.View, "it did not confirm the epoch");
+        return false;
+    }
+
+    /// <summary>Starts or restarts a learner's sync.</summary>
+    public SyncStartReply StartSync(SyncStartRequest request)
+    {
+        if (!IsLearnerOfThisView(request.View, request.From))
+        {
+            return new SyncStartReply(SyncKind.Refused, primary.Newest);
+        }
+
+        if (State is ReplicaState.Admitting or ReplicaState.Dropping)
+        {
+            // The registry may be adding the learner. A new sync would let it drop data that it has acknowledged.
+            OnLost(_link!, "it started over while it was being added to the in-sync set");
+            return new SyncStartReply(SyncKind.Refused, primary.Newest);
+        }
+
+        TransitionTo(ReplicaState.Syncing);
+        _attempt = request.Attempt;
+        primary.Writes.Wake();
+        StoreState state = context.Store.State;
+        bool continues = request.SyncedThrough != LogPosition.Zero
+            && request.History == View.History
+            && request.SyncedThrough.Sequence >= state.CompactedThrough
+            && state.Epochs.Contains(request.SyncedThrough, state.Applied);
+        KeepTombstonesAfter = continues ? request.SyncedThrough.Sequence : state.Applied.Sequence;
+        return new SyncStartReply(continues ? SyncKind.Changes : SyncKind.Full, View);
+    }
+
+    /// <summary>Reads a page of a full sync, in key order.</summary>
+    public async Task<SyncPageReply> ReadPageAsync(SyncPageRequest request)
+    {
+        if (!IsLearnerOfThisView(request.View, request.From))
+        {
+            return new SyncPageReply(null, primary.Newest);
+        }
+
+        KeepTombstonesAfter = request.After is null ? context.Store.State.Applied.Sequence : request.FirstSequence;
+        KeyPage page = await context.Store.ScanAsync(new KeyScan("", request.After, int.MaxValue, SyncPageBytes, Tombstones: true));
+        return new SyncPageReply(page, null);
+    }
+
+    /// <summary>Reads a page of changes.</summary>
+    public async Task<SyncChangesReply> ReadChangesAsync(SyncChangesRequest request)
+    {
+        if (!IsLearnerOfThisView(request.View, request.From))
+        {
+            return new SyncChangesReply(null, false, primary.Newest);
+        }
+
+        if (request.Since < context.Store.State.CompactedThrough)
+        {
+            return new SyncChangesReply(null, true, null);
+        }
+
+        KeepTombstonesAfter = request.Since;
+        ChangePage page = await context.Store.ReadChangesAsync(request.Since, SyncPageBytes);
+        return request.Since < page.CompactedThrough ? new SyncChangesReply(null, true, null) : new SyncChangesReply(page, false, null);
+    }
+
+    /// <summary>
+    /// Starts to stream batches to a learner, from its applied position on. Its acknowledgement is required from now
+    /// on. The registry is asked to add it once it has everything before this moment.
+    /// </summary>
+    public MasterReply StartStream(StreamRequest request)
+    {
+        bool canStream = IsLearnerOfThisView(request.View, request.From)
+            && State is ReplicaState.Syncing or ReplicaState.Streaming
+            && request.Attempt == _attempt
+            && primary.Log.Epochs.Contains(request.Applied, primary.Log.Last)
+            && primary.Log.Covers(request.Applied.Sequence);
+        if (!canStream)
+        {
+            return new MasterReply(false, primary.Newest);
+        }
+
+        TransitionTo(ReplicaState.Streaming);
+        _link = new PeerLink(context, View, request.From, primary.Log, this);
+        partition.EndAlwaysCurrent();
+        _admissionSequence = primary.Log.Last.Sequence;
+        KeepTombstonesAfter = long.MaxValue;
+        _link.StartAt(request.Applied.Sequence);
+        AdmitIfCaughtUp();
+        return new MasterReply(true, null);
+    }
+
+    /// <summary>Whether batches are still sent to the learner.</summary>
+    public bool IsStreamingTo(StreamRequest request) =>
+        !primary.HasEnded && request.View.Epoch == View.Epoch && _link?.Peer == request.From && request.Attempt == _attempt;
+
+    /// <summary>Whether a link is the one of this view.</summary>
+    public bool IsCurrent(PeerLink link) => !primary.HasEnded && link == _link;
+
+    /// <summary>Records that the other master has persisted more.</summary>
+    public void OnProgress()
+    {
+        primary.Writes.Wake();
+        AdmitIfCaughtUp();
+    }
+
+    /// <summary>Handles a missing answer or a refusal. Adopts the other master's view if it is higher; otherwise that master is lost.</summary>
+    public void OnRefused(PeerLink? link, MasterView? theirs, string reason)
+    {
+        if (theirs?.Epoch > View.Epoch)
+        {
+            partition.Views.Adopt(theirs);
+        }
+        else if (link is not null)
+        {
+            OnLost(link, reason);
+        }
+    }
+
+    /// <summary>Stops waiting for the other master: a learner syncs again, and the registry removes a secondary.</summary>
+    public void OnLost(PeerLink link, string reason)
+    {
+        // After a store failure this node could not persist a new view.
+        if (!IsCurrent(link) || primary.HasStoreFailed)
+        {
+            return;
+        }
+
+        switch (State)
+        {
+            case ReplicaState.Streaming:
+                TransitionTo(ReplicaState.Syncing);
+                primary.Writes.Wake();
+                break;
+            case ReplicaState.InSync or ReplicaState.Admitting:
+                _dropReason = State == ReplicaState.InSync ? reason : null;
+                TransitionTo(ReplicaState.Dropping);
+                context.Log.Dropping(link.Peer, reason);
+                context.RunInBackground(DropAsync(View));
+                break;
+            default: // it is being dropped already
+                break;
+        }
+    }
+
+    // All transitions. Only a new view, the end of the role, or a store failure leads back to None.
+    private void TransitionTo(ReplicaState next)
+    {
+        bool isLegal = (State, next) switch
+        {
+            (_, ReplicaState.None) => true,
+            (ReplicaState.None, ReplicaState.InSync) => true, // by a new view
+            (ReplicaState.None or ReplicaState.Syncing or ReplicaState.Streaming, ReplicaState.Syncing) => true, // (re)starts, or loses its stream
+            (ReplicaState.Syncing or ReplicaState.Streaming, ReplicaState.Streaming) => true, // requests the stream, perhaps again
+            (ReplicaState.Streaming, ReplicaState.Admitting) => true, // has all batches
+            (ReplicaState.InSync or ReplicaState.Admitting, ReplicaState.Dropping) => true, // is lost
+            _ => false,
+        };
+        if (!isLegal)
+        {
+            throw new InvalidOperationException($"The other master is {State} and cannot become {next}.");
+        }
+
+        State = next;
+        if (next is ReplicaState.None or ReplicaState.Syncing)
+        {
+            _link = null;
+        }
+
+        if (next == ReplicaState.None)
+        {
+            KeepTombstonesAfter = long.MaxValue;
+        }
+    }
+
+    private bool IsLearnerOfThisView(MasterView view, MasterId from) =>
+        primary.IsReady && !primary.HasStoreFailed && view.Epoch == View.Epoch
+        && !View.OtherInSync && !View.IsContested && View.Other == from;
+
+    // On a new view, the other in-sync master drops entries that are not in this log, and reports its last position.
+    private async Task AlignAsync(PeerLink link, MasterView view)
+    {
+        var request = new AlignRequest(view, link.Peer, primary.Log.Epochs, primary.Log.Last);
+        ReplicateReply? reply = await context.CallAsync(
+            link.Peer.Name,
+            transport => transport.Peer(link.Peer.Name).AlignAsync(request),
+            context.Settings.ReplyTimeout);
+        if (!IsCurrent(link))
+        {
+            return;
+        }
+
+        if (reply?.Persisted is { } end)
+        {
+            if (primary.Log.Epochs.Contains(end, primary.Log.Last))
+            {
+                link.StartAt(end.Sequence);
+                primary.Writes.Wake();
+                return;
+            }
+
+            context.Log.Diverged(link.Peer, end);
+        }
+
+        OnRefused(link, reply?.View, reply is null ? "it did not answer in the new view" : "it refused the new view");
+    }
+
+    private void AdmitIfCaughtUp()
+    {
+        if (State == ReplicaState.Streaming && !primary.HasEnded && !primary.HasStoreFailed && _link!.Acknowledged >= _admissionSequence)
+        {
+            TransitionTo(ReplicaState.Admitting);
+            context.Log.Admitting(_link.Peer, _admissionSequence);
+            context.RunInBackground(AdmitAsync(View, _link.Peer));
+        }
+    }
+
+    private async Task AdmitAsync(MasterView view, MasterId learner)
+    {
+        await context.Store.RememberCandidateAsync(view.Epoch, learner);
+        await primary.UntilHigherEpochAsync(
+            view, () => State == ReplicaState.Admitting, r => r.AddToInSyncAsync(view.Epoch, context.Self, learner, _admissionSequence));
+    }
+
+    private Task DropAsync(MasterView view) =>
+        primary.UntilHigherEpochAsync(view, () => State == ReplicaState.Dropping, r => r.RemoveFromInSyncAsync(view.Epoch, context.Self));
+}

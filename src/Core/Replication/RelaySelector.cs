@@ -1,0 +1,105 @@
+using Diststore.Core.Model.Protocol;
+
+namespace Diststore.Core.Replication;
+
+/// <summary>The node that passes all calls of this node on to the primary.</summary>
+/// <param name="Name">The name of the relay.</param>
+/// <param name="Primary">The name of the primary.</param>
+internal sealed record Relay(string Name, string Primary);
+
+/// <summary>
+/// Selects a <see cref="Relay"/> while this node does not reach the primary, but another node does.
+/// <see cref="NodeContext.Peer"/> then sends every call for the primary through it. Node scheduler only.
+/// </summary>
+internal sealed class RelaySelector(NodeContext context, ViewTracker views)
+{
+    // Nodes that one round tries as the relay. Later rounds try the others.
+    private const int MaxCandidates = 3;
+
+    // Rounds in a row with a direct reply, before the node gives up a relay that works. Otherwise a link that loses
+    // most packets would be used again and again.
+    private const int RoundsBeforeDirect = 3;
+
+    private static readonly TimeSpan RoundPause = TimeSpan.FromMilliseconds(250);
+
+    private bool _isRunning;
+    private int _directRounds; // rounds in a row with a direct reply
+    private int _nextCandidate; // index among the other members
+
+    /// <summary>Starts to look for a relay, because a call to the primary has failed.</summary>
+    public void OnPrimaryFailed()
+    {
+        if (!_isRunning)
+        {
+            _isRunning = true;
+            context.RunInBackground(RunAsync());
+        }
+    }
+
+    private async Task RunAsync()
+    {
+        do
+        {
+            await SelectAsync(views.Newest!.Primary.Name);
+            await context.Delay(RoundPause);
+        }
+        while (context.Relay is not null);
+        _isRunning = false;
+    }
+
+    private async Task SelectAsync(string primary)
+    {
+        if (context.Relay is { } former && former.Primary != primary)
+        {
+            context.Relay = null;
+            context.Log.RelayEnded(primary);
+            context.Events.RelayEnded();
+        }
+
+        if (primary == context.Self.Name)
+        {
+            return;
+        }
+
+        // All pings start together. Otherwise a primary that has just paused would seem to be cut off.
+        Task<PingReply?> direct = PingAsync(primary, transport => transport.Peer(primary));
+        string[] candidates = NextCandidates(primary);
+        PingReply?[] replies = await Task.WhenAll(
+            candidates.Select(relay => PingAsync(primary, transport => transport.PeerThrough(relay, primary))));
+        string? working = candidates.Where((_, i) => replies[i] is not null).FirstOrDefault();
+        bool isDirect = await direct is not null;
+        _directRounds = isDirect ? _directRounds + 1 : 0;
+        if (views.Newest!.Primary.Name != primary)
+        {
+            return;
+        }
+
+        bool keepsRelay = working == context.Relay?.Name && _directRounds < RoundsBeforeDirect;
+        if (!isDirect && working is not null && working != context.Relay?.Name)
+        {
+            context.Relay = new Relay(working, primary);
+            context.EndEarlierCallsTo(primary);
+            context.Log.Relaying(primary, working);
+            context.Events.Relaying(primary, working);
+        }
+        else if (isDirect && context.Relay is not null && !keepsRelay)
+        {
+            context.Relay = null;
+            context.Log.RelayEnded(primary);
+            context.Events.RelayEnded();
+        }
+    }
+
+    // In the order of preference: the present relay, the other master, then the other members in turn.
+    private string[] NextCandidates(string primary)
+    {
+        string[] others = [.. context.Transport.Members.Where(name => name != primary && name != context.Self.Name)];
+        _nextCandidate = _nextCandidate + 1 < others.Length ? _nextCandidate + 1 : 0;
+        string?[] preferred = [context.Relay?.Name, views.Newest!.Other?.Name];
+        IEnumerable<string> inTurn = others.Skip(_nextCandidate).Concat(others);
+        return [.. preferred.OfType<string>().Intersect(others).Union(inTurn).Take(MaxCandidates)];
+    }
+
+    private Task<PingReply?> PingAsync(string primary, Func<ITransport, IPeer> way) =>
+        context.CallAsync(primary, transport => way(transport).PingAsync(write: false), context.Settings.ReplyTimeout);
+}

@@ -1,0 +1,249 @@
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Replication.Secondary;
+
+/// <summary>
+/// Syncs a new master under one view: it pulls pages from the primary until it is fully synced, then receives new
+/// batches. The next view adds it to the in-sync set or replaces it. Node scheduler only.
+/// </summary>
+internal sealed class Learner(NodeContext context, Partition partition, MasterView view)
+{
+    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
+
+    private readonly RetryLog _restarts = new();
+    private readonly long _startedAt = context.Time.GetTimestamp();
+
+    // Sent to the primary, so that it can ignore a late request of an earlier attempt.
+    private long _attempt;
+
+    private long _pagesTaken;
+    private long _changesThrough; // the sequence through which changes were pulled
+    private bool _wasFullySynced;
+    private bool _isFullSync;
+
+    /// <summary>The progress under this view, across all attempts.</summary>
+    public LearnerReport Report => new(_pagesTaken, _wasFullySynced, _isFullSync, IsStreaming);
+
+    /// <summary>The same progress in numbers, for operators. Thread-safe: a number may be a moment older than another one.</summary>
+    public SyncProgress Progress => new(_isFullSync, EntriesTaken, _changesThrough, Age, _wasFullySynced);
+
+    /// <summary>Whether the learner is fully synced and accepts new batches.</summary>
+    public bool IsStreaming { get; private set; }
+
+    /// <summary>The time since the first attempt under this view.</summary>
+    public TimeSpan Age => context.Time.GetElapsedTime(_startedAt);
+
+    /// <summary>The number of entries and tombstones received from the primary's store.</summary>
+    public long EntriesTaken { get; private set; }
+
+    private bool IsWanted => partition.Learner == this && partition.Views.IsNewest(view) && !context.Stopping.IsCancellationRequested;
+
+    /// <summary>Runs until a newer view is known.</summary>
+    public async Task RunAsync()
+    {
+        while (IsWanted)
+        {
+            if (await SyncAsync() is { } applied)
+            {
+                await StreamAsync(applied);
+                IsStreaming = false;
+            }
+
+            if (IsWanted)
+            {
+                await context.Delay(RetryPause);
+            }
+        }
+    }
+
+    // Returns the applied position, or null if the sync has to start again.
+    private async Task<LogPosition?> SyncAsync()
+    {
+        // The sync replaces what this store has.
+        if (!await partition.LostWrites.CheckAsync(view))
+        {
+            return null;
+        }
+
+        StoreState state = context.Store.State;
+        var request = new SyncStartRequest(view, context.Self, state.History, state.SyncPosition, ++_attempt);
+        SyncStartReply? reply = await AskAsync(p => p.StartSyncAsync(request));
+        if (reply is null || reply.Kind == SyncKind.Refused)
+        {
+            Observe(reply?.View);
+            return null;
+        }
+
+        _isFullSync = reply.Kind == SyncKind.Full;
+        if (_restarts.OnFailure($"{reply.Kind}"))
+        {
+            context.Log.Syncing(view.Primary, reply.Kind, state.SyncPosition);
+            context.Events.Syncing(view.Primary.Name, reply.Kind);
+        }
+
+        if (!IsWanted || !await context.Store.StartSyncAsync(view.Epoch, reply.Kind, view.History))
+        {
+            return null;
+        }
+
+        long? since = _isFullSync ? await PullPagesAsync() : state.SyncPosition.Sequence;
+        return since is { } from && await PullChangesAsync(from) ? context.Store.State.Applied : null;
+    }
+
+    // Pulls all entries in key order. Returns the sequence from which the changes meanwhile have to be pulled.
+    // The next page is requested while the store writes the current one.
+    private async Task<long?> PullPagesAsync()
+    {
+        Task<SyncPageReply?> request = RequestPageAsync(context.Store.State.Cursor);
+        while (IsWanted)
+        {
+            SyncPageReply? reply = await request;
+            if (reply?.Page is not { } page)
+            {
+                Observe(reply?.View);
+                return null;
+            }
+
+            SyncCursor? cursor = context.Store.State.Cursor;
+            if (page.HasMore)
+            {
+                request = RequestPageAsync(new SyncCursor(page.Entries[^1].Key, cursor?.FirstSequence ?? page.Applied.Sequence));
+            }
+
+            if (!await WritePageAsync(cursor?.After, page))
+            {
+                return null;
+            }
+
+            _pagesTaken++;
+            EntriesTaken += page.Entries.Length;
+            context.Instruments.Synced(SyncKind.Full, page.Entries.Length);
+            if (!page.HasMore)
+            {
+                return context.Store.State.Cursor?.FirstSequence;
+            }
+        }
+
+        return null;
+    }
+
+    // The store removes the keys that the page lacks. If there are many, that takes several calls.
+    private async Task<bool> WritePageAsync(string? after, KeyPage page)
+    {
+        PageOutcome outcome = PageOutcome.Partial;
+        while (IsWanted && outcome == PageOutcome.Partial)
+        {
+            outcome = await context.Store.WritePageAsync(view.Epoch, after, page);
+            await Task.Yield();
+        }
+
+        return outcome == PageOutcome.Written;
+    }
+
+    private async Task<bool> PullChangesAsync(long since)
+    {
+        _changesThrough = since;
+        Task<SyncChangesReply?> request = RequestChangesAsync(since);
+        while (IsWanted)
+        {
+            SyncChangesReply? reply = await request;
+            if (reply is null)
+            {
+                // The reply was lost or late. Repeat only this page, not the whole sync.
+                await context.Delay(RetryPause);
+                request = RequestChangesAsync(since);
+                continue;
+            }
+
+            if (reply.IsCompacted)
+            {
+                // The primary has dropped tombstones that this node misses, so only a full sync helps.
+                await context.Store.StartSyncAsync(view.Epoch, SyncKind.Full, view.History);
+                return false;
+            }
+
+            if (reply.Page is not { } page)
+            {
+                Observe(reply.View);
+                return false;
+            }
+
+            if (!page.IsComplete)
+            {
+                request = RequestChangesAsync(page.Through);
+            }
+
+            if (!IsWanted || !await context.Store.WriteChangesAsync(view.Epoch, page))
+            {
+                return false;
+            }
+
+            _pagesTaken++;
+            EntriesTaken += page.Entries.Length;
+            _changesThrough = page.Through;
+            context.Instruments.Synced(SyncKind.Changes, page.Entries.Length);
+            if (page.IsComplete)
+            {
+                _wasFullySynced = true;
+                return true;
+            }
+
+            since = page.Through;
+        }
+
+        return false;
+    }
+
+    // Receives new batches until the primary stops to send them or a newer view is known.
+    private async Task StreamAsync(LogPosition applied)
+    {
+        // The first batches may arrive before the reply.
+        IsStreaming = true;
+        var request = new StreamRequest(view, context.Self, applied, _attempt);
+        MasterReply? reply = await AskAsync(p => p.StartStreamAsync(request));
+        if (reply is not { Granted: true })
+        {
+            Observe(reply?.View);
+            return;
+        }
+
+        context.Log.Synced(view.Primary, applied);
+        partition.Scrubber.Request(); // the last pass has not read what came with the sync
+        _restarts.OnSuccess();
+        while (IsWanted)
+        {
+            await context.Delay(context.Settings.ReplyTimeout);
+            MasterReply? check = IsWanted ? await AskAsync(p => p.CheckStreamAsync(request)) : null;
+            if (check is { Granted: false })
+            {
+                Observe(check.View);
+                return;
+            }
+        }
+    }
+
+    private Task<SyncPageReply?> RequestPageAsync(SyncCursor? cursor) =>
+        AskAsync(p => p.ReadPageAsync(new SyncPageRequest(view, context.Self, cursor?.After, cursor?.FirstSequence ?? 0)));
+
+    private Task<SyncChangesReply?> RequestChangesAsync(long since) =>
+        AskAsync(p => p.ReadSyncChangesAsync(new SyncChangesRequest(view, context.Self, since)));
+
+    // Never through a relay: a learner that the primary cannot reach must not join the in-sync set.
+    private Task<T?> AskAsync<T>(Func<IPeer, Task<T>> call)
+        where T : class =>
+        context.CallAsync(
+            view.Primary.Name, transport => call(transport.Peer(view.Primary.Name)), context.Settings.ReplyTimeout);
+
+    private void Observe(MasterView? newer)
+    {
+        if (newer is not null)
+        {
+            partition.Views.Adopt(newer);
+        }
+    }
+}

@@ -1,0 +1,102 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Views;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Core.Replication;
+
+/// <summary>
+/// Tracks the views that this node knows. The store persists a new view before the node acts in it. Otherwise a
+/// restarted node could act in an older view than before. Properties: any thread. The rest: node scheduler only.
+/// </summary>
+/// <param name="context">The node's services.</param>
+/// <param name="act">Called with the former view after <see cref="Active"/> has changed.</param>
+internal sealed class ViewTracker(NodeContext context, Action<MasterView?> act)
+{
+    private Task _adopting = Task.CompletedTask;
+    private volatile MasterView? _newest;
+    private volatile MasterView? _active;
+    private volatile MasterView? _conflictingView;
+
+    /// <summary>The newest view that this node knows.</summary>
+    public MasterView? Newest { get => _newest; private set => _newest = value; }
+
+    /// <summary>The view that this node acts in. Its store has persisted it.</summary>
+    public MasterView? Active { get => _active; private set => _active = value; }
+
+    /// <summary>
+    /// A newer view of another history, which this node does not adopt: its store may hold acknowledged writes that the
+    /// other history lacks. An operator has to decide.
+    /// </summary>
+    public MasterView? ConflictingView => _conflictingView;
+
+    /// <summary>This node's role in the view that it acts in.</summary>
+    public NodeRole Role => Active?.RoleOf(context.Self) ?? NodeRole.Copies;
+
+    /// <summary>Returns whether this node knows no newer view.</summary>
+    public bool IsNewest(MasterView view) => Newest == view;
+
+    /// <summary>Returns whether this node acts in that view.</summary>
+    public bool IsActiveIn(MasterView view) => Active == view;
+
+    /// <summary>Returns whether this node acts in the view of that epoch.</summary>
+    public bool IsActiveIn(long epoch) => Active?.Epoch == epoch;
+
+    /// <summary>Returns whether this node acts in the view of that epoch and knows no newer one.</summary>
+    public bool IsCurrentIn(long epoch) => Active?.Epoch == epoch && Newest?.Epoch == epoch;
+
+    /// <summary>Adopts a view if it is newer than all known ones and does not conflict with this node's data.</summary>
+    public void Adopt(MasterView view)
+    {
+        if (ClusterIdentity.Differ(context.Store.State.ClusterIdentity, view.ClusterIdentity))
+        {
+            // A node of another cluster may have sent it. ClusterObserver checks the view of the registry itself.
+            return;
+        }
+
+        // An announcement may arrive before this node has started with the view that its store remembers.
+        MasterView? known = Newest ?? context.Store.State.View;
+        if (known is not null && (Newest is null ? view.Epoch < known.Epoch : view.Epoch <= known.Epoch))
+        {
+            return;
+        }
+
+        if (known?.ConflictsWith(view, context.Self) == true)
+        {
+            if (ConflictingView?.History != view.History)
+            {
+                context.Log.ConflictingHistory(view, known);
+                context.Events.ConflictingHistory();
+            }
+
+            _conflictingView = view;
+            return;
+        }
+
+        _conflictingView = null;
+        Newest = view;
+        context.OnView(view);
+        _adopting = AdoptInStoreAsync(view);
+        context.RunInBackground(_adopting);
+    }
+
+    /// <summary>Observes a view and waits until this node acts in it or in a newer one.</summary>
+    public async Task AdoptAndWaitAsync(MasterView view)
+    {
+        Adopt(view);
+        while (Newest?.Epoch >= view.Epoch && (Active is null || Active.Epoch < view.Epoch))
+        {
+            await _adopting;
+        }
+    }
+
+    private async Task AdoptInStoreAsync(MasterView view)
+    {
+        await context.Store.AdoptAsync(view, view.RoleOf(context.Self) == NodeRole.Primary);
+        MasterView? former = Active;
+        if (former is null || view.Epoch > former.Epoch)
+        {
+            Active = view;
+            act(former);
+        }
+    }
+}

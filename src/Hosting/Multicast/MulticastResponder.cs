@@ -1,9 +1,0 @@
-using Microsoft.Extensions.Hosting;
-
-namespace Diststore.Hosting;
-
-/// <summary>Passes received datagrams to the node while the host runs.</summary>
-internal sealed class MulticastResponder(Node node, DatagramSockets sockets) : BackgroundService
-{
-    protected override Task ExecuteAsync(CancellationToken stoppingToken) => sockets.ReceiveAsync(node.ReceiveDatagram, stoppingToken);
-}

@@ -1,0 +1,73 @@
+using System.Net;
+using Diststore.Server.Limits;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Server.Access;
+
+/// <summary>
+/// Logs refused requests, administrative ones and, with <paramref name="includesWrites"/>, each written
+/// key. A line has neither tokens nor values.
+/// </summary>
+internal sealed partial class AuditLog(bool includesWrites, TimeProvider time, ILoggerFactory loggers)
+{
+    /// <summary>The category of all lines.</summary>
+    public const string Category = "Diststore.Audit";
+
+    /// <summary>Stands for a missing token, route or key.</summary>
+    public const string None = "-";
+
+    private static readonly TimeSpan RefusalPeriod = TimeSpan.FromSeconds(1);
+
+    private readonly ILogger _logger = loggers.CreateLogger(Category);
+    private readonly RefusalLimit _refusals = new(time, RefusalPeriod);
+
+    /// <summary>Whether each written key is logged.</summary>
+    public bool IncludesWrites => includesWrites;
+
+    /// <summary>Returns a key as the audit log has it.</summary>
+    public static string Encode(string key) => Uri.EscapeDataString(key).Replace("%2F", "/", StringComparison.Ordinal);
+
+    /// <summary>Logs a line for each of the encoded keys. Of refusals, logs one a second for each address.</summary>
+    public void Record(IPAddress address, TokenPrincipal? principal, string method, string route, IReadOnlyList<string> keys, string outcome, bool isRefused)
+    {
+        string token = principal?.Name ?? None;
+        if (!isRefused)
+        {
+            foreach (string key in keys.DefaultIfEmpty(None))
+            {
+                LogServed(token, address, method, route, key, outcome);
+            }
+        }
+        else if (_refusals.TryAdmit(address, out int suppressed))
+        {
+            LogRefused(token, address, method, route, keys.Count > 0 ? keys[0] : None, outcome, suppressed);
+        }
+        else if (suppressed == 0)
+        {
+            _ = LogSuppressedAsync(address);
+        }
+    }
+
+    // The address may never be refused again.
+    private async Task LogSuppressedAsync(IPAddress address)
+    {
+        await Task.Delay(RefusalPeriod, time);
+        if (_refusals.TakeSuppressed(address) is > 0 and var suppressed)
+        {
+            LogSuppressed(address, suppressed);
+        }
+    }
+
+    [LoggerMessage(
+        1030, LogLevel.Information, "token={Token} address={Address} method={Method} route={Route} key={Key} outcome={Outcome}")]
+    private partial void LogServed(string token, IPAddress address, string method, string route, string key, string outcome);
+
+    [LoggerMessage(
+        1031,
+        LogLevel.Information,
+        "token={Token} address={Address} method={Method} route={Route} key={Key} outcome={Outcome} suppressed={Suppressed}")]
+    private partial void LogRefused(string token, IPAddress address, string method, string route, string key, string outcome, int suppressed);
+
+    [LoggerMessage(1032, LogLevel.Information, "address={Address} suppressed={Suppressed}")]
+    private partial void LogSuppressed(IPAddress address, int suppressed);
+}

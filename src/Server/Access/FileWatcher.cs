@@ -1,0 +1,52 @@
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Server.Access;
+
+/// <summary>Reloads the changed <see cref="WatchedFiles"/> of a host. Logs each change and each new warning.</summary>
+internal sealed partial class FileWatcher(TimeProvider time, ILogger<FileWatcher> logger) : IDisposable
+{
+    /// <summary>The interval between checks of the files. A change takes effect when two checks have seen it.</summary>
+    public static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
+
+    private readonly List<ITimer> _timers = [];
+
+    /// <summary>Watches files from now on. Call it while the host is built.</summary>
+    public void Add(WatchedFiles files)
+    {
+        string version = files.Version;
+        IReadOnlyList<string> logged = [];
+        ITimer timer = null!;
+        timer = time.CreateTimer(_ => Check(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        _timers.Add(timer);
+        Check();
+
+        void Check()
+        {
+            files.Reload(time);
+            if (version != files.Version)
+            {
+                version = files.Version;
+                LogReloaded(files.Setting, files.Description);
+            }
+
+            IReadOnlyList<string> warnings = files.Warnings;
+            foreach (string warning in warnings.Except(logged))
+            {
+                LogWarning(warning);
+            }
+
+            logged = warnings;
+
+            // Start the timer again only now. Otherwise a hanging disk would block more and more threads.
+            timer.Change(Period, Timeout.InfiniteTimeSpan);
+        }
+    }
+
+    public void Dispose() => _timers.ForEach(static timer => timer.Dispose());
+
+    [LoggerMessage(1020, LogLevel.Information, "{Setting} has changed: {Content}.")]
+    private partial void LogReloaded(string setting, string content);
+
+    [LoggerMessage(1021, LogLevel.Warning, "{Warning}.")]
+    private partial void LogWarning(string warning);
+}

@@ -1,0 +1,44 @@
+namespace Diststore.Server.Access;
+
+/// <summary>
+/// Reads small files with settings or secrets. Error messages complete the sentence "SETTING names FILE, ".
+/// </summary>
+public static class SmallFile
+{
+    private const UnixFileMode Others = UnixFileMode.OtherRead | UnixFileMode.OtherWrite | UnixFileMode.GroupWrite;
+
+    /// <summary>Reads a file. Returns the error message, or <see langword="null"/>.</summary>
+    /// <param name="path">The file.</param>
+    /// <param name="maxBytes">The maximum length of the file.</param>
+    /// <param name="content">Receives the content; at least one byte longer than <paramref name="maxBytes"/>.</param>
+    /// <param name="length">The length of the content.</param>
+    /// <param name="isExposed">Whether all users can read the file, or others than the owner can change it.</param>
+    public static string? Read(string path, int maxBytes, Span<byte> content, out int length, out bool isExposed)
+    {
+        ArgumentNullException.ThrowIfNull(path);
+        (length, isExposed) = (0, false);
+        try
+        {
+            using var file = new FileStream(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete, bufferSize: 0);
+            isExposed = !OperatingSystem.IsWindows() && (File.GetUnixFileMode(file.SafeFileHandle) & Others) != 0;
+            length = file.ReadAtLeast(content[..(maxBytes + 1)], maxBytes + 1, throwOnEndOfStream: false);
+            return length > maxBytes ? $"which is longer than {maxBytes} bytes" : length == 0 ? "which is empty" : null;
+        }
+        catch (Exception exception) when (exception is FileNotFoundException or DirectoryNotFoundException)
+        {
+            return "which does not exist";
+        }
+        catch (UnauthorizedAccessException)
+        {
+            return Directory.Exists(path) ? "which is a folder" : "which this process has no right to read";
+        }
+        catch (Exception exception) when (exception is IOException or ArgumentException or NotSupportedException)
+        {
+            return $"which cannot be read: {exception.Message.TrimEnd('.')}";
+        }
+    }
+
+    /// <summary>Returns the warning for an exposed file with a secret.</summary>
+    public static string Warning(string setting, string path) =>
+        $"{setting} names {path}, which other users can read or change. Run chmod 640 on it.";
+}

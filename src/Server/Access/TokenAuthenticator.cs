@@ -1,0 +1,22 @@
+using Microsoft.Extensions.Primitives;
+
+namespace Diststore.Server.Access;
+
+/// <summary>Finds the owners of tokens, for HTTP and Redis. Without any tokens every request is allowed.</summary>
+/// <param name="adminTokens">Tokens with all rights.</param>
+/// <param name="file">Tokens with roles.</param>
+internal sealed class TokenAuthenticator(IReadOnlyList<string> adminTokens, TokensFile? file)
+{
+    private readonly bool _isOpen = adminTokens.Count == 0 && file is null;
+    private readonly BearerTokens _tokens = new(adminTokens);
+
+    /// <summary>Whether every request is allowed.</summary>
+    public bool IsOpen => _isOpen;
+
+    /// <summary>Returns whether an <c>Authorization</c> header has the token of an administrator, or none is needed.</summary>
+    public bool IsAdmin(string? authorization) => _isOpen || Find(authorization) is { Role: TokenRole.Admin };
+
+    /// <summary>Returns the owner of the token in an <c>Authorization</c> header; null if it is not valid.</summary>
+    public TokenPrincipal? Find(StringValues authorization) =>
+        BearerTokens.DigestOf(authorization) is { } digest ? _tokens.Find(digest) ?? file?.Tokens.Find(digest) : null;
+}

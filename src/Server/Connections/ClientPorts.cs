@@ -1,0 +1,26 @@
+using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Server.Kestrel.Core;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace Diststore.Server.Connections;
+
+/// <summary>The limits that the ports for HTTP and for Redis share.</summary>
+internal static class ClientPorts
+{
+    /// <summary>Kestrel's buffer for a response that the client has not read, in bytes.</summary>
+    public const int ResponseBufferBytes = 64 * 1024;
+
+    /// <summary>Counts the connections of a port against <c>Limits:MaxConnections</c> and in the activity, and runs them on the scheduler.</summary>
+    /// <param name="listen">The port.</param>
+    /// <param name="refusal">The bytes that a client gets at the limit.</param>
+    public static void UseLimits(this ListenOptions listen, byte[]? refusal = null)
+    {
+        IServiceProvider services = listen.ApplicationServices;
+        ConnectionLimit limit = services.GetRequiredService<ConnectionLimit>();
+        HttpScheduler scheduler = services.GetRequiredService<HttpScheduler>();
+        RequestActivity activity = services.GetRequiredService<RequestActivity>();
+        listen.Use(next => connection => limit.ServeAsync(connection, next, refusal));
+        listen.Use(next => connection => activity.ServeAsync(connection, next));
+        listen.Use(next => connection => scheduler.ServeAsync(connection, next));
+    }
+}

@@ -1,0 +1,43 @@
+using System.Net;
+using System.Net.Sockets;
+using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
+
+namespace Diststore.Server.Connections;
+
+/// <summary>
+/// The TCP options of the ports for clients. Keepalive closes the connection of a client whose machine has vanished.
+/// Otherwise a subscriber would keep its connection forever.
+/// </summary>
+internal static class ClientSockets
+{
+    private const int IdleSeconds = 60;
+    private const int IntervalSeconds = 10;
+    private const int Probes = 3;
+
+    // The system sends no probes while sent bytes are not acknowledged, and Linux would repeat these for 15 minutes.
+    private const int TcpUserTimeout = 18; // the option of Linux, see tcp(7)
+    private const int UserTimeoutMilliseconds = (IdleSeconds + (Probes * IntervalSeconds)) * 1000;
+
+    // Linux would take megabytes for a slow client, and report its progress only after a third of them.
+    private const int TcpNotSentLowWater = 25; // TCP_NOTSENT_LOWAT
+    private const int MaxUnsentBytes = 256 * 1024;
+
+    /// <summary>Creates a socket for listening. Its connections inherit the options.</summary>
+    public static Socket CreateListenSocket(EndPoint endpoint)
+    {
+        Socket socket = SocketTransportOptions.CreateDefaultBoundListenSocket(endpoint);
+        socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
+        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, IdleSeconds);
+        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, IntervalSeconds);
+        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveRetryCount, Probes);
+        if (OperatingSystem.IsLinux())
+        {
+            byte[] timeout = BitConverter.GetBytes(UserTimeoutMilliseconds);
+            socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, TcpUserTimeout, timeout);
+            byte[] unsent = BitConverter.GetBytes(MaxUnsentBytes);
+            socket.SetRawSocketOption((int)SocketOptionLevel.Tcp, TcpNotSentLowWater, unsent);
+        }
+
+        return socket;
+    }
+}

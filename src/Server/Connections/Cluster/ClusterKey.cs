@@ -1,0 +1,102 @@
+using System.Buffers.Text;
+using System.Security.Cryptography;
+using System.Text;
+
+namespace Diststore.Server.Connections.Cluster;
+
+/// <summary>The role of a process that opens a connection.</summary>
+public enum PeerRole
+{
+    /// <summary>A node. It has the cluster key.</summary>
+    Node = 1,
+
+    /// <summary>A gateway. It has a key of its own, derived from the cluster key and its name.</summary>
+    Gateway = 2,
+}
+
+/// <summary>How a process identifies itself when it opens a connection.</summary>
+/// <param name="Role">Its role.</param>
+/// <param name="Name">Its name, at most <see cref="ClusterKey.MaxNameBytes"/> in UTF-8.</param>
+/// <param name="Key">The key of that role and name, 32 bytes.</param>
+public sealed record PeerIdentity(PeerRole Role, string Name, ReadOnlyMemory<byte> Key);
+
+/// <summary>
+/// Derives the keys of nodes and gateways from the cluster key, with HKDF-SHA256 (RFC 5869). A gateway's key opens only the
+/// gateway port, and only for that gateway.
+/// </summary>
+public static class ClusterKey
+{
+    /// <summary>The maximum number of cluster keys at a time. Two are needed while one replaces the other.</summary>
+    public const int MaxKeys = 2;
+
+    /// <summary>The maximum length of a name in UTF-8, in bytes.</summary>
+    public const int MaxNameBytes = byte.MaxValue;
+
+    private const int MinCharacters = 16;
+    private const int KeyBytes = 32;
+    private const string GatewayPrefix = "gateway";
+
+    /// <summary>The format of the setting for nodes, for messages.</summary>
+    public const string Format = "at least 16 characters, the same on every node; two keys with a comma between them while one replaces the other";
+
+    /// <summary>The format of the setting for gateways, for messages.</summary>
+    public const string GatewayFormat = "what 'diststored --gateway-key NAME' prints";
+
+    /// <summary>Parses the setting of a node: one or two keys, separated by a comma. Returns false if it is invalid.</summary>
+    public static bool TryParse(string value, out IReadOnlyList<string> keys)
+    {
+        ArgumentNullException.ThrowIfNull(value);
+        keys = value.Split(',', StringSplitOptions.TrimEntries);
+        return keys.Count <= MaxKeys && keys.All(static key => key.Length >= MinCharacters && !IsGatewayKey(key));
+    }
+
+    /// <summary>
+    /// Parses the setting of a gateway: one or two keys of a gateway, or cluster keys, from which the gateway's keys are
+    /// derived. Returns the identity for the first one, or <see langword="null"/> if the value is invalid.
+    /// </summary>
+    /// <param name="value">The setting.</param>
+    /// <param name="name">The gateway's name, for cluster keys.</param>
+    public static PeerIdentity? TryParseGateway(string value, string name)
+    {
+        ArgumentNullException.ThrowIfNull(value);
+        if (TryParse(value, out IReadOnlyList<string> keys))
+        {
+            return IdentityOf(keys[0], PeerRole.Gateway, name);
+        }
+
+        PeerIdentity?[] identities = [.. keys.Select(ParseGatewayKey)];
+        return keys.Count <= MaxKeys && !identities.Contains(null) ? identities[0] : null;
+    }
+
+    /// <summary>Returns the text with which a gateway of that name is configured.</summary>
+    public static string GatewayKey(IReadOnlyList<string> clusterKeys, string name)
+    {
+        ArgumentNullException.ThrowIfNull(clusterKeys);
+        return string.Join(',', clusterKeys.Select(key => $"{GatewayPrefix}:{name}:{Base64Url.EncodeToString(Derive(key, PeerRole.Gateway, name))}"));
+    }
+
+    /// <summary>Returns whether the text is a gateway's key.</summary>
+    public static bool IsGatewayKey(string value) => value?.StartsWith(GatewayPrefix + ":", StringComparison.Ordinal) == true;
+
+    /// <summary>Returns the identity of a process that has the cluster key.</summary>
+    public static PeerIdentity IdentityOf(string clusterKey, PeerRole role, string name) => new(role, name, Derive(clusterKey, role, name));
+
+    /// <summary>Returns the key of a role and name.</summary>
+    internal static byte[] Derive(string clusterKey, PeerRole role, string name) => HKDF.DeriveKey(
+        HashAlgorithmName.SHA256,
+        Encoding.UTF8.GetBytes(clusterKey),
+        KeyBytes,
+        info: Encoding.UTF8.GetBytes(role == PeerRole.Node ? "node" : $"gateway/{name}"));
+
+    private static PeerIdentity? ParseGatewayKey(string text)
+    {
+        string[] parts = text.Split(':');
+        if (parts.Length != 3 || parts[0] != GatewayPrefix || !Base64Url.IsValid(parts[2]))
+        {
+            return null;
+        }
+
+        byte[] key = Base64Url.DecodeFromChars(parts[2]);
+        return key.Length == KeyBytes ? new PeerIdentity(PeerRole.Gateway, parts[1], key) : null;
+    }
+}

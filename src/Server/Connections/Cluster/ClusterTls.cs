@@ -1,0 +1,93 @@
+using System.IO.Pipelines;
+using System.Net.Security;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using Diststore.Server.Connections.Tls;
+using Microsoft.AspNetCore.Connections;
+using Orleans;
+using Orleans.Connections.Security;
+
+namespace Diststore.Server.Connections.Cluster;
+
+/// <summary>
+/// Encrypts connections inside the cluster. The server shows a self-signed certificate that its process has made. The client checks
+/// neither dates, names nor issuer: the <see cref="Handshake"/> proves the cluster key over the certificate's hash. This is the channel
+/// binding <c>tls-server-end-point</c> of RFC 5929.
+/// </summary>
+internal static class ClusterTls
+{
+    private const byte ClientHello = 0x16; // the type of the first record, RFC 8446, section 5.1
+
+    private static readonly Lazy<SslStreamCertificateContext> s_certificate = new(CreateCertificate);
+
+    /// <summary>The SHA-256 of this process's certificate.</summary>
+    public static byte[] OwnHash => s_certificate.Value.TargetCertificate.GetCertHash(HashAlgorithmName.SHA256);
+
+    /// <summary>Returns the SHA-256 of the certificate that the server of a connection has shown.</summary>
+    public static byte[] ServerHash(ConnectionContext connection) =>
+        connection.Features.Get<ITlsConnectionFeature>()!.RemoteCertificate!.GetCertHash(HashAlgorithmName.SHA256);
+
+    /// <summary>Decrypts the connections that clients open, and refuses those without TLS.</summary>
+    public static void Accept(IConnectionBuilder builder)
+    {
+        builder.Use(static next => async connection =>
+        {
+            await RequireTlsAsync(connection.Transport.Input, OpeningConnection.Of(connection).Timeout);
+            await next(connection);
+        });
+        SslStreamCertificateContext certificate = s_certificate.Value;
+        builder.UseServerTls(new TlsOptions
+        {
+            LocalCertificate = certificate.TargetCertificate,
+            RemoteCertificateMode = RemoteCertificateMode.NoCertificate,
+            HandshakeTimeout = ConnectionGuard.Timeout,
+            OnAuthenticateAsServer = (_, wrapped) =>
+            {
+                var options = (SslServerAuthenticationOptions)wrapped.SslServerAuthenticationOptions;
+                options.ServerCertificateSelectionCallback = null;
+                options.ServerCertificateContext = certificate;
+                options.AllowTlsResume = false; // a resumed session would not prove the certificate
+            },
+        });
+    }
+
+    /// <summary>Encrypts the connections that this process opens.</summary>
+    public static void Connect(IConnectionBuilder builder) => builder.UseClientTls(new TlsOptions
+    {
+        RemoteCertificateMode = RemoteCertificateMode.NoCertificate,
+        HandshakeTimeout = ConnectionGuard.Timeout,
+        OnAuthenticateAsClient = static (_, wrapped) =>
+        {
+            var options = (SslClientAuthenticationOptions)wrapped.SslClientAuthenticationOptions;
+            options.TargetHost = "";
+            options.AllowTlsResume = false;
+            options.CertificateChainPolicy = TlsHandshakes.OfflinePolicy();
+            options.RemoteCertificateValidationCallback = static (_, certificate, _, _) => certificate is not null;
+        },
+    });
+
+    private static async Task RequireTlsAsync(PipeReader reader, CancellationToken cancellation)
+    {
+        ReadResult read = await reader.ReadAsync(cancellation);
+        bool isTls = !read.Buffer.IsEmpty && read.Buffer.FirstSpan[0] == ClientHello;
+        reader.AdvanceTo(read.Buffer.Start);
+        if (!isTls)
+        {
+            throw new HandshakeException(Handshake.NoHello);
+        }
+    }
+
+    private static SslStreamCertificateContext CreateCertificate()
+    {
+        using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        X509Certificate2 certificate = new CertificateRequest("CN=diststore", key, HashAlgorithmName.SHA256)
+            .CreateSelfSigned(DateTimeOffset.UnixEpoch, DateTimeOffset.MaxValue);
+        if (OperatingSystem.IsWindows())
+        {
+            // Its TLS cannot use a key that exists only in the memory of this process.
+            certificate = X509CertificateLoader.LoadPkcs12(certificate.Export(X509ContentType.Pkcs12), password: null);
+        }
+
+        return SslStreamCertificateContext.Create(certificate, additionalCertificates: null, offline: true);
+    }
+}

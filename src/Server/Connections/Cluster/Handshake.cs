@@ -1,0 +1,175 @@
+using System.Buffers;
+using System.Buffers.Binary;
+using System.IO.Pipelines;
+using System.Security.Cryptography;
+using System.Text;
+
+namespace Diststore.Server.Connections.Cluster;
+
+/// <summary>A port for connections inside the cluster. A hello for one port does not open another.</summary>
+public enum ClusterPort
+{
+    /// <summary>The port for calls between nodes.</summary>
+    Silo = 1,
+
+    /// <summary>The port for gateways.</summary>
+    Gateway = 2,
+
+    /// <summary>The port for nodes that read or change the register.</summary>
+    Voter = 3,
+}
+
+/// <summary>A handshake failed.</summary>
+/// <param name="message">The reason; completes "The peer ...".</param>
+/// <param name="inner">The error of the connection, if there is one.</param>
+public sealed class HandshakeException(string message, Exception? inner = null) : IOException(message, inner);
+
+/// <summary>
+/// The handshake at the start of each connection inside the cluster. Both ends prove that they have the key of the opening
+/// process. It runs inside <see cref="ClusterTls"/>, which protects the bytes that follow.
+/// <code>
+/// client: "DSC1" length port role name nonce HMAC(K, "hello" + all of these)
+/// server: nonce HMAC(K, "server" + T)
+/// client: HMAC(K, "client" + T)
+/// </code>
+/// T is the hello, the server's nonce, the cluster's name, and the hash of the server's certificate. So a process in the middle fails,
+/// because it has another certificate. A client without the key gets no reply.
+/// </summary>
+internal static class Handshake
+{
+    /// <summary>The reason for a client whose first bytes are missing or foreign.</summary>
+    public const string NoHello = "sent no handshake: it did not wait, or has no cluster key";
+
+    private const int HashBytes = SHA256.HashSizeInBytes;
+    private const int NonceBytes = 32;
+    private const int HeaderBytes = 6; // magic and length
+    private const int FixedBytes = 3 + NonceBytes + HashBytes; // port, role, length of the name
+
+    private static ReadOnlySpan<byte> Magic => "DSC1"u8;
+
+    /// <summary>Opens a connection as the client.</summary>
+    /// <exception cref="HandshakeException">The server refuses, or does not have the key.</exception>
+    public static async Task ConnectAsync(
+        IDuplexPipe transport, ClusterPort port, PeerIdentity identity, ReadOnlyMemory<byte> context, CancellationToken cancellation)
+    {
+        const string NoReply = "closed the connection: it has another cluster key, or did not wait. See its log";
+        byte[] hello = WriteHello(port, identity);
+        await WriteAsync(transport.Output, hello, cancellation);
+        byte[] reply = await ReadAsync(transport.Input, NonceBytes + HashBytes, NoReply, cancellation);
+        byte[] transcript = [.. hello, .. reply.AsSpan(0, NonceBytes), .. context.Span];
+        if (!IsMac(identity.Key, "server"u8, transcript, reply.AsSpan(NonceBytes)))
+        {
+            throw new HandshakeException("does not have the cluster key, belongs to a cluster of another name, or another process answers for it");
+        }
+
+        await WriteAsync(transport.Output, Mac(identity.Key, "client"u8, transcript), cancellation);
+    }
+
+    /// <summary>Accepts a connection as the server. Returns the name of the client.</summary>
+    /// <exception cref="HandshakeException">The client does not have a key for this port.</exception>
+    public static async Task<string> AcceptAsync(
+        IDuplexPipe transport, ClusterPort port, IReadOnlyList<string> clusterKeys, ReadOnlyMemory<byte> context, CancellationToken cancellation)
+    {
+        byte[] header = await ReadAsync(transport.Input, HeaderBytes, NoHello, cancellation);
+        int length = BinaryPrimitives.ReadUInt16BigEndian(header.AsSpan(Magic.Length));
+        if (!header.AsSpan().StartsWith(Magic) || length is < FixedBytes or > FixedBytes + ClusterKey.MaxNameBytes)
+        {
+            throw new HandshakeException(NoHello);
+        }
+
+        byte[] hello = [.. header, .. await ReadAsync(transport.Input, length, "broke off the handshake", cancellation)];
+        (string name, ReadOnlyMemory<byte> key) = FindKey(hello, port, clusterKeys);
+        byte[] nonce = RandomNumberGenerator.GetBytes(NonceBytes);
+        byte[] transcript = [.. hello, .. nonce, .. context.Span];
+        await WriteAsync(transport.Output, [.. nonce, .. Mac(key, "server"u8, transcript)], cancellation);
+        const string NoProof = "broke off the handshake: it did not wait, its cluster has another name, or another process answers for it";
+        byte[] proof = await ReadAsync(transport.Input, HashBytes, NoProof, cancellation);
+        return IsMac(key, "client"u8, transcript, proof) ? name : throw new HandshakeException(NoProof);
+    }
+
+    /// <summary>Returns what both ends must agree on, besides the key.</summary>
+    public static byte[] Context(string clusterId, ReadOnlySpan<byte> certificateHash)
+    {
+        byte[] name = Encoding.UTF8.GetBytes(clusterId);
+        return [.. Length(name.Length), .. name, .. Length(certificateHash.Length), .. certificateHash];
+    }
+
+    private static byte[] WriteHello(ClusterPort port, PeerIdentity identity)
+    {
+        byte[] name = Encoding.UTF8.GetBytes(identity.Name);
+        byte[] hello =
+        [
+            .. Magic, .. Length(FixedBytes + name.Length), (byte)port, (byte)identity.Role, checked((byte)name.Length), .. name,
+            .. RandomNumberGenerator.GetBytes(NonceBytes),
+        ];
+        return [.. hello, .. Mac(identity.Key, "hello"u8, hello)];
+    }
+
+    // Checks the MAC before anything else of the hello is used, except for the role and the name that select the key.
+    private static (string Name, ReadOnlyMemory<byte> Key) FindKey(ReadOnlySpan<byte> hello, ClusterPort port, IReadOnlyList<string> clusterKeys)
+    {
+        ReadOnlySpan<byte> fields = hello[HeaderBytes..];
+        PeerRole role = port == ClusterPort.Gateway ? PeerRole.Gateway : PeerRole.Node;
+        if (fields[0] != (byte)port || fields[1] != (byte)role || fields.Length != FixedBytes + fields[2])
+        {
+            throw new HandshakeException(fields[1] == (byte)PeerRole.Gateway ? "has only a gateway's key" : "sent a handshake for another port");
+        }
+
+        string name = Encoding.UTF8.GetString(fields.Slice(3, fields[2]));
+        foreach (string clusterKey in clusterKeys)
+        {
+            byte[] key = ClusterKey.Derive(clusterKey, role, name);
+            if (IsMac(key, "hello"u8, hello[..^HashBytes], hello[^HashBytes..]))
+            {
+                return (name, key);
+            }
+        }
+
+        throw new HandshakeException("has another cluster key");
+    }
+
+    private static byte[] Length(int length)
+    {
+        byte[] bytes = new byte[sizeof(ushort)];
+        BinaryPrimitives.WriteUInt16BigEndian(bytes, checked((ushort)length));
+        return bytes;
+    }
+
+    private static byte[] Mac(ReadOnlyMemory<byte> key, ReadOnlySpan<byte> label, ReadOnlySpan<byte> message) =>
+        HMACSHA256.HashData(key.Span, [.. label, .. message]);
+
+    private static bool IsMac(ReadOnlyMemory<byte> key, ReadOnlySpan<byte> label, ReadOnlySpan<byte> message, ReadOnlySpan<byte> mac) =>
+        CryptographicOperations.FixedTimeEquals(Mac(key, label, message), mac);
+
+    private static async Task WriteAsync(PipeWriter writer, byte[] bytes, CancellationToken cancellation)
+    {
+        FlushResult flushed = await writer.WriteAsync(bytes, cancellation);
+        if (flushed.IsCompleted)
+        {
+            throw new HandshakeException("broke off the handshake");
+        }
+    }
+
+    private static async ValueTask<byte[]> ReadAsync(PipeReader reader, int length, string reasonAtEnd, CancellationToken cancellation)
+    {
+        ReadResult read;
+        try
+        {
+            read = await reader.ReadAtLeastAsync(length, cancellation);
+        }
+        catch (IOException exception)
+        {
+            throw new HandshakeException(reasonAtEnd, exception); // a peer that refuses resets the connection
+        }
+
+        if (read.Buffer.Length < length)
+        {
+            throw new HandshakeException(read.IsCanceled ? "was not served, because this process is stopping" : reasonAtEnd);
+        }
+
+        ReadOnlySequence<byte> bytes = read.Buffer.Slice(0, length);
+        byte[] copy = bytes.ToArray();
+        reader.AdvanceTo(bytes.End);
+        return copy;
+    }
+}

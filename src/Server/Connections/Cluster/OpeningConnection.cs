@@ -1,0 +1,50 @@
+using Microsoft.AspNetCore.Connections;
+
+namespace Diststore.Server.Connections.Cluster;
+
+/// <summary>A connection until its handshakes are complete; a feature of it. It is aborted after a timeout.</summary>
+internal sealed class OpeningConnection : IDisposable
+{
+    private readonly CancellationTokenSource _timeout;
+    private readonly CancellationTokenRegistration _abort;
+
+    public OpeningConnection(ConnectionContext connection, TimeSpan timeout, TimeProvider time)
+    {
+        Connection = connection;
+        _timeout = new CancellationTokenSource(timeout, time);
+        _abort = _timeout.Token.UnsafeRegister(
+            static connection => ((ConnectionContext)connection!).Abort(new ConnectionAbortedException("the handshake took too long")), connection);
+        connection.Features.Set(this);
+    }
+
+    public ConnectionContext Connection { get; }
+
+    /// <summary>Cancelled when the connection has not been opened in time.</summary>
+    public CancellationToken Timeout => _timeout.Token;
+
+    /// <summary>Whether all handshakes are complete.</summary>
+    public bool IsOpen { get; private set; }
+
+    /// <summary>The reason why the peer was refused, if it is known. Completes "it ...".</summary>
+    public string? Problem { get; private set; }
+
+    /// <summary>Returns the feature of a connection that is being opened.</summary>
+    public static OpeningConnection Of(ConnectionContext connection) => connection.Features.Get<OpeningConnection>()!;
+
+    /// <summary>Stores the reason why the connection is not opened. Completes "it ...".</summary>
+    public void Fail(string problem) => Problem = problem;
+
+    /// <summary>Ends the timeout, because the connection is open.</summary>
+    public void Complete()
+    {
+        _abort.Dispose();
+        IsOpen = true;
+    }
+
+    /// <inheritdoc/>
+    public void Dispose()
+    {
+        _abort.Dispose();
+        _timeout.Dispose();
+    }
+}

@@ -1,0 +1,86 @@
+using System.Runtime.InteropServices;
+
+namespace Diststore.Server.Connections;
+
+/// <summary>
+/// Finds the keys with the most reads in limited memory, with the algorithm Space-Saving (Metwally, Agrawal and
+/// El Abbadi, "Efficient Computation of Frequent and Top-k Elements in Data Streams", ICDT 2005). At the limit a new
+/// item replaces the rarest one and takes over its rank, but not its counts. So the counts are never too high. Not
+/// thread-safe.
+/// </summary>
+/// <param name="capacity">The maximum number of items. Any item with a larger part than 1/capacity is found.</param>
+internal sealed class FrequentKeys(int capacity)
+{
+    // Items that have decayed below this weight are dropped.
+    private const double MinWeight = 0.01;
+
+    private readonly Dictionary<string, int> _indexes = [];
+    private readonly List<Item> _items = [];
+
+    /// <summary>The items, in no order.</summary>
+    public IReadOnlyList<Item> Items => _items;
+
+    /// <summary>Counts reads of a key.</summary>
+    public void Add(string key, double reads)
+    {
+        if (_indexes.TryGetValue(key, out int known))
+        {
+            ref Item item = ref CollectionsMarshal.AsSpan(_items)[known];
+            item = item with { Weight = item.Weight + reads, Reads = item.Reads + reads };
+        }
+        else if (_items.Count < capacity)
+        {
+            _indexes.Add(key, _items.Count);
+            _items.Add(new Item(key, reads, reads));
+        }
+        else
+        {
+            int rarest = FindRarest();
+            _indexes.Remove(_items[rarest].Key);
+            _indexes.Add(key, rarest);
+            _items[rarest] = new Item(key, _items[rarest].Weight + reads, reads);
+        }
+    }
+
+    /// <summary>Multiplies all frequencies and counts. Drops the items that were not seen for long.</summary>
+    public void Decay(double factor)
+    {
+        for (int i = _items.Count - 1; i >= 0; i--)
+        {
+            Item item = _items[i];
+            _items[i] = item with { Weight = item.Weight * factor, Reads = item.Reads * factor };
+            if (_items[i].Weight < MinWeight)
+            {
+                RemoveAt(i);
+            }
+        }
+    }
+
+    private void RemoveAt(int index)
+    {
+        Item last = _items[^1];
+        _indexes.Remove(_items[index].Key);
+        _items.RemoveAt(_items.Count - 1);
+        if (index < _items.Count)
+        {
+            _items[index] = last;
+            _indexes[last.Key] = index;
+        }
+    }
+
+    // Takes about a microsecond for a thousand items.
+    private int FindRarest()
+    {
+        ReadOnlySpan<Item> items = CollectionsMarshal.AsSpan(_items);
+        int rarest = 0;
+        for (int i = 1; i < items.Length; i++)
+        {
+            rarest = items[i].Weight < items[rarest].Weight ? i : rarest;
+        }
+
+        return rarest;
+    }
+
+    /// <summary>A key with its frequency, which can be too high, and with its reads since it was added.</summary>
+    internal readonly record struct Item(string Key, double Weight, double Reads);
+}

@@ -1,0 +1,17 @@
+namespace Diststore.Server.Connections;
+
+/// <summary>
+/// Runs socket completions inline instead of on the thread pool, where a read of a local value costs a quarter more
+/// processor time. Inline code must not block, because it would delay other connections.
+/// </summary>
+public static class SocketCompletions
+{
+    // Read by System.Net.Sockets when it is first used.
+    private const string Name = "DOTNET_SYSTEM_NET_SOCKETS_INLINE_COMPLETIONS";
+
+    /// <summary>
+    /// Applies to the whole process. Call it before the first socket is created. An existing value of the environment
+    /// variable is kept.
+    /// </summary>
+    public static void RunInline() => Environment.SetEnvironmentVariable(Name, Environment.GetEnvironmentVariable(Name) ?? "1");
+}

@@ -1,0 +1,159 @@
+using System.Diagnostics.Metrics;
+using System.Globalization;
+using System.Net.Security;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Server.Access;
+
+namespace Diststore.Server.Connections.Tls;
+
+/// <summary>This process's certificate with its key and, optionally, the CAs of its peers, from PEM files. Thread-safe.</summary>
+/// <remarks>
+/// Use <see cref="Current"/> anew for each handshake, and check the peer in the validation callback with
+/// <see cref="FindPeerProblem"/>. Open connections keep the certificate that they began with. Nothing is downloaded:
+/// neither revocation lists nor missing intermediate certificates.
+/// </remarks>
+public sealed class CertificateFiles : WatchedFiles
+{
+    // Bytes of one file. A system's list of all public CAs has about 220 KiB.
+    private const int MaxBytes = 512 * 1024;
+
+    /// <summary>The remaining validity below which <see cref="Warnings"/> mentions a certificate.</summary>
+    public static readonly TimeSpan ExpiryNotice = TimeSpan.FromDays(14);
+
+    private readonly SettingFile _certificate;
+    private readonly SettingFile _key;
+    private readonly SettingFile? _authorities;
+    private readonly TimeProvider _time;
+    private volatile Loaded _loaded = null!; // set by LoadFirst
+
+    private CertificateFiles(SettingFile certificate, SettingFile key, SettingFile? authorities, TimeProvider time)
+        : base(authorities is null ? [certificate, key] : [certificate, key, authorities], key, MaxBytes)
+    {
+        (_certificate, _key, _authorities, _time) = (certificate, key, authorities, time);
+        LoadFirst();
+    }
+
+    /// <summary>The certificate with its key, and the intermediate certificates that are sent with it.</summary>
+    public SslStreamCertificateContext Current => _loaded.Certificate;
+
+    /// <summary>Whether there are CAs to check peers with.</summary>
+    public bool HasAuthorities => _authorities is not null;
+
+    /// <summary>The time until the certificate expires; negative afterwards.</summary>
+    public TimeSpan Remaining => Current.TargetCertificate.NotAfter.ToUniversalTime() - _time.GetUtcNow().UtcDateTime;
+
+    /// <inheritdoc/>
+    public override IReadOnlyList<string> Warnings => Remaining >= ExpiryNotice ? base.Warnings
+        : [.. base.Warnings, $"the certificate of {Setting} {(Remaining < TimeSpan.Zero ? "expired" : "expires")} on {LastDay}"];
+
+    internal override string Description => $"new connections use the new certificate, which is valid until {LastDay}";
+
+    private string LastDay => Date(Current.TargetCertificate.NotAfter);
+
+    /// <summary>Opens the files. An expired certificate is accepted, because the process has no better one.</summary>
+    /// <param name="certificate">The certificate. Its intermediate certificates can follow it.</param>
+    /// <param name="key">The key, without a passphrase. It can be the same file.</param>
+    /// <param name="authorities">The CAs of peers.</param>
+    /// <param name="time">The clock; by default the system's.</param>
+    /// <exception cref="InvalidDataException">
+    /// A file is invalid. The message is a sentence without a final period.
+    /// </exception>
+    public static CertificateFiles Open(SettingFile certificate, SettingFile key, SettingFile? authorities = null, TimeProvider? time = null) =>
+        new(certificate, key, authorities, time ?? TimeProvider.System);
+
+    /// <summary>
+    /// Checks the certificate of a peer against the CAs, for the validation callback of a handshake. Host names are not
+    /// checked.
+    /// </summary>
+    /// <param name="certificate">The peer's certificate, or <see langword="null"/> if it sent none.</param>
+    /// <param name="received">The callback's chain. It has the intermediate certificates that the peer sent.</param>
+    /// <returns>The reason to refuse the peer, without a final period, or <see langword="null"/>.</returns>
+    public string? FindPeerProblem(X509Certificate? certificate, X509Chain? received) =>
+        _loaded.Authorities is not { } authorities ? throw new InvalidOperationException($"{Setting} has no CAs.")
+        : certificate is X509Certificate2 peer ? PeerCertificate.FindProblem(peer, received?.ChainPolicy, authorities, _time.GetUtcNow())
+        : "it sent no certificate";
+
+    /// <summary>Adds the metrics of the certificate to those of a node.</summary>
+    internal void Observe(IMeterFactory meters, string node)
+    {
+        KeyValuePair<string, object?>[] tags = [NodeMeters.TagOf(node), new("setting", Setting)];
+        Meter meter = meters.CreateFor(node, "Diststore.Certificates"); // owned by the factory
+        meter.CreateObservableGauge(
+            "diststore.certificate.remaining", () => new Measurement<long>((long)Remaining.TotalSeconds, tags), "s",
+            "Time until the certificate in use expires; negative afterwards.");
+        meter.CreateObservableGauge(
+            "diststore.certificate.outdated", () => new Measurement<int>(IsOutdated ? 1 : 0, tags), unit: null,
+            "1 if the certificate's files have changed but are invalid, so that the previous one is in use; else 0.");
+    }
+
+    private protected override void Load(string[] texts)
+    {
+        bool isFirst = _loaded is null;
+        X509Certificate2Collection sent = Certificates(_certificate, texts[0]);
+        X509Certificate2 own = OwnCertificate(texts[0], texts[1]);
+        DateTime now = _time.GetUtcNow().UtcDateTime;
+        if (!isFirst && own.NotAfter.ToUniversalTime() <= now)
+        {
+            throw Invalid(_certificate, $"which expired on {Date(own.NotAfter)}");
+        }
+
+        if (!isFirst && own.NotBefore.ToUniversalTime() > now)
+        {
+            throw Invalid(_certificate, $"which is not valid before {own.NotBefore.ToUniversalTime():yyyy-MM-dd HH:mm:ss} UTC");
+        }
+
+        X509Certificate2Collection? authorities = _authorities is null ? null : Certificates(_authorities, texts[2]);
+        _loaded = authorities?.Any(static authority => authority.SubjectName.RawData.AsSpan().SequenceEqual(authority.IssuerName.RawData)) == false
+            ? throw Invalid(_authorities!, "which has no self-signed CA certificate")
+            : new Loaded(WithChain(own, [.. sent.Skip(1)]), authorities);
+    }
+
+    private static string Date(DateTime time) => time.ToUniversalTime().ToString("yyyy-MM-dd", CultureInfo.InvariantCulture);
+
+    private SslStreamCertificateContext WithChain(X509Certificate2 own, X509Certificate2Collection intermediates)
+    {
+        try
+        {
+            return SslStreamCertificateContext.Create(own, intermediates, offline: true);
+        }
+        catch (CryptographicException exception)
+        {
+            throw Invalid(_certificate, $"which cannot be used: {exception.Message.TrimEnd('.')}");
+        }
+    }
+
+    private static X509Certificate2Collection Certificates(SettingFile file, string text)
+    {
+        var certificates = new X509Certificate2Collection();
+        try
+        {
+            certificates.ImportFromPem(text);
+        }
+        catch (CryptographicException)
+        {
+            throw Invalid(file, "which has a damaged certificate");
+        }
+
+        return certificates.Count > 0 ? certificates : throw Invalid(file, "which has no certificate in PEM format");
+    }
+
+    private X509Certificate2 OwnCertificate(string certificate, string key)
+    {
+        try
+        {
+            return X509Certificate2.CreateFromPem(certificate, key);
+        }
+        catch (Exception exception) when (exception is CryptographicException or ArgumentException)
+        {
+            throw Invalid(
+                _key,
+                key.Contains("BEGIN ENCRYPTED", StringComparison.Ordinal)
+                    ? "which has a passphrase; remove it and protect the file instead"
+                    : $"which has no key in PEM format that fits the first certificate of {_certificate.Path}");
+        }
+    }
+
+    private sealed record Loaded(SslStreamCertificateContext Certificate, X509Certificate2Collection? Authorities);
+}

@@ -1,0 +1,51 @@
+using System.Net.Security;
+using System.Security.Authentication;
+using System.Security.Cryptography.X509Certificates;
+
+namespace Diststore.Server.Connections.Tls;
+
+/// <summary>Creates the options for handshakes: TLS 1.2 or 1.3, with the newest certificate and no downloads.</summary>
+public static class TlsHandshakes
+{
+    private const SslProtocols Protocols = SslProtocols.Tls12 | SslProtocols.Tls13;
+
+    /// <summary>
+    /// Returns the options for one handshake as the server. If there are CAs, clients need a certificate.
+    /// </summary>
+    /// <param name="files">The server's certificate.</param>
+    /// <param name="onRefused">Receives the reason if the client is refused.</param>
+    public static SslServerAuthenticationOptions ForServer(this CertificateFiles files, Action<string> onRefused)
+    {
+        ArgumentNullException.ThrowIfNull(files);
+        return new SslServerAuthenticationOptions
+        {
+            ServerCertificateContext = files.Current,
+            EnabledSslProtocols = Protocols,
+            ClientCertificateRequired = files.HasAuthorities,
+
+            // A resumed session has the client's certificate, but not the intermediate ones, so the check would fail.
+            AllowTlsResume = !files.HasAuthorities,
+            CertificateChainPolicy = OfflinePolicy(),
+            RemoteCertificateValidationCallback = files.HasAuthorities ? Check(files, onRefused) : null,
+        };
+    }
+
+    /// <summary>Returns a policy without downloads. The framework builds a chain from a peer's certificate before any callback.</summary>
+    public static X509ChainPolicy OfflinePolicy() => new()
+    {
+        TrustMode = X509ChainTrustMode.CustomRootTrust,
+        RevocationMode = X509RevocationMode.NoCheck,
+        DisableCertificateDownloads = true,
+    };
+
+    private static RemoteCertificateValidationCallback Check(CertificateFiles files, Action<string> onRefused) => (_, certificate, chain, _) =>
+    {
+        if (files.FindPeerProblem(certificate, chain) is not { } problem)
+        {
+            return true;
+        }
+
+        onRefused(problem);
+        return false;
+    };
+}

@@ -1,0 +1,10 @@
+using System.Text;
+
+namespace Diststore.Server.Formats;
+
+/// <summary>Checks texts that become values of headers.</summary>
+internal static class HeaderText
+{
+    /// <summary>Returns whether Kestrel accepts a text as a header value.</summary>
+    public static bool IsVisibleAscii(string text) => Ascii.IsValid(text) && !text.AsSpan().ContainsAnyExceptInRange(' ', '~');
+}

@@ -1,0 +1,272 @@
+using System.Diagnostics.Metrics;
+using System.Net;
+using System.Text;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Server.Access;
+using Diststore.Server.Connections.Cluster;
+using Diststore.Server.Connections.Tls;
+using Diststore.Server.Http;
+using Diststore.Server.Redis;
+using Diststore.Server.Settings;
+using Diststore.Server.Settings.Sections;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Server.Hosting;
+
+/// <summary>The sections of settings that nodes and gateways share, and the files that they name.</summary>
+public abstract record CommonSettings
+{
+    /// <summary>The limit of a file with the cluster key, in bytes.</summary>
+    internal const int MaxKeyFileBytes = 64 * 1024;
+
+#pragma warning disable CS1591 // The type of a section describes it.
+    public NodeOptions Node { get; init; } = new();
+
+    public HttpOptions Http { get; init; } = new();
+
+    public HttpsOptions Https { get; init; } = new();
+
+    public RedisOptions Redis { get; init; } = new();
+
+    public abstract ClusterOptions Cluster { get; }
+
+    public CopiesOptions Copies { get; } = new();
+
+    public LimitsOptions Limits { get; } = new();
+
+    public SecurityOptions Security { get; } = new();
+#pragma warning restore CS1591
+
+    /// <summary>The options of each section, by its name.</summary>
+    public virtual Dictionary<string, object> Sections => new(StringComparer.OrdinalIgnoreCase)
+    {
+        ["Node"] = Node,
+        ["Http"] = Http,
+        ["Https"] = Https,
+        ["Redis"] = Redis,
+        ["Cluster"] = Cluster,
+        ["Copies"] = Copies,
+        ["Limits"] = Limits,
+        ["Security"] = Security,
+    };
+
+    /// <summary>The certificate of the HTTP API, or <see langword="null"/> if it is not served with TLS.</summary>
+    public CertificateFiles? Certificate { get; private set; }
+
+    /// <summary>The tokens of <c>Security:TokensFile</c>, or <see langword="null"/>.</summary>
+    public TokensFile? TokensFile { get; private set; }
+
+    /// <summary>Warnings for the start, such as about secret files with loose permissions.</summary>
+    public List<string> Warnings { get; } = [];
+
+    /// <summary>The address of <c>Node:Address</c>.</summary>
+    public IPAddress Address => IPAddress.Parse(Node.Address);
+
+    /// <summary>Whether the ports inside the cluster require a key.</summary>
+    public bool HasClusterKey => Security.ClusterKey is not null;
+
+    /// <summary>Whether the HTTP API requires a token.</summary>
+    public bool HasTokens => Security.Tokens is not null || TokensFile is not null;
+
+    /// <summary>The URL of the HTTP API, without TLS if possible.</summary>
+    public string Url => Http.Enabled
+        ? $"http://{new IPEndPoint(Address, Http.Port)}"
+        : $"https://{new IPEndPoint(Address, Https.Port)}";
+
+    /// <summary>The address of the Redis protocol. Programs on the internet look for open ports of Redis, so others need a token.</summary>
+    public IPAddress RedisAddress => HasTokens || IPAddress.IsLoopback(Address) ? Address : IPAddress.Loopback;
+
+    /// <summary>The ports of the Redis protocol that are set, with the names of their settings.</summary>
+    public IEnumerable<(string Name, int Port)> RedisPorts =>
+        new[] { ("Redis:Port", Redis.Port), ("Redis:CopiesPort", Redis.CopiesPort) }
+            .Where(static one => one.Item2 != 0);
+
+    /// <summary>The same for the lines that a program prints when it starts.</summary>
+    public string RedisPortsText => (Redis.Port == 0 ? "" : $"  Redis {RedisAddress}:{Redis.Port}")
+        + (Redis.CopiesPort == 0 ? "" : $"  Redis copies {RedisAddress}:{Redis.CopiesPort}");
+
+    /// <summary>The name and the URL of the HTTP API, separated by a space.</summary>
+    public string NameAndUrl => $"{Node.Name} {Url}";
+
+    /// <summary>The problems that an operator should act on now, such as an expiring certificate.</summary>
+    public IReadOnlyList<string> CurrentWarnings =>
+        [.. Certificate?.Warnings ?? [], .. TokensFile is { IsOutdated: true } ? TokensFile.Warnings : []];
+
+    /// <summary>Copies the settings of the HTTP API to its options.</summary>
+    public void ApplyTo(DiststoreHttpOptions http)
+    {
+        http.Name = Node.Name;
+        http.AllowedHosts = DiststoreHttpOptions.HostsOf(Address, Node.Name, Http.AllowedHosts);
+        http.Tokens = Security.Tokens ?? [];
+        http.TokensFile = TokensFile;
+        http.AuditsWrites = Security.AuditWrites;
+        http.MaxValueBytes = (int)Limits.MaxValueBytes.Bytes;
+        http.MaxConnections = Limits.MaxConnections;
+        http.MaxBytesInFlight = Limits.MaxBytesInFlight.Bytes;
+        http.MaxChangeStreams = Limits.MaxStreams;
+    }
+
+    /// <summary>Serves the HTTP API from a host, with and without TLS as set.</summary>
+    public void Listen(WebApplicationBuilder builder)
+    {
+        if (Http.Enabled)
+        {
+            builder.ListenOn(Address, Http.Port);
+        }
+
+        if (Certificate is not null)
+        {
+            builder.ListenOn(Address, Https.Port, Certificate);
+        }
+    }
+
+    /// <summary>Serves the Redis protocol from a host that has the HTTP API, on the ports that are set.</summary>
+    public void ListenForRedis(WebApplicationBuilder builder, Func<IServiceProvider, IDiststore> store)
+    {
+        foreach ((_, int port) in RedisPorts)
+        {
+            var endpoint = new IPEndPoint(RedisAddress, port);
+            builder.ListenForRedis(
+                new RedisPort(endpoint, port == Redis.CopiesPort, Certificate, !Http.Enabled), store, Redis.AllowFlush);
+        }
+    }
+
+    /// <summary>Adds the guard of connections inside the cluster to a host.</summary>
+    public void AddConnectionGuard(IServiceCollection services) => services.AddSingleton(provider => new ConnectionGuard(
+        Cluster.Id,
+        TimeProvider.System,
+        provider.GetRequiredService<ILogger<ConnectionGuard>>(),
+        provider.GetRequiredService<IMeterFactory>().CreateFor(Node.Name, ConnectionGuard.MeterName),
+        provider.GetService<EventRecorder>()));
+
+    /// <summary>Binds and validates the settings, and reads the files that they name.</summary>
+    /// <exception cref="ConfigurationException">A setting is unknown or invalid.</exception>
+    protected void Load(IConfiguration configuration)
+    {
+        SettingsBinder.Bind(configuration, Sections);
+        ReadClusterKey();
+        if (Validate().FirstOrDefault() is { } problem)
+        {
+            throw new ConfigurationException($"Diststore:{problem}.");
+        }
+
+        OpenFiles();
+        if (RedisPorts.Any() && !RedisAddress.Equals(Address))
+        {
+            Warnings.Add(
+                $"the Redis protocol listens on {RedisAddress} only, and not on {Address}, because it needs no token. "
+                + "For clients on other machines, set Diststore:Security:TokensFile.");
+        }
+    }
+
+    /// <summary>Returns the problems that annotations cannot find. Each begins with the name of its setting.</summary>
+    protected virtual IEnumerable<string> Validate()
+    {
+        if (!IPAddress.TryParse(Node.Address, out IPAddress? address))
+        {
+            yield return "Node:Address takes an IP address";
+        }
+        else if (!HasClusterKey && !Security.AllowInsecure && !IPAddress.IsLoopback(address))
+        {
+            yield return "Security:ClusterKey is missing. "
+                + $"It is required because Diststore:Node:Address={address} is no loopback address. "
+                + "Set the same secret on every node, and what 'diststored --gateway-key NAME' prints on each gateway, "
+                + "or Diststore:Security:AllowInsecure=true";
+        }
+
+        if (Http.AllowedHosts is { } hosts && !DiststoreHttpOptions.TryParseHosts(hosts.ToString(), out _))
+        {
+            yield return "Http:AllowedHosts takes hosts without a port, separated by commas, or * for any";
+        }
+
+        if (Https.CertificateFile is null && (!Http.Enabled || (Https.KeyFile ?? Https.ClientCaFile) is not null))
+        {
+            yield return "Https:CertificateFile is missing. Http:Enabled=false and the other files of Https need it";
+        }
+
+        if (Https is { CertificateFile: not null, KeyFile: null })
+        {
+            yield return "Https:KeyFile is missing";
+        }
+
+        if (Redis.Port != 0 && Redis.Port == Redis.CopiesPort)
+        {
+            yield return "Redis:Port and Redis:CopiesPort must differ";
+        }
+
+        if (Copies.MaxBytes.Bytes is > 0 and < 1 << 20)
+        {
+            yield return "Copies:MaxBytes takes at least 1 MiB";
+        }
+
+        if (Limits.MaxBytesInFlight.Bytes < 4 * Limits.MaxValueBytes.Bytes)
+        {
+            yield return "Limits:MaxBytesInFlight takes at least 4 times Limits:MaxValueBytes";
+        }
+
+        if (Security.Tokens is { } tokens && !tokens.TrueForAll(IsToken))
+        {
+            yield return "Security:Tokens takes bearer tokens without spaces, separated by commas";
+        }
+    }
+
+    private static bool IsToken(string text) => text.Length > 0 && !text.ContainsAnyExceptInRange('!', '~');
+
+    // The error omits the value, because an operator may have given the secret in place of its file.
+    private static string ExistingFile(string setting, string path) => Path.Exists(path)
+        ? path
+        : throw new ConfigurationException($"{setting} names a file that does not exist, or is in a closed folder.");
+
+    private void ReadClusterKey()
+    {
+        const string Setting = "Diststore:Security:ClusterKeyFile";
+        if (Security.ClusterKeyFile is null)
+        {
+            return;
+        }
+
+        if (HasClusterKey)
+        {
+            throw new ConfigurationException($"Diststore:Security:ClusterKey and {Setting} are both set. Remove one.");
+        }
+
+        string path = ExistingFile(Setting, Security.ClusterKeyFile);
+        byte[] content = new byte[MaxKeyFileBytes + 1];
+        if (SmallFile.Read(path, MaxKeyFileBytes, content, out int length, out bool isExposed) is { } problem)
+        {
+            throw new ConfigurationException($"{Setting} names {path}, {problem}.");
+        }
+
+        Security.ClusterKey = Encoding.UTF8.GetString(content, 0, length).Trim();
+        if (isExposed)
+        {
+            Warnings.Add(SmallFile.Warning(Setting, path));
+        }
+    }
+
+    private void OpenFiles()
+    {
+        try
+        {
+            if (Security.TokensFile is { } tokens)
+            {
+                TokensFile = TokensFile.Open(ExistingFile("Diststore:Security:TokensFile", tokens));
+            }
+
+            if (Https is { CertificateFile: { } certificate, KeyFile: { } key })
+            {
+                SettingFile? authorities = Https.ClientCaFile is { } path ? new("Https:ClientCaFile", path) : null;
+                Certificate = CertificateFiles.Open(
+                    new("Https:CertificateFile", certificate), new("Https:KeyFile", key), authorities);
+            }
+        }
+        catch (InvalidDataException exception)
+        {
+            throw new ConfigurationException($"Diststore:{exception.Message}.");
+        }
+    }
+}

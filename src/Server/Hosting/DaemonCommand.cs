@@ -1,0 +1,141 @@
+using System.CommandLine;
+using System.CommandLine.Help;
+using System.CommandLine.Invocation;
+using Diststore.Server.Settings;
+using Microsoft.Extensions.Configuration;
+
+namespace Diststore.Server.Hosting;
+
+#pragma warning disable CA1010 // Command implements IEnumerable only for collection initializers.
+
+/// <summary>The command line of a node or a gateway, and the other sources of its settings.</summary>
+public abstract class DaemonCommand : Command
+{
+    private const string SettingsHelp = """
+        Settings come from appsettings.json, the file of --config, the environment
+        (Diststore__Http__Port=8181) and additional arguments (--Diststore:Http:Port=8181).
+        Later ones override earlier ones. docs/settings.md lists all settings.
+        The Debian package has that file in /usr/share/doc/diststore.
+        """;
+
+    private readonly Dictionary<string, Option<string>> _shortForms = []; // by the name of the setting
+    private readonly Option<string> _config;
+
+    /// <summary>Adds the options that both programs have.</summary>
+    protected DaemonCommand(string name, string description)
+        : base(name, $"{description}\n\n{SettingsHelp}")
+    {
+        // Unmatched tokens are settings. The parser's error would also quote them, and they can be secrets.
+        TreatUnmatchedTokensAsErrors = false;
+        Options.Add(new HelpOption());
+        Options.Add(new VersionOption { Action = new VersionAction(name) });
+        Where = AddFlag("--where", "Print the name and the URL.");
+        _config = AddOption("--config", "FILE", "Read settings from a JSON file.");
+        AddShortForm("--name", "NAME", "Node:Name");
+        AddShortForm("--address", "ADDRESS", "Node:Address");
+        AddShortForm("--join", "HOSTS", "Cluster:Join");
+        AddShortForm("--http-port", "PORT", "Http:Port");
+        AddShortForm("--key-file", "FILE", "Security:ClusterKeyFile");
+    }
+
+    /// <summary>The option that prints <see cref="CommonSettings.NameAndUrl"/>, for scripts.</summary>
+    public Option<bool> Where { get; }
+
+    /// <summary>Parses the arguments. An argument that begins with @ is a value, not a response file.</summary>
+    public ParseResult ParseArguments(string[] arguments) =>
+        Parse(arguments, new ParserConfiguration { ResponseFileTokenReplacer = null });
+
+    /// <summary>Adds an option without a value.</summary>
+    protected Option<bool> AddFlag(string name, string description)
+    {
+        var option = new Option<bool>(name) { Description = description, Arity = ArgumentArity.Zero };
+        Options.Add(option);
+        return option;
+    }
+
+    /// <summary>Adds an option with a value.</summary>
+    protected Option<string> AddOption(string name, string valueName, string description)
+    {
+        var option = new Option<string>(name) { HelpName = valueName, Description = description };
+
+        // Otherwise the option would take a setting that follows it, and a later error could quote a secret.
+        option.Validators.Add(result =>
+        {
+            if (result.Tokens.Any(static token => token.Value.StartsWith("--", StringComparison.Ordinal)))
+            {
+                result.AddError($"{name} needs a value.");
+            }
+        });
+        Options.Add(option);
+        return option;
+    }
+
+    /// <summary>Adds an option that stands for a setting.</summary>
+    protected void AddShortForm(string name, string valueName, string setting) =>
+        _shortForms[$"Diststore:{setting}"] = AddOption(name, valueName, $"Short for --Diststore:{setting}.");
+
+    /// <summary>Checks the arguments, and returns the settings among them.</summary>
+    /// <exception cref="ConfigurationException">An argument is unknown or invalid.</exception>
+    protected IConfiguration ReadArguments(ParseResult parsed)
+    {
+        if (parsed.Errors is [var error, ..])
+        {
+            throw new ConfigurationException(error.Message);
+        }
+
+        // AddCommandLine would skip these mistakes.
+        var tokens = new Queue<string>(parsed.UnmatchedTokens);
+        while (tokens.TryDequeue(out string? token))
+        {
+            if (!token.StartsWith("--", StringComparison.Ordinal))
+            {
+                throw new ConfigurationException("An argument is neither an option nor its value. See --help.");
+            }
+
+            string name = token.Split('=', ' ')[0];
+            if (name[2..].Split(':') is not [var section, _, ..] || !SettingsSources.IsSection(section))
+            {
+                throw new ConfigurationException($"Unknown argument '{name}'. See --help.");
+            }
+
+            bool hasValue = token == name ? tokens.TryDequeue(out _) : token[name.Length] == '=';
+            if (!hasValue)
+            {
+                throw new ConfigurationException($"{name} needs a value.");
+            }
+        }
+
+        var shortForms = _shortForms.Where(form => parsed.GetResult(form.Value) is not null)
+            .ToDictionary(static form => form.Key, form => parsed.GetValue(form.Value));
+        return new ConfigurationBuilder()
+            .AddCommandLine([.. parsed.UnmatchedTokens])
+            .AddInMemoryCollection(shortForms)
+            .Build();
+    }
+
+    /// <summary>Reads all sources of settings.</summary>
+    /// <exception cref="ConfigurationException">An argument or a file is invalid, or a section is misspelt.</exception>
+    protected IConfiguration ReadConfiguration(ParseResult parsed) =>
+        SettingsSources.Read(ReadArguments(parsed), parsed.GetValue(_config));
+
+    /// <summary>Returns the warnings for the start as one line, or <see langword="null"/>.</summary>
+    protected string? WarningOf(ParseResult parsed, CommonSettings settings)
+    {
+        IConfiguration arguments = ReadArguments(parsed);
+        string[] secrets = ["Diststore:Security:ClusterKey", "Diststore:Security:Tokens"];
+        IEnumerable<string> exposed = secrets.Where(name => arguments.GetSection(name).Exists()).Select(static name =>
+            $"{name} on the command line can be read by every user of this machine. "
+            + "Put secrets into files or into the environment.");
+        string warning = string.Join(' ', exposed.Concat(settings.Warnings));
+        return warning.Length > 0 ? warning : null;
+    }
+
+    private sealed class VersionAction(string program) : SynchronousCommandLineAction
+    {
+        public override int Invoke(ParseResult parseResult)
+        {
+            parseResult.InvocationConfiguration.Output.WriteLine($"{program} {ProductVersion.Text}");
+            return 0;
+        }
+    }
+}

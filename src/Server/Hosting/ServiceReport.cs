@@ -1,0 +1,133 @@
+using System.Globalization;
+using System.Net.Sockets;
+using Microsoft.Extensions.Hosting.Systemd;
+using Notification = Microsoft.Extensions.Hosting.Systemd.ServiceState;
+
+namespace Diststore.Server.Hosting;
+
+/// <summary>The state of a process, as reported to its service manager.</summary>
+/// <param name="IsReady">True if the process can serve requests.</param>
+/// <param name="Status">A short description in one line.</param>
+public readonly record struct ServiceState(bool IsReady, string Status)
+{
+    /// <summary>Combines the reasons of the health checks, which are null if all is well.</summary>
+    public static ServiceState Of(string? notReadyBecause, string? notWritableBecause) => (notReadyBecause, notWritableBecause) switch
+    {
+        ({ } reason, _) => new(false, $"Not ready: {reason}"),
+        (_, { } reason) => new(true, $"Ready, but not writable: {reason}"),
+        _ => new(true, "Ready"),
+    };
+}
+
+/// <summary>
+/// Reports readiness, status, progress and shutdown to the service manager, if there is one. <c>UseSystemd</c> would
+/// report readiness as soon as a host has started, and has no watchdog.
+/// </summary>
+public sealed class ServiceReport(
+    ISystemdNotifier notifier, Func<ServiceState> getState, Func<Task<bool>> isAlive, TimeProvider time)
+{
+    private static readonly TimeSpan StartPeriod = TimeSpan.FromMilliseconds(100); // before readiness, and for retries
+    private static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
+
+    // A starting process may wait long for other nodes. This keeps the manager from ending it.
+    private static readonly string ExtendTimeout =
+        "EXTEND_TIMEOUT_USEC=" + TimeSpan.FromSeconds(30).TotalMicroseconds.ToString(CultureInfo.InvariantCulture);
+
+    /// <summary>Reports until the shutdown begins. Call this once the process accepts requests.</summary>
+    /// <param name="state">Returns the current state. Thread-safe.</param>
+    /// <param name="isAlive">
+    /// Completes only while the process makes progress. Returns false if it cannot continue.
+    /// </param>
+    /// <param name="time">The clock.</param>
+    /// <param name="stop">Cancelled when the shutdown begins.</param>
+    public static Task RunAsync(
+        Func<ServiceState> state, Func<Task<bool>> isAlive, TimeProvider time, CancellationToken stop)
+    {
+        var notifier = new SystemdNotifier();
+        if (!notifier.IsEnabled)
+        {
+            return Task.CompletedTask;
+        }
+
+        return new ServiceReport(notifier, state, isAlive, time).RunAsync(ReadWatchdogTimeout(), stop);
+    }
+
+    internal async Task RunAsync(TimeSpan watchdogTimeout, CancellationToken stop)
+    {
+        Task watchdog = watchdogTimeout > TimeSpan.Zero
+            ? NotifyWatchdogAsync(watchdogTimeout / 2, stop)
+            : Task.CompletedTask;
+        await ReportStateAsync(stop);
+        TryNotify("STOPPING=1\nSTATUS=Stopping");
+        await watchdog;
+    }
+
+    // Returns zero without a watchdog.
+    private static TimeSpan ReadWatchdogTimeout()
+    {
+        string? text = Environment.GetEnvironmentVariable("WATCHDOG_USEC");
+        return long.TryParse(text, CultureInfo.InvariantCulture, out long microseconds)
+            ? TimeSpan.FromMicroseconds(microseconds)
+            : TimeSpan.Zero;
+    }
+
+    private async Task ReportStateAsync(CancellationToken stop)
+    {
+        bool isReadyReported = false;
+        string? reported = null;
+        long reportedAt = 0;
+        while (!stop.IsCancellationRequested)
+        {
+            ServiceState state = getState();
+            string status = $"STATUS={state.Status.ReplaceLineEndings(" ")}";
+            if (!isReadyReported && state.IsReady)
+            {
+                isReadyReported = TryNotify($"READY=1\n{status}");
+                reported = status;
+            }
+            else if (!isReadyReported && (status != reported || time.GetElapsedTime(reportedAt) >= Period))
+            {
+                reported = TryNotify($"{ExtendTimeout}\n{status}") ? status : null;
+                reportedAt = time.GetTimestamp();
+            }
+            else if (isReadyReported && status != reported && TryNotify(status))
+            {
+                reported = status;
+            }
+
+            await Task.Delay(isReadyReported ? Period : StartPeriod, time, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    // A process that hangs or cannot continue sends nothing, and the manager restarts it.
+    private async Task NotifyWatchdogAsync(TimeSpan period, CancellationToken stop)
+    {
+        try
+        {
+            while (await isAlive().WaitAsync(stop))
+            {
+                // Retry a failed notification soon. After another full period, the watchdog would already have expired.
+                bool isSent = TryNotify("WATCHDOG=1");
+                await Task.Delay(isSent || period < StartPeriod ? period : StartPeriod, time, stop);
+            }
+        }
+        catch (OperationCanceledException) when (stop.IsCancellationRequested)
+        {
+            // The manager has a separate timeout for the shutdown.
+        }
+    }
+
+    private bool TryNotify(string lines)
+    {
+        try
+        {
+            notifier.Notify(new Notification(lines));
+            return true;
+        }
+        catch (SocketException)
+        {
+            // The manager restarts. The caller tries again.
+            return false;
+        }
+    }
+}

@@ -1,0 +1,32 @@
+using Diststore.Server.Access;
+using Microsoft.AspNetCore.Authorization;
+using Microsoft.AspNetCore.Http;
+
+namespace Diststore.Server.Http.Authorization;
+
+/// <summary>The authorization policies, one for each <see cref="TokenRole"/>. A policy has the name of its role.</summary>
+internal static class RolePolicies
+{
+    /// <summary>Adds the policies. A route without a policy refuses every request.</summary>
+    public static void Configure(AuthorizationOptions options)
+    {
+        foreach (string role in RoleNames.All)
+        {
+            options.AddPolicy(role, policy => policy.RequireRole(role));
+        }
+
+        options.FallbackPolicy = new AuthorizationPolicyBuilder().RequireAssertion(static _ => false).Build();
+        options.DefaultPolicy = options.FallbackPolicy;
+    }
+
+    /// <summary>Returns the policy of a route; null if it has none.</summary>
+    public static string? Of(Endpoint? route) => route?.Metadata.GetMetadata<IAuthorizeData>()?.Policy;
+
+    /// <summary>Returns whether the audit log has the successful requests of a route too.</summary>
+    public static bool Includes(this AuditLog audit, Endpoint route) => Of(route) switch
+    {
+        RoleNames.Admin => true,
+        RoleNames.Write => audit.IncludesWrites,
+        _ => false,
+    };
+}

@@ -1,0 +1,129 @@
+using System.Buffers;
+using System.Buffers.Text;
+using System.Text;
+using System.Text.Json;
+using Diststore.Core.Model.Entries;
+using Diststore.Server.Formats;
+using Diststore.Server.Http.Responses;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Net.Http.Headers;
+
+namespace Diststore.Server.Http.Changes;
+
+/// <summary>Formats changes as server-sent events (WHATWG HTML, section 9.2) or as lines of JSON.</summary>
+internal sealed class ChangeFormat
+{
+    // A multiple of three, so that pieces of Base64 can be concatenated.
+    private const int ValuePieceBytes = Chunks.MaxChunkBytes / 4 * 3;
+
+    private static readonly ReadOnlyMemory<byte> ValueBegins = ",\"value\":\""u8.ToArray();
+    private static readonly ReadOnlyMemory<byte> ValueEnds = "\"}"u8.ToArray();
+
+    private readonly bool _events;
+    private readonly ReadOnlyMemory<byte> _end;
+
+    private ChangeFormat(bool events)
+    {
+        _events = events;
+        Gone = (events ? "event: gone\ndata: {\"gone\":true}\n\n"u8 : "{\"gone\":true}\n"u8).ToArray();
+        _end = (events ? "\n\n"u8 : "\n"u8).ToArray();
+    }
+
+    /// <summary>Server-sent events.</summary>
+    public static ChangeFormat Events { get; } = new(events: true);
+
+    /// <summary>One JSON object per line.</summary>
+    public static ChangeFormat Lines { get; } = new(events: false);
+
+    /// <summary>The media type.</summary>
+    public string ContentType => _events ? "text/event-stream" : "application/x-ndjson";
+
+    /// <summary>The message that ends a stream whose position is no longer available.</summary>
+    public ReadOnlyMemory<byte> Gone { get; }
+
+    /// <summary>Returns the format for a request: events if it accepts them and does not prefer lines.</summary>
+    public static ChangeFormat Of(HttpRequest request)
+    {
+        double events = 0, lines = 0;
+        if (MediaTypeHeaderValue.TryParseList(request.Headers.Accept, out IList<MediaTypeHeaderValue>? accepted))
+        {
+            foreach (MediaTypeHeaderValue type in accepted)
+            {
+                double quality = type.Quality ?? 1;
+                events = type.MediaType.Equals(Events.ContentType, StringComparison.OrdinalIgnoreCase) ? quality : events;
+                lines = type.MediaType.Equals(Lines.ContentType, StringComparison.OrdinalIgnoreCase) ? quality : lines;
+            }
+        }
+
+        return events > 0 && events >= lines ? Events : Lines;
+    }
+
+    /// <summary>
+    /// Returns a heartbeat with the scanned position, from which the client can resume. Browsers store the id of an
+    /// event without data, but do not dispatch it. At the start the heartbeat is a comment or an empty line.
+    /// </summary>
+    public byte[] Heartbeat(ResumeToken scanned) => Encoding.ASCII.GetBytes(
+        _events ? (scanned.IsStart ? ": \n\n" : $"id: {scanned}\n\n") : scanned.IsStart ? "\n" : $"{{\"id\":\"{scanned}\"}}\n");
+
+    /// <summary>Writes a change. <paramref name="value"/> is optional.</summary>
+    public void Write(IBufferWriter<byte> writer, EntryHead entry, byte[]? value, ResumeToken changeId)
+    {
+        string id = changeId.ToString();
+        if (_events)
+        {
+            writer.Write(Encoding.ASCII.GetBytes($"id: {id}\nevent: {(entry.IsTombstone ? "delete" : "put")}\ndata: "));
+        }
+
+        byte[] head = Head(entry, id);
+        if (value is null)
+        {
+            writer.Write(head);
+        }
+        else
+        {
+            writer.Write(head.AsSpan(0, head.Length - 1));
+            writer.Write(ValueBegins.Span);
+            WriteBase64(writer, value);
+            writer.Write(ValueEnds.Span);
+        }
+
+        writer.Write(_end.Span);
+    }
+
+    private static void WriteBase64(IBufferWriter<byte> writer, byte[] value)
+    {
+        for (int at = 0; at < value.Length; at += ValuePieceBytes)
+        {
+            ReadOnlySpan<byte> piece = value.AsSpan(at, Math.Min(ValuePieceBytes, value.Length - at));
+            Base64.EncodeToUtf8(piece, writer.GetSpan(Base64.GetMaxEncodedToUtf8Length(piece.Length)), out _, out int written);
+            writer.Advance(written);
+        }
+    }
+
+    // Returns a JSON object without the value.
+    private static byte[] Head(EntryHead entry, string id)
+    {
+        var buffer = new ArrayBufferWriter<byte>();
+        using (var json = new Utf8JsonWriter(buffer, JsonText.Readable))
+        {
+            json.WriteStartObject();
+            json.WriteString("id", id);
+            json.WriteString("key", entry.Key);
+            json.WriteString("version", entry.Version.ToString());
+            json.WriteBoolean("deleted", entry.IsTombstone);
+            if (!entry.IsTombstone)
+            {
+                json.WriteString("contentType", KnownHeaders.MediaTypeOf(entry.ContentType));
+                json.WriteNumber("size", entry.ValueBytes);
+                if (entry.ExpiresAt is { } at)
+                {
+                    json.WriteString("expiresAt", Rfc3339.Format(at));
+                }
+            }
+
+            json.WriteEndObject();
+        }
+
+        return buffer.WrittenSpan.ToArray();
+    }
+}

@@ -1,0 +1,56 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+
+namespace Diststore.Server.Http.Changes;
+
+/// <summary>The position of one stream of changes, and its reads.</summary>
+internal sealed class ChangeSource(IDiststore diststore, ChangeFeed feed, ChangeWatcher watcher, ResumeToken since, CancellationToken cancellation)
+{
+    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>The last change that was sent, or the position up to which the log was scanned.</summary>
+    public ResumeToken Position { get; private set; } = since;
+
+    /// <summary>Advances the position to a change. Returns false if the change is not newer.</summary>
+    public bool TryAdvance(ResumeToken change)
+    {
+        bool isNewer = change.Position > Position.Position;
+        Position = isNewer ? change : Position;
+        return isNewer;
+    }
+
+    /// <summary>
+    /// Releases the last page and reads the next one. Waits up to <paramref name="wait"/> for a change. Returns
+    /// <see langword="null"/> if the store has not responded within <paramref name="timeout"/>.
+    /// </summary>
+    public async ValueTask<FeedPage?> ReadAsync(TimeSpan wait, TimeSpan timeout)
+    {
+        feed.Release(watcher);
+        try
+        {
+            FeedPage? page = await feed.ReadAsync(watcher, Position, wait, timeout, cancellation);
+            watcher.HasSeenAll = page is null ? watcher.HasSeenAll
+                : page.Result is { Outcome: ChangesOutcome.Page } read && read.ReadAt != LogPosition.Zero && read.Through >= read.ReadAt;
+            return page;
+        }
+        catch (OperationCanceledException)
+        {
+            var stopped = new ChangesResult(ChangesOutcome.Unavailable, [], "", "the stream has ended");
+            return new FeedPage(new FeedPoint(Position, watcher.Filter), stopped, 0);
+        }
+    }
+
+    /// <summary>Releases the last page.</summary>
+    public void Release() => feed.Release(watcher);
+
+    /// <summary>Returns the end of the primary's log, or the maximum position if no primary responds.</summary>
+    public async ValueTask<LogPosition> GetEndAsync()
+    {
+        ListResult keys = await diststore.ListAsync(new ListQuery("", null, 1), cancellation);
+        return keys.IsAvailable ? keys.Position : new LogPosition(long.MaxValue, long.MaxValue);
+    }
+
+    /// <summary>Waits before a retry, or until the stream ends.</summary>
+    public async Task PauseAsync(TimeProvider time) =>
+        await Task.Delay(RetryPause, time, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+}

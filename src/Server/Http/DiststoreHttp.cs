@@ -1,0 +1,239 @@
+using System.Diagnostics.Metrics;
+using System.Net;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Server.Access;
+using Diststore.Server.Connections;
+using Diststore.Server.Connections.Tls;
+using Diststore.Server.Http.Authorization;
+using Diststore.Server.Http.Endpoints;
+using Diststore.Server.Http.Middleware;
+using Diststore.Server.Http.Requests;
+using Diststore.Server.Http.Responses;
+using Diststore.Server.Http.Routing;
+using Diststore.Server.Limits;
+using Diststore.Server.Settings;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Hosting;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Routing;
+using Microsoft.AspNetCore.Server.Kestrel.Core;
+using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Server.Http;
+
+/// <summary>Adds the HTTP API to a host. Nodes and gateways use it.</summary>
+public static class DiststoreHttp
+{
+    // Kestrel's read-ahead for each connection: the longest request line and headers, and a part of the body.
+    // With the default size, 10,000 connections could use gigabytes.
+    private const int RequestBufferBytes = 32 * 1024;
+
+    // The bytes of bodies that an HTTP/2 client can send ahead: for one request, and for all requests of a connection.
+    private const int Http2RequestWindowBytes = 128 * 1024;
+    private const int Http2ConnectionWindowBytes = 256 * 1024;
+
+    // Connections that the system queues until they are accepted. Beyond it, clients try again after a second or more.
+    // Linux lowers it to net.core.somaxconn, which is 4,096 by default.
+    private const int AcceptQueue = 4096;
+
+    /// <summary>Adds the services of the API: its options, Kestrel's limits and the metrics.</summary>
+    /// <param name="services">The services of a host that serves nothing else.</param>
+    /// <param name="configure">Configures the API.</param>
+    public static IServiceCollection AddDiststoreHttp(
+        this IServiceCollection services, Action<DiststoreHttpOptions>? configure = null)
+    {
+        ArgumentNullException.ThrowIfNull(services);
+        var options = new DiststoreHttpOptions();
+        configure?.Invoke(options);
+        services.AddSingleton(options);
+        services.Configure<KestrelServerOptions>(kestrel => Limit(kestrel, options));
+        services.Configure<SocketTransportOptions>(static sockets =>
+        {
+            (sockets.MaxReadBufferSize, sockets.MaxWriteBufferSize) = (RequestBufferBytes, ClientPorts.ResponseBufferBytes);
+            sockets.Backlog = AcceptQueue;
+            sockets.CreateBoundListenSocket = ClientSockets.CreateListenSocket;
+
+            // Saves a switch of threads for each request and response. It is unsafe only for code that blocks.
+            sockets.UnsafePreferInlineScheduling = true;
+        });
+        services.TryAddSingleton(TimeProvider.System);
+        services.AddSingleton(static provider => new MemoryLimiter(Options(provider).MaxBytesInFlight, Time(provider)));
+        services.AddSingleton(static provider => new ConnectionLimit(
+            Options(provider).MaxConnections, Time(provider), provider.GetRequiredService<ILogger<ConnectionLimit>>()));
+        services.AddSingleton(static _ => new HttpScheduler());
+        services.AddSingleton<RequestActivity>();
+        services.AddSingleton<IRequestActivity>(static provider => provider.GetRequiredService<RequestActivity>());
+        services.AddSingleton<IdempotentWriter>();
+        services.AddSingleton<FileWatcher>();
+        services.AddSingleton(provider => ActivatorUtilities.CreateInstance<AuditLog>(provider, options.AuditsWrites));
+        services.AddSingleton<HttpInstruments>();
+        services.AddSingleton<TlsRefusals>();
+
+        services.AddRoutingCore();
+        services.AddSingleton<ExactMatcherPolicy>();
+        services.AddSingleton<MatcherPolicy>(static provider => provider.GetRequiredService<ExactMatcherPolicy>());
+        services.AddHealthChecks().AddCheck<HealthRoutes>("ready");
+
+        services.AddSingleton(new TokenAuthenticator(options.Tokens, options.TokensFile));
+        if (options.HasTokens)
+        {
+            // AddAuthentication would add data protection, which writes keys into the home directory.
+            services.AddTransient<TokenAuthenticationHandler>();
+            services.AddAuthenticationCore(static schemes =>
+                schemes.AddScheme<TokenAuthenticationHandler>(TokenPrincipal.Scheme, displayName: null));
+            services.AddAuthorization(RolePolicies.Configure);
+        }
+        else
+        {
+            // Every request is allowed. Checks that cannot fail would cost a third of a hit.
+            services.Configure<RouteOptions>(static routes => routes.SuppressCheckForUnhandledSecurityMetadata = true);
+        }
+
+        services.AddLogging(static logging => logging
+            // At any other level this category creates an unused activity and a log scope for each request.
+            .AddFilter("Microsoft.AspNetCore.Hosting.Diagnostics", LogLevel.None)
+            // It would log each probe of a node that is not ready. The node logs the reason once.
+            .AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.None));
+        services.AddTelemetry(static provider => Options(provider).Name);
+        return services;
+    }
+
+    /// <summary>
+    /// Listens for HTTP/1.1. If there are certificates, listens for HTTP/1.1 and HTTP/2 with TLS. Port 0 selects a free
+    /// port.
+    /// </summary>
+    public static WebApplicationBuilder ListenOn(this WebApplicationBuilder builder, IPAddress address, int port, CertificateFiles? certificates = null)
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(address, port, listen =>
+        {
+            listen.Protocols = HttpProtocols.Http1;
+            IServiceProvider services = listen.ApplicationServices;
+            listen.UseLimits();
+
+            // Within the limit, which counts handshakes too, and on the scheduler, because a handshake takes long.
+            if (certificates is not null)
+            {
+                DiststoreHttpOptions options = Options(services);
+
+                // So all HTTP/2 requests together are at most as many as with HTTP/1.1: one for each connection.
+                int maxHttp2 = Math.Max(1, options.MaxConnections / Http2Requests.MaxAtOnce);
+                services.GetRequiredService<FileWatcher>().Add(certificates);
+                certificates.Observe(services.GetRequiredService<IMeterFactory>(), options.Name);
+                var refusals = services.GetRequiredService<TlsRefusals>();
+                new HttpsConnections(certificates, maxHttp2, services.GetRequiredService<HttpScheduler>(), Time(services), refusals)
+                    .AddTo(listen, options.TlsHandshakeTimeout);
+            }
+        }));
+        return builder;
+    }
+
+    /// <summary>Returns whether an <c>Authorization</c> header allows administrative requests to this host.</summary>
+    public static bool IsAdmin(this IServiceProvider services, string? authorization) =>
+        services.GetRequiredService<TokenAuthenticator>().IsAdmin(authorization);
+
+    /// <summary>
+    /// Adds the middleware and the routes of the API. The host must have the services <see cref="IDiststore"/>,
+    /// <see cref="INodeAccess"/>, <see cref="IClusterActivity"/> and <see cref="IClusterEvents"/>.
+    /// </summary>
+    public static void UseDiststore(this WebApplication app)
+    {
+        ArgumentNullException.ThrowIfNull(app);
+        IServiceProvider services = app.Services;
+        app.Lifetime.ApplicationStopping.Register(services.GetRequiredService<ConnectionLimit>().OnStopping);
+        if (Options(services).TokensFile is { } tokens)
+        {
+            services.GetRequiredService<FileWatcher>().Add(tokens);
+        }
+
+        app.Use(RestoreRawPath);
+        app.UseRouting();
+        app.UseMiddleware<TrackingMiddleware>();
+        app.UseMiddleware<AuditMiddleware>();
+        app.UseMiddleware<ErrorMiddleware>();
+        app.UseMiddleware<RequestCheckMiddleware>();
+        UseTokens(app);
+        app.UseMiddleware<AccessMiddleware>();
+        app.UseMiddleware<MemoryWaitMiddleware>();
+        Routes.Map(app);
+    }
+
+    /// <summary>
+    /// Adds an API without a node, for the time in which the node's host is down. <c>/health/live</c> returns 200. All
+    /// other requests get 503 with the reason.
+    /// </summary>
+    /// <param name="app">The host.</param>
+    /// <param name="node">The node's name.</param>
+    /// <param name="reason">Returns the reason. Called from any thread.</param>
+    public static void UseOutage(this WebApplication app, string node, Func<string> reason)
+    {
+        ArgumentNullException.ThrowIfNull(app);
+        app.Use(RestoreRawPath);
+        app.UseRouting();
+        app.UseMiddleware<RequestCheckMiddleware>();
+        UseTokens(app);
+        app.MapHealthChecks("/health/live", HealthRoutes.Liveness)
+            .WithMetadata(new HttpMethodMetadata(Routes.GetOrHead))
+            .AllowAnonymous();
+        app.MapFallback("{**path}", RefuseAsync).AllowAnonymous();
+
+        Task RefuseAsync(HttpContext context)
+        {
+            string type = context.Request.IsRead() ? ProblemType.NotKnown : ProblemType.NothingDone;
+            var problem = new ApiProblem(StatusCodes.Status503ServiceUnavailable, type, reason(), Node: node, Closes: true);
+            return Problems.WriteAsync(context, problem);
+        }
+    }
+
+    private static void UseTokens(WebApplication app)
+    {
+        if (Options(app.Services).HasTokens)
+        {
+            app.UseAuthentication();
+            app.UseAuthorization();
+        }
+    }
+
+    // Kestrel decodes the path and removes "..". Routing would then lead a key to the route of another path.
+    private static Task RestoreRawPath(HttpContext context, RequestDelegate next)
+    {
+        ReadOnlySpan<char> raw = RequestTarget.Of(context).Path;
+        if (!raw.SequenceEqual(context.Request.Path.Value))
+        {
+            context.Request.Path = new PathString(raw.ToString());
+        }
+
+        return next(context);
+    }
+
+    private static DiststoreHttpOptions Options(IServiceProvider services) =>
+        services.GetRequiredService<DiststoreHttpOptions>();
+
+    private static TimeProvider Time(IServiceProvider services) => services.GetRequiredService<TimeProvider>();
+
+    private static void Limit(KestrelServerOptions kestrel, DiststoreHttpOptions http)
+    {
+        kestrel.AddServerHeader = false;
+        kestrel.Limits.MaxRequestBodySize = Math.Max(http.MaxFormBytes, JsonBody.MaxBytes);
+        // A percent-encoded key can have 3,072 characters, and a listing can have two keys.
+        kestrel.Limits.MaxRequestLineSize = 8 * 1024;
+        kestrel.Limits.MaxRequestHeadersTotalSize = 16 * 1024;
+        kestrel.Limits.MaxRequestBufferSize = RequestBufferBytes;
+        kestrel.Limits.MaxResponseBufferSize = ClientPorts.ResponseBufferBytes;
+
+        // ClientProgress disconnects clients that do not read. Kestrel's rate would allow them hours.
+        kestrel.Limits.MinResponseDataRate = null;
+
+        Http2Limits http2 = kestrel.Limits.Http2;
+        http2.MaxStreamsPerConnection = Http2Requests.MaxAtOnce;
+        (http2.InitialStreamWindowSize, http2.InitialConnectionWindowSize) = (Http2RequestWindowBytes, Http2ConnectionWindowBytes);
+
+        // Finds clients that are gone while one of their responses waits for them.
+        http2.KeepAlivePingDelay = ClientProgress.ReadTimeout;
+    }
+}

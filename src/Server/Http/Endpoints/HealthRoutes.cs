@@ -1,0 +1,46 @@
+using System.Text;
+using Diststore.Core.Model;
+using Diststore.Server.Http.Responses;
+using Microsoft.AspNetCore.Diagnostics.HealthChecks;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+
+namespace Diststore.Server.Http.Endpoints;
+
+/// <summary><c>/health/live</c> and <c>/health/ready</c>, and the check of readiness.</summary>
+internal sealed class HealthRoutes(INodeAccess nodes) : IHealthCheck
+{
+    /// <summary>Runs no check: a process that answers is alive.</summary>
+    public static HealthCheckOptions Liveness => new() { Predicate = static _ => false, ResponseWriter = WriteAsync };
+
+    public static HealthCheckOptions Readiness => new() { ResponseWriter = WriteAsync };
+
+    /// <inheritdoc/>
+    public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken)
+    {
+        if (nodes.NotReadyBecause is { } reason)
+        {
+            return Task.FromResult(HealthCheckResult.Unhealthy(reason));
+        }
+
+        // A cluster without writes still serves reads, so load balancers must keep the node.
+        if (nodes.Availability.Reason is { } noWrites)
+        {
+            return Task.FromResult(HealthCheckResult.Degraded($"ok, but not writable: {noWrites}"));
+        }
+
+        return Task.FromResult(HealthCheckResult.Healthy());
+    }
+
+    private static Task WriteAsync(HttpContext context, HealthReport report)
+    {
+        string text = report.Entries.Values.FirstOrDefault().Description ?? "ok";
+        if (report.Status == HealthStatus.Unhealthy)
+        {
+            return ResponseWriter.WriteUnavailable(context, ProblemType.NotKnown, text);
+        }
+
+        byte[] body = Encoding.UTF8.GetBytes(text + "\n");
+        return ResponseWriter.WriteBodyAsync(context, KnownHeaders.PlainText, body, isFree: true);
+    }
+}

@@ -1,0 +1,99 @@
+using Diststore.Server.Access;
+using Diststore.Server.Http.Dashboard;
+using Diststore.Server.Http.Routing;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Routing;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace Diststore.Server.Http.Endpoints;
+
+/// <summary>Maps all routes of the API. A new route is one line here and one operation in <c>openapi.json</c>.</summary>
+internal static class Routes
+{
+    /// <summary>The methods of a route that reads.</summary>
+    public static readonly string[] GetOrHead = ["GET", "HEAD"];
+
+    public static void Map(IEndpointRouteBuilder app)
+    {
+        RouteGroupBuilder api = app.MapGroup("");
+
+        // The name of a route in metrics and in the audit log is its path as openapi.json has it.
+        api.WithDisplayName(static route =>
+            ((RouteEndpointBuilder)route).RoutePattern.RawText!.Replace("**", "", StringComparison.Ordinal));
+
+        MapReads(api.MapGroup("").RequireAuthorization(RoleNames.Read).AbortedOnRevocation());
+        MapWrites(api.MapGroup("").RequireAuthorization(RoleNames.Write).CountedAs(RequestKind.Write));
+        MapAdministration(api.MapGroup("/v1/cluster").RequireAuthorization(RoleNames.Admin));
+        MapOpenRoutes(api.MapGroup("").AllowAnonymous().WithKeys(KeySource.None));
+
+        app.MapFallback("{**path}", app.ServiceProvider.GetRequiredService<ExactMatcherPolicy>().RefuseAsync)
+            .RequireAuthorization(RoleNames.Read)
+            .WithKeys(KeySource.None)
+            .WithIdempotencyKey()
+            .WithDisplayName("");
+    }
+
+    private static void MapReads(IEndpointRouteBuilder reads)
+    {
+        RouteGroupBuilder oneKey = reads.MapGroup("").WithKeys(KeySource.Path).CountedAs(RequestKind.Read);
+        PlainRoutes plain = Create<PlainRoutes>(reads);
+        oneKey.MapMethods("/v1/kv/{**key}", GetOrHead, Create<KeyRoutes>(reads).InvokeAsync);
+        oneKey.MapMethods("/get/{**key}", GetOrHead, plain.GetAsync);
+        oneKey.MapMethods("/getlocal/{**key}", GetOrHead, plain.GetLocalAsync);
+
+        RouteGroupBuilder manyKeys = reads.MapGroup("").WithKeys(KeySource.Handler);
+        manyKeys.MapMethods("/v1/kv", GetOrHead, Create<ListRoutes>(reads).InvokeAsync).CountedAs(RequestKind.Read);
+        manyKeys.MapPost("/v1/read", Create<MultiGetRoutes>(reads).InvokeAsync).CountedAs(RequestKind.Read);
+        manyKeys.MapMethods("/v1/changes", GetOrHead, Create<ChangeRoutes>(reads).InvokeAsync);
+        manyKeys.MapMethods("/list", GetOrHead, Create<NodeKeyRoutes>(reads).InvokeAsync);
+
+        RouteGroupBuilder noKeys = reads.MapGroup("").WithKeys(KeySource.None);
+        noKeys.MapMethods("/v1/cluster", GetOrHead, Create<ServiceRoutes>(reads).ClusterAsync);
+        noKeys.MapMethods("/v1/access", GetOrHead, ServiceRoutes.AccessAsync);
+        noKeys.MapPrometheusScrapingEndpoint("/metrics").WithMetadata(new HttpMethodMetadata(GetOrHead));
+
+        // These describe the whole cluster, so tokens with a prefix cannot use them.
+        ActivityRoutes activity = Create<ActivityRoutes>(reads);
+        reads.MapMethods("/v1/activity", GetOrHead, activity.ShowProcessesAsync);
+        reads.MapMethods("/v1/hot", GetOrHead, activity.ShowHotKeysAsync);
+        reads.MapMethods("/v1/events", GetOrHead, Create<EventRoutes>(reads).InvokeAsync);
+    }
+
+    private static void MapWrites(IEndpointRouteBuilder writes)
+    {
+        RouteGroupBuilder keyInPath = writes.MapGroup("").WithKeys(KeySource.Path);
+        PlainRoutes plain = Create<PlainRoutes>(writes);
+        keyInPath.MapMethods("/v1/kv/{**key}", ["PUT", "DELETE", "PATCH", "POST"], Create<KeyWriteRoutes>(writes).InvokeAsync)
+            .WithIdempotencyKey();
+        keyInPath.MapPost("/local/{**key}", plain.PostLocalAsync);
+        keyInPath.MapDelete("/local/{**key}", plain.DeleteLocalAsync);
+        keyInPath.MapPost(ExactMatcherPolicy.RootKeyPattern, plain.PostAsync).WithIdempotencyKey();
+
+        RouteGroupBuilder keysElsewhere = writes.MapGroup("").WithKeys(KeySource.Handler);
+        keysElsewhere.MapDelete("/v1/kv", Create<PrefixDeleteRoutes>(writes).InvokeAsync);
+        keysElsewhere.MapPost("/v1/transaction", Create<TransactionRoutes>(writes).InvokeAsync).WithIdempotencyKey();
+        keysElsewhere.MapPost("/local", plain.PostLocalFormAsync);
+        keysElsewhere.MapPost("/", plain.PostFormAsync).WithIdempotencyKey();
+    }
+
+    private static void MapAdministration(IEndpointRouteBuilder cluster)
+    {
+        RoleRoutes roles = Create<RoleRoutes>(cluster);
+        cluster.MapPost("/backup", Create<BackupRoutes>(cluster).InvokeAsync).AbortedOnRevocation();
+        cluster.MapPost("/step-down", roles.StepDownAsync);
+        cluster.MapPost("/maintenance", roles.MaintainAsync);
+        cluster.MapPost("/force-election", roles.ForceAsync);
+    }
+
+    private static void MapOpenRoutes(IEndpointRouteBuilder open)
+    {
+        open.MapHealthChecks("/health/live", HealthRoutes.Liveness).WithMetadata(new HttpMethodMetadata(GetOrHead));
+        open.MapHealthChecks("/health/ready", HealthRoutes.Readiness).WithMetadata(new HttpMethodMetadata(GetOrHead));
+        open.MapMethods("/openapi/v1.json", GetOrHead, ServiceRoutes.OpenApiAsync);
+        open.MapMethods("/", GetOrHead, PageRoutes.RedirectBrowserAsync);
+        open.MapMethods("/ui/{**key}", GetOrHead, PageRoutes.CreateFileServer(open));
+    }
+
+    private static T Create<T>(IEndpointRouteBuilder routes) =>
+        ActivatorUtilities.CreateInstance<T>(routes.ServiceProvider);
+}

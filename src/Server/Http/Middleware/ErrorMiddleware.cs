@@ -1,0 +1,64 @@
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Server.Http.Responses;
+using Diststore.Server.Http.Routing;
+using Diststore.Server.Settings;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Server.Http.Middleware;
+
+/// <summary>
+/// Turns an exception into a problem. ASP.NET's exception handler would log an error for each client that leaves during
+/// a response.
+/// </summary>
+internal sealed partial class ErrorMiddleware(
+    RequestDelegate next, DiststoreHttpOptions options, ILogger<ErrorMiddleware> logger)
+{
+    public async Task InvokeAsync(HttpContext context)
+    {
+        try
+        {
+            await next(context);
+        }
+        catch (Exception) when (context.RequestAborted.IsCancellationRequested)
+        {
+            // The client has gone, so only the metrics and the audit log see this status.
+            if (!context.Response.HasStarted)
+            {
+                context.Response.StatusCode = StatusCodes.Status499ClientClosedRequest;
+            }
+        }
+        catch (Exception exception)
+        {
+            await Problems.WriteAsync(context, ToProblem(context.Request, exception));
+        }
+    }
+
+    private ApiProblem ToProblem(HttpRequest request, Exception exception)
+    {
+        switch (exception)
+        {
+            case BadHttpRequestException { StatusCode: StatusCodes.Status413PayloadTooLarge }:
+                return ApiProblem.TooLarge(options.MaxValueBytes);
+            case BadHttpRequestException { StatusCode: var status }:
+                return new ApiProblem(status, ProblemType.FromStatus(status), exception.Message, Closes: true);
+            case OperatorRefusedException:
+                // A node has refused the token that this gateway accepts.
+                return ApiProblem.Forbidden(exception.Message);
+            case StoreFailedException:
+                // The node has logged the failure and is stopping.
+                return new ApiProblem(
+                    StatusCodes.Status503ServiceUnavailable,
+                    request.IsRead() ? ProblemType.NotKnown : ProblemType.OutcomeUnknown,
+                    "this node's store has failed, so the outcome of the request is unknown; ask another node");
+            default:
+                LogFailed(exception, request.Method);
+                return new ApiProblem(
+                    StatusCodes.Status500InternalServerError, ProblemType.Failed, "internal error; see the server's log");
+        }
+    }
+
+    [LoggerMessage(1000, LogLevel.Error, "A {Method} request failed.")]
+    private partial void LogFailed(Exception exception, string method);
+}

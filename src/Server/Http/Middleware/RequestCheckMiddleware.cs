@@ -1,0 +1,42 @@
+using Diststore.Server.Http.Authorization;
+using Diststore.Server.Http.Responses;
+using Diststore.Server.Http.Routing;
+using Diststore.Server.Settings;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+using Microsoft.Extensions.Primitives;
+
+namespace Diststore.Server.Http.Middleware;
+
+/// <summary>Refuses a request for its target, its transfer coding, its host or its origin, on every route.</summary>
+internal sealed class RequestCheckMiddleware(RequestDelegate next, DiststoreHttpOptions options)
+{
+    private static readonly ApiProblem UnknownCoding = new(
+        StatusCodes.Status501NotImplemented,
+        ProblemType.NotImplemented,
+        "the only supported transfer coding is chunked",
+        Closes: true);
+
+    private readonly HostCheck _hosts = new(options.AllowedHosts);
+
+    public Task InvokeAsync(HttpContext context) =>
+        FindProblem(context) is { } problem ? Problems.WriteAsync(context, problem) : next(context);
+
+    private ApiProblem? FindProblem(HttpContext context)
+    {
+        string raw = context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
+        if (!RequestTarget.TryParse(raw, out RequestTarget target, out string? problem))
+        {
+            return ApiProblem.BadRequest(problem);
+        }
+
+        // Kestrel decodes only "chunked". Other codings would be stored as part of the value (RFC 9112, section 6.1).
+        StringValues coding = context.Request.Headers.TransferEncoding;
+        if (coding.Count > 0 && !coding.ToString().Trim().Equals("chunked", StringComparison.OrdinalIgnoreCase))
+        {
+            return UnknownCoding;
+        }
+
+        return _hosts.FindProblem(context.Request, target);
+    }
+}

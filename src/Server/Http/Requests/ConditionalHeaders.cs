@@ -1,0 +1,81 @@
+using System.Diagnostics.CodeAnalysis;
+using Diststore.Core.Model.Entries;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Primitives;
+using Microsoft.Net.Http.Headers;
+
+namespace Diststore.Server.Http.Requests;
+
+/// <summary>Parses <c>If-Match</c> and <c>If-None-Match</c> (RFC 9110, section 13.1).</summary>
+internal static class ConditionalHeaders
+{
+    /// <summary>Returns whether a request has a condition.</summary>
+    public static bool HasCondition(IHeaderDictionary headers) => headers.IfMatch.Count > 0 || headers.IfNoneMatch.Count > 0;
+
+    /// <summary>Parses the condition of a request. It is null if the request has none.</summary>
+    public static bool TryRead(IHeaderDictionary headers, out Condition? condition, [NotNullWhen(false)] out string? problem)
+    {
+        condition = null;
+        problem = null;
+        if (!HasCondition(headers))
+        {
+            return true;
+        }
+
+        // If-Match uses the strong comparison, in which weak tags never match (section 8.8.3.2).
+        if (!TryRead(headers.IfMatch, "If-Match", weakMatches: false, out VersionMatch? match, out problem)
+            || !TryRead(headers.IfNoneMatch, "If-None-Match", weakMatches: true, out VersionMatch? noneMatch, out problem))
+        {
+            return false;
+        }
+
+        condition = new Condition(match, noneMatch);
+        return true;
+    }
+
+    private static bool TryRead(
+        StringValues header, string name, bool weakMatches, out VersionMatch? match, [NotNullWhen(false)] out string? problem)
+    {
+        match = null;
+        problem = null;
+        if (header.Count == 0)
+        {
+            return true;
+        }
+
+        bool isRead = EntityTagHeaderValue.TryParseStrictList(header, out IList<EntityTagHeaderValue>? tags);
+        if (!isRead || !tags!.All(IsStrict) || (tags!.Count > 1 && tags.Contains(EntityTagHeaderValue.Any)))
+        {
+            problem = $"{name} must be * or a list of entity tags in double quotes, like \"1-2\", \"3-4\"";
+            return false;
+        }
+
+        if (tags.Count > VersionMatch.MaxVersions)
+        {
+            problem = $"{name} has more than {VersionMatch.MaxVersions} entity tags";
+            return false;
+        }
+
+        // Tags that are not versions match nothing. Neither does zero, the version of local-only entries.
+        var versions = new List<LogPosition>();
+        foreach (EntityTagHeaderValue tag in tags)
+        {
+            bool isVersion = LogPosition.TryParse(tag.Tag.AsSpan().Trim('"'), out LogPosition version) && version != LogPosition.Zero;
+            if (isVersion && (weakMatches || !tag.IsWeak))
+            {
+                versions.Add(version);
+            }
+        }
+
+        match = new VersionMatch(Any: tags is [var only] && only.Equals(EntityTagHeaderValue.Any), [.. versions]);
+        return true;
+    }
+
+    // The framework also accepts spaces in a tag or before it, and a lowercase w.
+    private static bool IsStrict(EntityTagHeaderValue tag)
+    {
+        ReadOnlySpan<char> text = tag.Tag.AsSpan();
+        bool hasInvalidCharacters = text.ContainsAnyInRange('\0', '\x20') || text.Contains('\x7f');
+        return !hasInvalidCharacters && (!tag.IsWeak || tag.Tag.Buffer.AsSpan(0, tag.Tag.Offset).EndsWith("W/", StringComparison.Ordinal));
+    }
+}

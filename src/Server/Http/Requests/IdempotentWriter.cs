@@ -1,0 +1,49 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Server.Http.Responses;
+using Microsoft.AspNetCore.Http;
+
+namespace Diststore.Server.Http.Requests;
+
+/// <summary>Sends the write of a request, with the position that its idempotency token needs. Thread-safe.</summary>
+internal sealed class IdempotentWriter(IDiststore diststore, TimeProvider time)
+{
+    // The second attempt has the primary's position. Only a new history can make that outdated at once.
+    private const int MaxAttempts = 3;
+
+    private readonly RecentPosition _position = new(time);
+
+    /// <summary>Sends the write. Passes the client's position on, or uses one of this process.</summary>
+    public ValueTask<WriteResult> WriteAsync(HttpContext context, Transaction transaction)
+    {
+        if (transaction.IdempotencyToken is null)
+        {
+            return diststore.WriteAsync(transaction, context.RequestAborted);
+        }
+
+        IHeaderDictionary headers = context.Request.Headers;
+        transaction = transaction with { IsRepeat = headers[KnownHeaders.IdempotencyRepeat] == KnownHeaders.True };
+        return headers.ContainsKey(KnownHeaders.IdempotencyPosition)
+            ? diststore.WriteAsync(transaction.WithPosition(IdempotencyKeys.ReadPosition(headers)), context.RequestAborted)
+            : WriteWithOwnPositionAsync(transaction, context.RequestAborted);
+    }
+
+    private async ValueTask<WriteResult> WriteWithOwnPositionAsync(Transaction transaction, CancellationToken cancellation)
+    {
+        CommittedPosition? position = _position.Value;
+        WriteResult result = default;
+        for (int attempt = 0; attempt < MaxAttempts; attempt++)
+        {
+            result = await diststore.WriteAsync(transaction.WithPosition(position), cancellation);
+            _position.Update(result);
+            if (result.Outcome != WriteOutcome.Outdated)
+            {
+                return result;
+            }
+
+            position = result.Committed;
+        }
+
+        return result with { Outcome = WriteOutcome.Unavailable };
+    }
+}

@@ -1,0 +1,114 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Globalization;
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+using Diststore.Core.Model.Entries;
+using Diststore.Server.Http.Responses;
+using Diststore.Server.Limits;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Net.Http.Headers;
+
+namespace Diststore.Server.Http.Requests;
+
+/// <summary>Reads JSON request bodies. Refuses everything that the request type does not define.</summary>
+internal static class JsonBody
+{
+    /// <summary>The maximum length of a body in bytes.</summary>
+    public const int MaxBytes = 8 << 20;
+
+    /// <summary>The maximum nesting of objects and arrays.</summary>
+    public const int MaxDepth = 8;
+
+    // Enough for all known names, even if escaped. The serializer copies an unknown name up to ten times.
+    private const int MaxNameBytes = 100;
+
+    private static readonly ApiProblem NotJson = new(
+        StatusCodes.Status415UnsupportedMediaType, ProblemType.UnsupportedMediaType, "this route takes application/json, in UTF-8");
+
+    private static readonly JsonSerializerOptions Options = new(JsonSerializerOptions.Strict)
+    {
+        MaxDepth = MaxDepth,
+        PropertyNamingPolicy = JsonNamingPolicy.CamelCase,
+        TypeInfoResolver = new DefaultJsonTypeInfoResolver { Modifiers = { RefuseNull } },
+        Converters =
+        {
+            new JsonValueConverter<string>(JsonValues.ReadText),
+            new JsonValueConverter<byte[]>(JsonValues.ReadBase64),
+            new JsonValueConverter<LogPosition>(JsonValues.ReadVersion),
+            new JsonValueConverter<TimeSpan>(JsonValues.ReadTimeToLive),
+            new JsonValueConverter<DateTimeOffset>(JsonValues.ReadTime),
+        },
+    };
+
+    /// <summary>Reads a body. Returns it or the error. <paramref name="lease"/> holds its memory.</summary>
+    public static async ValueTask<(byte[]? Body, ApiProblem? Error)> ReadAsync(HttpRequest request, MemoryLease lease)
+    {
+        ApiProblem? error = IsJson(request.ContentType)
+            ? RequestBody.ProblemWithCondition(request.Headers) ?? RequestBody.ProblemWithHeaders(request)
+            : NotJson;
+        return error is null ? await RequestBody.ReadAsync(request, MaxBytes, lease, ApiProblem.BodyTooLarge(MaxBytes)) : (null, error);
+    }
+
+    /// <summary>Converts a body. The error names the JSON path of the first invalid value.</summary>
+    public static bool TryParse<T>(ReadOnlySpan<byte> body, [NotNullWhen(true)] out T? value, [NotNullWhen(false)] out ApiProblem? error)
+        where T : class
+    {
+        value = null;
+        error = CheckSyntax(body);
+        if (error is not null)
+        {
+            return false;
+        }
+
+        try
+        {
+            value = JsonSerializer.Deserialize<T>(body, Options) ?? throw new JsonException();
+            return true;
+        }
+        catch (JsonException exception)
+        {
+            // The messages of the serializer contain .NET types.
+            string detail = exception is InvalidJsonValueException ? exception.Message : "unknown or repeated member, or invalid value";
+            string path = exception.Path is null or "$" ? "the body" : exception.Path;
+            error = ApiProblem.BadRequest($"{(path.StartsWith("$.", StringComparison.Ordinal) ? path[2..] : path)}: {detail}");
+            return false;
+        }
+    }
+
+    private static ApiProblem? CheckSyntax(ReadOnlySpan<byte> body)
+    {
+        var reader = new Utf8JsonReader(body, new JsonReaderOptions { MaxDepth = MaxDepth });
+        try
+        {
+            while (reader.Read())
+            {
+                if (reader.TokenType == JsonTokenType.PropertyName && reader.ValueSpan.Length > MaxNameBytes)
+                {
+                    return ApiProblem.BadRequest($"the body: unknown member, whose name has more than {MaxNameBytes} bytes");
+                }
+            }
+
+            return null;
+        }
+        catch (JsonException exception)
+        {
+            return ApiProblem.BadRequest(string.Create(
+                CultureInfo.InvariantCulture,
+                $"the body is not valid JSON at line {exception.LineNumber + 1}, byte {exception.BytePositionInLine + 1}"));
+        }
+    }
+
+    private static void RefuseNull(JsonTypeInfo type)
+    {
+        foreach (JsonPropertyInfo property in type.Properties)
+        {
+            property.IsSetNullable = false;
+        }
+    }
+
+    // JSON is always UTF-8 (RFC 8259, section 8.1). Another charset means that the bytes are something else.
+    private static bool IsJson(string? contentType) =>
+        MediaTypeHeaderValue.TryParse(contentType, out MediaTypeHeaderValue? type)
+        && type.MediaType.Equals("application/json", StringComparison.OrdinalIgnoreCase)
+        && (!type.Charset.HasValue || HeaderUtilities.RemoveQuotes(type.Charset).Equals("utf-8", StringComparison.OrdinalIgnoreCase));
+}

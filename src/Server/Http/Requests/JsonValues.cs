@@ -1,0 +1,96 @@
+using System.Buffers.Text;
+using System.Collections.ObjectModel;
+using System.Text;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using Diststore.Core.Model.Entries;
+
+namespace Diststore.Server.Http.Requests;
+
+/// <summary>Reads single values of JSON bodies. The serializer turns a wrong type into an error.</summary>
+internal static class JsonValues
+{
+    // A character of one byte can be written as six: \u0061.
+    private const int MaxEscapedTextBytes = 6 * KeyRules.MaxBytes;
+
+    /// <summary>Reads a string. Does not copy one that is too long for a key.</summary>
+    public static string ReadText(ref Utf8JsonReader reader) => reader.ValueSpan.Length <= MaxEscapedTextBytes
+        ? reader.GetString()!
+        : throw new InvalidJsonValueException($"the string is longer than {KeyRules.MaxBytes} bytes of UTF-8");
+
+    /// <summary>Reads Base64 with padding and without whitespace (RFC 4648, section 4).</summary>
+    public static byte[] ReadBase64(ref Utf8JsonReader reader)
+    {
+        // Some clients escape the slash.
+        ReadOnlySpan<byte> text = reader.ValueIsEscaped ? Encoding.UTF8.GetBytes(reader.GetString()!) : reader.ValueSpan;
+        if (reader.TokenType != JsonTokenType.String
+            || !Base64.IsValid(text, out int length)
+            || text.Length != Base64.GetMaxEncodedToUtf8Length(length))
+        {
+            throw new InvalidJsonValueException("the value is not Base64");
+        }
+
+        byte[] bytes = new byte[length];
+        Base64.DecodeFromUtf8(text, bytes, out _, out _);
+        return bytes;
+    }
+
+    /// <summary>Reads the version of an entry.</summary>
+    public static LogPosition ReadVersion(ref Utf8JsonReader reader) =>
+        LogPosition.TryParse(ReadText(ref reader), out LogPosition version) && version != LogPosition.Zero
+            ? version
+            : throw new InvalidJsonValueException("this must be a version, like \"1-2\"");
+
+    /// <summary>Reads a number of seconds. Returns <see cref="Timeout.InfiniteTimeSpan"/> for <c>"none"</c>.</summary>
+    public static TimeSpan ReadTimeToLive(ref Utf8JsonReader reader)
+    {
+        if (reader.TokenType == JsonTokenType.String && reader.ValueTextEquals("none"u8))
+        {
+            return Timeout.InfiniteTimeSpan;
+        }
+
+        return TimeToLive.TryCreate(reader.GetDecimal(), out TimeSpan? timeToLive, out string? problem)
+            ? timeToLive!.Value
+            : throw new InvalidJsonValueException(problem);
+    }
+
+    /// <summary>Reads a time in the format of RFC 3339.</summary>
+    public static DateTimeOffset ReadTime(ref Utf8JsonReader reader) =>
+        Expiry.TryParseTime(ReadText(ref reader), out DateTimeOffset? time, out string? problem)
+            ? time!.Value
+            : throw new InvalidJsonValueException(problem);
+}
+
+/// <summary>A value that the API refuses. The message goes to the client; the serializer adds the path.</summary>
+internal sealed class InvalidJsonValueException(string message) : JsonException(message);
+
+/// <summary>Reads one JSON value.</summary>
+internal delegate T JsonValueReader<out T>(ref Utf8JsonReader reader);
+
+/// <summary>Makes the serializer read values of a type with <paramref name="read"/>.</summary>
+internal sealed class JsonValueConverter<T>(JsonValueReader<T> read) : JsonConverter<T>
+{
+    public override T Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) => read(ref reader);
+
+    public override void Write(Utf8JsonWriter writer, T value, JsonSerializerOptions options) => throw new NotSupportedException();
+}
+
+/// <summary>A JSON array that refuses null, invalid elements, and more than <paramref name="maxElements"/>.</summary>
+internal abstract class BoundedArray<T>(int maxElements) : Collection<T>
+{
+    protected override void InsertItem(int index, T item)
+    {
+        string? problem = item is null ? "null is not allowed here"
+            : Count == maxElements ? $"there are more than {maxElements} elements"
+            : Problem(item);
+        if (problem is not null)
+        {
+            throw new InvalidJsonValueException(problem);
+        }
+
+        base.InsertItem(index, item);
+    }
+
+    /// <summary>Returns the reason to refuse an element, or null.</summary>
+    protected abstract string? Problem(T item);
+}

@@ -1,0 +1,30 @@
+using System.Diagnostics.CodeAnalysis;
+using Diststore.Core.Model.Entries;
+using Diststore.Server.Http.Responses;
+
+namespace Diststore.Server.Http.Requests;
+
+/// <summary>The body of <c>POST /v1/read</c>.</summary>
+internal sealed class MultiGetBody
+{
+    public KeyArray? Keys { get; init; }
+
+    /// <summary>Converts a body to the keys that it asks for.</summary>
+    public static bool TryRead(ReadOnlySpan<byte> body, [NotNullWhen(true)] out string[]? keys, [NotNullWhen(false)] out ApiProblem? error)
+    {
+        keys = null;
+        if (JsonBody.TryParse(body, out MultiGetBody? request, out error))
+        {
+            keys = request.Keys?.ToArray();
+            error = keys is null ? ApiProblem.BadRequest("the body: the member \"keys\" is missing") : null;
+        }
+
+        return error is null;
+    }
+}
+
+/// <summary>Keys to read.</summary>
+internal sealed class KeyArray() : BoundedArray<string>(MultiGetRequest.MaxKeys)
+{
+    protected override string? Problem(string item) => KeyRules.FindError(item);
+}

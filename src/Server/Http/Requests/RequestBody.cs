@@ -1,0 +1,117 @@
+using System.Buffers;
+using System.IO.Pipelines;
+using Diststore.Server.Connections;
+using Diststore.Server.Http.Responses;
+using Diststore.Server.Limits;
+using Microsoft.AspNetCore.Http;
+using ReadResult = System.IO.Pipelines.ReadResult;
+
+namespace Diststore.Server.Http.Requests;
+
+/// <summary>Reads request bodies into memory.</summary>
+internal static class RequestBody
+{
+    /// <summary>Reads a value. Returns it or the error. <paramref name="lease"/> holds its memory.</summary>
+    public static ValueTask<(byte[]? Value, ApiProblem? Error)> ReadAsync(HttpRequest request, int maxBytes, MemoryLease lease) =>
+        ReadAsync(request, maxBytes, lease, ApiProblem.TooLarge(maxBytes));
+
+    /// <summary>Reads a body. Returns it or the error; <paramref name="tooLong"/> if it is too long.</summary>
+    public static async ValueTask<(byte[]? Value, ApiProblem? Error)> ReadAsync(
+        HttpRequest request, int maxBytes, MemoryLease lease, ApiProblem tooLong)
+    {
+        if (request.ContentLength > maxBytes)
+        {
+            return (null, tooLong);
+        }
+
+        using var buffer = new BudgetedBuffer(lease, maxBytes, request.ContentLength);
+        ApiProblem? error = await FillAsync(buffer, request, lease, tooLong);
+        if (error is null)
+        {
+            return (buffer.ToArray(), null);
+        }
+
+        // Now, because a slow client can delay the end of the request.
+        lease.Dispose();
+        return (null, error);
+    }
+
+    /// <summary>Returns the error for a request whose body cannot be stored unchanged, or null.</summary>
+    public static ApiProblem? ProblemWithHeaders(HttpRequest request)
+    {
+        if (request.Headers.ContentEncoding.Count > 0 && request.Headers.ContentEncoding != "identity")
+        {
+            return new ApiProblem(
+                StatusCodes.Status415UnsupportedMediaType,
+                ProblemType.UnsupportedMediaType,
+                "Content-Encoding is not supported; send the value unencoded");
+        }
+
+        // A partial PUT would replace the whole value (RFC 9110, section 14.5).
+        return request.Headers.ContentRange.Count > 0 ? ApiProblem.BadRequest("Content-Range is not supported; send the whole value")
+            : request.ContentType is { } type && KnownHeaders.ProblemWithContentType(type) is { } problem ? ApiProblem.BadRequest(problem)
+            : null;
+    }
+
+    /// <summary>Returns the error for a request with conditions on a route that would ignore them, or null.</summary>
+    public static ApiProblem? ProblemWithCondition(IHeaderDictionary headers) =>
+        ConditionalHeaders.HasCondition(headers) ? ApiProblem.BadRequest("If-Match and If-None-Match are only supported on /v1/kv/{key}") : null;
+
+    private static async ValueTask<ApiProblem?> FillAsync(BudgetedBuffer buffer, HttpRequest request, MemoryLease lease, ApiProblem tooLong)
+    {
+        PipeReader reader = request.BodyReader;
+        ClientProgress? client = request.HttpContext.Features.Get<ClientProgress>();
+        try
+        {
+            while (true)
+            {
+                if (!reader.TryRead(out ReadResult read))
+                {
+                    // A client that has sent nothing holds no memory. It can take its time unless connections are scarce.
+                    client?.WaitForBody();
+                    read = await (buffer.Length == 0 ? reader.ReadAsync() : ReadAtMinimumRateAsync(reader, lease));
+                }
+
+                lease.Progress(read.Buffer.Length);
+                client?.OnBodyReceived(read.Buffer.Length);
+                ApiProblem? error = read.IsCanceled ? ApiProblem.TooSlow : Append(buffer, read.Buffer, tooLong);
+                reader.AdvanceTo(read.Buffer.End);
+                if (error is not null || read.IsCompleted)
+                {
+                    return error;
+                }
+            }
+        }
+        catch (Exception exception) when (exception is (IOException or OperationCanceledException) and not BadHttpRequestException)
+        {
+            return ApiProblem.BadRequest("the body cannot be read: it was cut short, or its chunks are malformed");
+        }
+        finally
+        {
+            client?.EndBody();
+            lease.StopEnforcingRate();
+        }
+    }
+
+    private static ApiProblem? Append(BudgetedBuffer buffer, in ReadOnlySequence<byte> bytes, ApiProblem tooLong)
+    {
+        foreach (ReadOnlyMemory<byte> segment in bytes)
+        {
+            BufferResult result = buffer.Append(segment.Span);
+            if (result != BufferResult.Done)
+            {
+                return result == BufferResult.TooLong ? tooLong : ApiProblem.Busy;
+            }
+        }
+
+        return null;
+    }
+
+    // The token is not passed to ReadAsync: after a cancelled read, Kestrel assumes that the read is still in progress.
+    private static async ValueTask<ReadResult> ReadAtMinimumRateAsync(PipeReader reader, MemoryLease lease)
+    {
+        await using CancellationTokenRegistration tooSlow =
+            lease.EnforceMinimumRate().UnsafeRegister(static reader => ((PipeReader)reader!).CancelPendingRead(), reader);
+        return await reader.ReadAsync();
+    }
+}

@@ -1,0 +1,98 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Server.Limits;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Primitives;
+
+namespace Diststore.Server.Http.Responses;
+
+/// <summary>An error response.</summary>
+/// <param name="Status">The status code.</param>
+/// <param name="Type">One of the constants in <see cref="ProblemType"/>.</param>
+/// <param name="Detail">The message for people.</param>
+/// <param name="Allow">With 405, the methods that the route supports.</param>
+/// <param name="Node">The node that responded, if any.</param>
+/// <param name="Read">The result of a read, if the response describes its freshness.</param>
+/// <param name="Closes">Whether to close the connection instead of reading the rest of the body.</param>
+/// <param name="Size">With 416, the length of the value in bytes.</param>
+/// <param name="CacheControl">The value of <c>Cache-Control</c>; <c>no-store</c> by default for JSON.</param>
+/// <param name="Failed">With 412, the indexes of the conditions that a transaction did not meet.</param>
+/// <param name="Position">The position for the client's next attempt, if its own is outdated.</param>
+internal sealed record ApiProblem(
+    int Status,
+    string Type,
+    string Detail,
+    string? Allow = null,
+    string? Node = null,
+    ReadResult? Read = null,
+    bool Closes = false,
+    int Size = 0,
+    StringValues CacheControl = default,
+    int[]? Failed = null,
+    CommittedPosition? Position = null)
+{
+    public static ApiProblem BadRequest(string detail) => new(StatusCodes.Status400BadRequest, ProblemType.BadRequest, detail);
+
+    public static ApiProblem NoRoute { get; } =
+        new(StatusCodes.Status404NotFound, ProblemType.NoSuchRoute, "there is no such route; /openapi/v1.json lists them");
+
+    public static ApiProblem Method(string[] allowed)
+    {
+        string allow = string.Join(", ", allowed);
+        return new(StatusCodes.Status405MethodNotAllowed, ProblemType.MethodNotAllowed, $"this route supports {allow}", allow);
+    }
+
+    public static ApiProblem Forbidden(string detail) => new(StatusCodes.Status403Forbidden, ProblemType.Forbidden, detail);
+
+    public static ApiProblem TooLarge(int maxValueBytes) => new(
+        StatusCodes.Status413PayloadTooLarge, ProblemType.TooLarge, $"the value is longer than the limit of {maxValueBytes} bytes", Closes: true);
+
+    public static ApiProblem BodyTooLarge(int maxBytes) => new(
+        StatusCodes.Status413PayloadTooLarge, ProblemType.TooLarge, $"the body is longer than the limit of {maxBytes} bytes", Closes: true);
+
+    /// <summary>The <see cref="MemoryLimiter"/> has too little memory left for the request.</summary>
+    public static ApiProblem Busy { get; } = new(
+        StatusCodes.Status503ServiceUnavailable,
+        ProblemType.Busy,
+        "busy: requests and responses in progress use all of Limits:MaxBytesInFlight; nothing was done, try again",
+        Closes: true);
+
+    /// <summary>The body arrived too slowly while other requests needed memory.</summary>
+    public static ApiProblem TooSlow { get; } = new(
+        StatusCodes.Status408RequestTimeout,
+        ProblemType.Malformed,
+        $"the body arrived at less than {MemoryLimiter.MinBytesPerSecond} bytes per second while memory was short; nothing was done",
+        Closes: true);
+
+    public static ApiProblem ConditionFailed(string? node) => new(
+        StatusCodes.Status412PreconditionFailed,
+        ProblemType.ConditionFailed,
+        "the version of the key does not satisfy If-Match or If-None-Match",
+        Node: node);
+
+    public static ApiProblem ConditionsFailed(string? node, int[] failed) => new(
+        StatusCodes.Status412PreconditionFailed,
+        ProblemType.ConditionFailed,
+        "a condition of the transaction is not met; nothing was done",
+        Node: node,
+        Failed: failed);
+
+    public static ApiProblem IdempotencyKeyReused(string? node) => new(
+        StatusCodes.Status422UnprocessableEntity,
+        ProblemType.IdempotencyKeyReused,
+        $"this {KnownHeaders.IdempotencyKey} was already used for a different request; nothing was done",
+        Node: node);
+
+    public static ApiProblem OutdatedPosition(string? node, CommittedPosition? position) => new(
+        StatusCodes.Status409Conflict,
+        ProblemType.OutdatedPosition,
+        $"the {KnownHeaders.IdempotencyPosition} is outdated, so this attempt did nothing; if all earlier attempts were "
+            + "refused too, send the request again with the position of this response",
+        Node: node,
+        Position: position);
+
+    public static ApiProblem Range(int size) =>
+        new(StatusCodes.Status416RangeNotSatisfiable, ProblemType.Range, $"the range is outside the value, which has {size} bytes", Size: size);
+
+    public static ApiProblem UnknownNode(string? name) =>
+        new(StatusCodes.Status404NotFound, ProblemType.NoSuchNode, $"there is no live node named {name}");
+}

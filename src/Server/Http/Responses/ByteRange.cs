@@ -1,0 +1,49 @@
+using System.Globalization;
+using Diststore.Core.Model.Entries;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Net.Http.Headers;
+
+namespace Diststore.Server.Http.Responses;
+
+/// <summary>
+/// Range requests (RFC 9110, section 14). Supports a single range of bytes. All other ranges are ignored, as the RFC
+/// permits, and return the whole value.
+/// </summary>
+internal static class ByteRange
+{
+    /// <summary>Reduces the body to the requested range. Returns false if the range is outside the value.</summary>
+    public static bool TryApply(IHeaderDictionary request, Entry entry, HttpResponse response, ref ReadOnlyMemory<byte> body)
+    {
+        if (!MatchesIfRange(request.IfRange.ToString(), entry)
+            || !RangeHeaderValue.TryParse(request.Range.ToString(), out RangeHeaderValue? range)
+            || !range.Unit.Equals("bytes", StringComparison.OrdinalIgnoreCase)
+            || range.Ranges.Count != 1)
+        {
+            return true;
+        }
+
+        RangeItemHeaderValue item = range.Ranges.First();
+        int length = body.Length;
+        if (item.From >= length || (item.From is null && item.To == 0))
+        {
+            return false;
+        }
+
+        // An empty value has no valid Content-Range.
+        if (length == 0)
+        {
+            return true;
+        }
+
+        int from = (int)(item.From ?? Math.Max(0, length - item.To!.Value));
+        int last = item.From is null || item.To is null ? length - 1 : (int)Math.Min(item.To.Value, length - 1);
+        body = body[from..(last + 1)];
+        response.StatusCode = StatusCodes.Status206PartialContent;
+        response.Headers.ContentRange = string.Create(CultureInfo.InvariantCulture, $"bytes {from}-{last}/{length}");
+        return true;
+    }
+
+    // Dates never match, because entries have no modification time.
+    private static bool MatchesIfRange(string ifRange, Entry entry) =>
+        ifRange.Length == 0 || (entry.Version != LogPosition.Zero && ifRange == entry.ETag);
+}

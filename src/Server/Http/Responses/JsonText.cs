@@ -1,0 +1,46 @@
+using System.Buffers;
+using System.Text.Encodings.Web;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using Diststore.Server.Formats;
+
+namespace Diststore.Server.Http.Responses;
+
+/// <summary>Writes JSON responses.</summary>
+internal static class JsonText
+{
+    /// <summary>Escapes only what JSON requires. The responses are never part of an HTML page.</summary>
+    public static readonly JsonWriterOptions Readable = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
+
+    // An attribute cannot set the encoder.
+    private static readonly ResponseBodies Bodies = new(new JsonSerializerOptions(JsonSerializerDefaults.Web)
+    {
+        Encoder = Readable.Encoder,
+        Converters = { new JsonStringEnumConverter(JsonNamingPolicy.KebabCaseLower), new TimeConverter() },
+    });
+
+    /// <summary>Serializes one of the types in <see cref="ResponseBodies"/>.</summary>
+    public static byte[] Of<T>(T body) => JsonSerializer.SerializeToUtf8Bytes(body, typeof(T), Bodies);
+
+    /// <summary>Writes an object with stored values into a buffer of <paramref name="capacity"/> bytes.</summary>
+    public static ReadOnlyMemory<byte> LargeObject(Action<Utf8JsonWriter> write, int capacity)
+    {
+        var buffer = new ArrayBufferWriter<byte>(capacity);
+        using (var json = new Utf8JsonWriter(buffer, Readable))
+        {
+            json.WriteStartObject();
+            write(json);
+            json.WriteEndObject();
+        }
+
+        return buffer.WrittenMemory;
+    }
+
+    private sealed class TimeConverter : JsonConverter<DateTimeOffset>
+    {
+        public override DateTimeOffset Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) => reader.GetDateTimeOffset();
+
+        public override void Write(Utf8JsonWriter writer, DateTimeOffset value, JsonSerializerOptions options) =>
+            writer.WriteStringValue(Rfc3339.Format(value));
+    }
+}

@@ -1,0 +1,58 @@
+using System.Text;
+using Diststore.Core.Model.Entries;
+using Diststore.Server.Formats;
+using Microsoft.Extensions.Primitives;
+
+namespace Diststore.Server.Http.Responses;
+
+/// <summary>Header names and values.</summary>
+internal static class KnownHeaders
+{
+    public const string NodeName = "Diststore-Node";
+    public const string Sequence = "Diststore-Sequence";
+
+    /// <summary>The remaining time to live of a value in whole seconds, rounded up.</summary>
+    public const string ExpiresIn = "Diststore-Expires-In";
+
+    /// <summary>The <see cref="ProblemType"/> of an error on a route with plain-text responses.</summary>
+    public const string Problem = "Diststore-Problem";
+
+    /// <summary>Identifies a write, so that it can be repeated safely. See <c>IdempotencyKeys</c>.</summary>
+    public const string IdempotencyKey = "Idempotency-Key";
+
+    /// <summary>How long the client may repeat the write, in whole seconds.</summary>
+    public const string IdempotencyLifetime = "Idempotency-Lifetime";
+
+    /// <summary>A <see cref="CommittedPosition"/>. In a request it is from before the first attempt.</summary>
+    public const string IdempotencyPosition = "Idempotency-Position";
+
+    /// <summary>Marks a write whose earlier attempt may still be on its way.</summary>
+    public const string IdempotencyRepeat = "Idempotency-Repeat";
+
+    /// <summary>Marks the stored response to an earlier request with the same key.</summary>
+    public const string Replayed = "Idempotency-Replayed";
+
+    public const string ResourcePolicy = "Cross-Origin-Resource-Policy";
+
+    public static readonly StringValues NoSniff = "nosniff";
+
+    // A browser that opens a stored value must not run its scripts in this origin.
+    public static readonly StringValues Sandbox = "sandbox; default-src 'none'";
+    public static readonly StringValues SameOrigin = "same-origin";
+    public static readonly StringValues NoStore = "no-store";
+    public static readonly StringValues True = "true";
+    public static readonly StringValues Bytes = "bytes";
+    public static readonly StringValues PlainText = "text/plain; charset=utf-8";
+    public static readonly StringValues Json = "application/json";
+
+    private const string OctetStream = "application/octet-stream";
+
+    /// <summary>Returns the media type of a stored value; by default bytes (RFC 9110, section 8.3).</summary>
+    public static string MediaTypeOf(string? stored) => string.IsNullOrEmpty(stored) ? OctetStream : stored;
+
+    /// <summary>Returns the reason why a media type cannot be stored, or null.</summary>
+    public static string? ProblemWithContentType(string type) =>
+        type.Length > 255 ? "the Content-Type is longer than 255 characters"
+        : !HeaderText.IsVisibleAscii(type) ? "the Content-Type has characters other than visible ASCII"
+        : null;
+}

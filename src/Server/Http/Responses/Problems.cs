@@ -1,0 +1,106 @@
+using System.Globalization;
+using System.Net.Mime;
+using System.Text;
+using Diststore.Server.Connections;
+using Diststore.Server.Http.Routing;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Mvc;
+using Microsoft.AspNetCore.WebUtilities;
+
+namespace Diststore.Server.Http.Responses;
+
+/// <summary>Writes errors: problem details in JSON (RFC 9457) on <c>/v1</c>, otherwise one line of text.</summary>
+internal static class Problems
+{
+    /// <summary>Writes an error. Aborts the connection if a response has already started.</summary>
+    public static Task WriteAsync(HttpContext context, ApiProblem error)
+    {
+        HttpResponse response = context.Response;
+        if (response.HasStarted)
+        {
+            context.Abort();
+            return Task.CompletedTask;
+        }
+
+        response.Clear();
+        response.StatusCode = error.Status;
+        context.Features.Set(error); // for the audit log
+        bool isJson = context.Request.Path.StartsWithSegments("/v1", StringComparison.Ordinal);
+        SetHeaders(response.Headers, error, isJson);
+        if (error.Closes && !Http2Requests.Includes(context.Request))
+        {
+            // Otherwise Kestrel would read the rest of the body before the next request. HTTP/2 has no such header.
+            response.Headers.Connection = "close";
+        }
+
+        byte[] body = isJson
+            ? JsonText.Of(ToDetails(error))
+            : Encoding.UTF8.GetBytes(error.Detail.ReplaceLineEndings(" ") + "\n");
+        response.ContentType = isJson ? MediaTypeNames.Application.ProblemJson : KnownHeaders.PlainText;
+        response.ContentLength = body.Length;
+        return context.Request.IsHead() ? Task.CompletedTask : response.BodyWriter.WriteAsync(body).AsTask();
+    }
+
+    /// <summary>Returns whether a status refuses a request for its token, its host or its origin.</summary>
+    public static bool IsRefusal(int status) => status is StatusCodes.Status401Unauthorized
+        or StatusCodes.Status403Forbidden
+        or StatusCodes.Status421MisdirectedRequest;
+
+    private static void SetHeaders(IHeaderDictionary headers, ApiProblem error, bool json)
+    {
+        headers.XContentTypeOptions = KnownHeaders.NoSniff;
+
+        // As with stored values. Otherwise a page of another origin could tell a missing key from an existing one.
+        headers[KnownHeaders.ResourcePolicy] = KnownHeaders.SameOrigin;
+        switch (error.Status)
+        {
+            case StatusCodes.Status401Unauthorized:
+                headers.WWWAuthenticate = "Bearer";
+                break;
+            case StatusCodes.Status405MethodNotAllowed:
+                headers.Allow = error.Allow;
+                break;
+            case StatusCodes.Status416RangeNotSatisfiable:
+                headers.ContentRange = string.Create(CultureInfo.InvariantCulture, $"bytes */{error.Size}");
+                break;
+        }
+
+        if (ProblemType.IsTransient(error.Type))
+        {
+            headers.RetryAfter = "1";
+        }
+
+        headers[KnownHeaders.IdempotencyPosition] = error.Position?.ToString();
+        headers.CacheControl = error.CacheControl.Count > 0 || !json ? error.CacheControl : KnownHeaders.NoStore;
+        if (!json)
+        {
+            headers[KnownHeaders.Problem] = error.Type;
+        }
+
+        if (error.Read is { } read)
+        {
+            NodeHeaders.Set(headers, read);
+        }
+        else
+        {
+            NodeHeaders.Set(headers, error.Node);
+        }
+    }
+
+    private static ProblemDetails ToDetails(ApiProblem error)
+    {
+        var details = new ProblemDetails
+        {
+            Type = ProblemType.Namespace + error.Type,
+            Title = ReasonPhrases.GetReasonPhrase(error.Status),
+            Status = error.Status,
+            Detail = error.Detail,
+        };
+        if (error.Failed is not null)
+        {
+            details.Extensions["failed"] = error.Failed;
+        }
+
+        return details;
+    }
+}

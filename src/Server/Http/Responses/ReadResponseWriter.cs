@@ -1,0 +1,125 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Server.Connections;
+using Diststore.Server.Formats;
+using Diststore.Server.Http.Routing;
+using Diststore.Server.Settings;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Primitives;
+using Microsoft.Net.Http.Headers;
+
+namespace Diststore.Server.Http.Responses;
+
+/// <summary>Writes responses to reads of single keys.</summary>
+internal sealed class ReadResponseWriter(DiststoreHttpOptions options)
+{
+    // HTTP caches must revalidate by ETag instead of guessing a lifetime. Shared caches must not store responses that
+    // require a token (RFC 9111, sections 4.2.2 and 5.2.2).
+    private readonly StringValues _cacheControl = options.HasTokens ? "private, no-cache" : "no-cache";
+
+    /// <summary>Writes the result of a read. Local hits are complete already and need no state machine.</summary>
+    public Task WriteAsync(HttpContext context, ValueTask<ReadResult> read)
+    {
+        return read.IsCompletedSuccessfully ? Write(context, read.Result) : Await(context, read);
+
+        async Task Await(HttpContext context, ValueTask<ReadResult> read) => await Write(context, await read);
+    }
+
+    /// <summary>Counts the keys of a read for which another process was called.</summary>
+    public void CountForwarded(HttpContext context, in ReadResult result, int keys = 1)
+    {
+        if (result.Forwarding != Forwarding.None || result.Node != options.Name)
+        {
+            context.Features.Get<TrackedConnection>()?.Activity.AddForwarded(keys);
+        }
+    }
+
+    /// <summary>Writes the value, a range of it, or an error.</summary>
+    public Task Write(HttpContext context, in ReadResult result)
+    {
+        CountForwarded(context, result);
+        if (result.Outcome != ReadOutcome.Found)
+        {
+            return WriteMiss(context, result);
+        }
+
+        Entry entry = result.Entry!;
+        ReadOnlyMemory<byte> body = entry.Value!;
+        HttpRequest request = context.Request;
+        string mediaType = KnownHeaders.MediaTypeOf(entry.ContentType);
+        byte[]? json = ToJsonIfAccepted(context, entry);
+        if (json is not null)
+        {
+            (body, mediaType) = (json, $"{mediaType}+json");
+        }
+        else if (request.Headers.Range.Count > 0 && request.IsGet() && !ByteRange.TryApply(request.Headers, entry, context.Response, ref body))
+        {
+            return Problems.WriteAsync(context, ApiProblem.Range(body.Length) with { Read = result });
+        }
+
+        IHeaderDictionary headers = context.Response.Headers;
+        headers.ContentType = mediaType;
+        headers.AcceptRanges = json is null ? KnownHeaders.Bytes : default(StringValues);
+        ResponseWriter.SetValueHeaders(headers);
+        SetRead(context, result);
+        return ResponseWriter.SendAsync(context, body, isFree: false);
+    }
+
+    /// <summary>Writes 304: the client already has this version.</summary>
+    public Task WriteNotModified(HttpContext context, in ReadResult result)
+    {
+        CountForwarded(context, result);
+        context.Response.StatusCode = StatusCodes.Status304NotModified;
+        SetRead(context, result);
+        return Task.CompletedTask;
+    }
+
+    // Returns null for a string, and for malformed bytes: the client gets them as they are.
+    private static byte[]? ToJsonIfAccepted(HttpContext context, Entry entry)
+    {
+        ValueKind kind = CollectionValues.KindOf(entry.ContentType);
+        if (kind == ValueKind.String)
+        {
+            return null;
+        }
+
+        context.Response.Headers.Append(HeaderNames.Vary, HeaderNames.Accept);
+        return context.Request.GetTypedHeaders().Accept.Any(static type => type.Quality != 0 && (type.SubType == "json" || type.Suffix == "json"))
+            ? CollectionValues.ToJson(kind, entry.Value!)
+            : null;
+    }
+
+    private void SetRead(HttpContext context, in ReadResult result)
+    {
+        IHeaderDictionary headers = context.Response.Headers;
+
+        // Local-only entries have no version. All of their values would have the same ETag.
+        if (result.Entry!.Version != LogPosition.Zero)
+        {
+            headers.ETag = result.Entry.ETag;
+        }
+
+        headers.CacheControl = _cacheControl;
+        NodeHeaders.Set(headers, result);
+    }
+
+    private Task WriteMiss(HttpContext context, in ReadResult result) => result.Outcome switch
+    {
+        // A node that looked only in its own store knows nothing about the freshness of the result.
+        ReadOutcome.NotFound => Problems.WriteAsync(context, new ApiProblem(
+            StatusCodes.Status404NotFound,
+            ProblemType.NoSuchKey,
+            result.Detail ?? "there is no such key",
+            Node: result.Node,
+            Read: result.Forwarding == Forwarding.None ? null : result,
+            CacheControl: _cacheControl)),
+        ReadOutcome.NotCached => Problems.WriteAsync(context, new ApiProblem(
+            StatusCodes.Status504GatewayTimeout,
+            ProblemType.NotCached,
+            result.Detail ?? "this node has no copy that is fresh enough",
+            Node: result.Node)),
+        ReadOutcome.UnknownNode => Problems.WriteAsync(
+            context, new ApiProblem(StatusCodes.Status404NotFound, ProblemType.NoSuchNode, result.Detail ?? "there is no live node with this name")),
+        ReadOutcome.Busy => ResponseWriter.WriteUnavailable(context, ProblemType.Busy, result.Detail ?? "too many reads are waiting", result.Node),
+        _ => ResponseWriter.WriteUnavailable(context, ProblemType.NotKnown, result.Detail ?? "no node that knows the value responded", result.Node),
+    };
+}

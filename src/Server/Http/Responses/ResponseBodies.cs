@@ -1,0 +1,89 @@
+using System.Text.Json.Serialization;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Server.Access;
+using Microsoft.AspNetCore.Mvc;
+
+namespace Diststore.Server.Http.Responses;
+
+/// <summary>The JSON responses without values. <c>openapi.json</c> describes their members.</summary>
+[JsonSerializable(typeof(AccessResponse))]
+[JsonSerializable(typeof(ActivityResponse))]
+[JsonSerializable(typeof(ClusterResponse))]
+[JsonSerializable(typeof(CountResponse))]
+[JsonSerializable(typeof(DeleteResponse))]
+[JsonSerializable(typeof(EventList))]
+[JsonSerializable(typeof(HotKeysResponse))]
+[JsonSerializable(typeof(ProblemDetails))]
+[JsonSerializable(typeof(TransactionResponse))]
+[JsonSerializable(typeof(int[]))] // for the extension "failed" of a problem
+internal sealed partial class ResponseBodies : JsonSerializerContext;
+
+internal sealed record AccessResponse(string? Name, TokenRole Role, string? Prefix);
+
+internal sealed record CountResponse(long Count, long Bytes, string? Next);
+
+internal sealed record DeleteResponse(long Deleted, bool More);
+
+internal sealed record TransactionResponse(IEnumerable<ResultBody> Results);
+
+// The number is a string, because many JSON parsers lose precision above 53 bits.
+internal sealed record ResultBody(string Key, string? Version, string? Number);
+
+internal sealed record ClusterResponse(
+    MastersBody? Masters,
+    IEnumerable<NodeBody> Nodes,
+    DownNode[] Down,
+    WriteRefusal? WritesRefused,
+    string? WritesRefusedBecause,
+    bool RegistryReachable,
+    bool FailoverPossible,
+    string? NoFailoverBecause,
+    VoterStatus[] Voters,
+    string[] Warnings);
+
+internal sealed record MastersBody(
+    int Number,
+    long Epoch,
+    string Primary,
+    string? Secondary,
+    string? Learner,
+    string[] InSync,
+    bool Writable,
+    IEnumerable<MissingBody> Missing);
+
+internal sealed record MissingBody(string Name, DateTimeOffset Since, bool Maintenance);
+
+internal sealed record NodeBody(
+    string Name,
+    string Role,
+    bool Reachable,
+    long Keys,
+    string Applied,
+    string Last,
+    long Epoch,
+    string? Url,
+    string? Version);
+
+internal sealed record ActivityResponse(string Node, IEnumerable<ProcessBody> Processes);
+
+internal sealed record ProcessBody(
+    string Name,
+    string Kind,
+    bool Reachable,
+    double ReadsPerSecond,
+    double HitsPerSecond,
+    double WritesPerSecond,
+    double ErrorsPerSecond,
+    double BytesPerSecond,
+    double? ReadP99Ms,
+    double? WriteP99Ms,
+    int Connections,
+    SyncEstimate? Sync,
+    DiskBody? Disk);
+
+internal sealed record DiskBody(double? FsyncP99Ms, long? FreeBytes, long? SizeBytes);
+
+internal sealed record HotKeysResponse(
+    string Node, double Seconds, double ReadsPerSecond, IEnumerable<HotKey> Keys, IEnumerable<RankHolders> Ranks);

@@ -1,0 +1,69 @@
+using System.Buffers;
+using System.IO.Pipelines;
+
+namespace Diststore.Server.Http.Responses;
+
+/// <summary>
+/// Streams a response to one client. Writes wait while the client is behind, and fail if it reads nothing for
+/// <paramref name="timeout"/>. Not thread-safe.
+/// </summary>
+internal sealed class StreamSink(PipeWriter writer, TimeSpan timeout, TimeProvider time, CancellationToken cancellation)
+{
+    // Bytes that are collected before they are sent.
+    private const int BufferBytes = 16 * 1024;
+
+    private int _buffered; // bytes
+    private long _lastFlush = time.GetTimestamp();
+
+    /// <summary>The time since the last flush.</summary>
+    public TimeSpan Silence => time.GetElapsedTime(_lastFlush);
+
+    /// <summary>Writes bytes, and flushes when the buffer is full.</summary>
+    /// <exception cref="ClientTooSlowException">The client does not read.</exception>
+    /// <exception cref="OperationCanceledException">The client disconnected, or the stream was cancelled.</exception>
+    public async ValueTask WriteAsync(ReadOnlyMemory<byte> bytes)
+    {
+        while (bytes.Length > 0)
+        {
+            int length = Math.Min(bytes.Length, BufferBytes - _buffered);
+            writer.Write(bytes.Span[..length]);
+            bytes = bytes[length..];
+            _buffered += length;
+            if (_buffered == BufferBytes)
+            {
+                await FlushAsync();
+            }
+        }
+    }
+
+    /// <summary>Sends all buffered bytes.</summary>
+    /// <exception cref="ClientTooSlowException">The client does not read.</exception>
+    /// <exception cref="OperationCanceledException">The client disconnected, or the stream was cancelled.</exception>
+    public async ValueTask FlushAsync()
+    {
+        _buffered = 0;
+        ValueTask<FlushResult> flush = writer.FlushAsync(CancellationToken.None);
+        FlushResult result = flush.IsCompletedSuccessfully ? flush.Result : await WaitAsync(flush.AsTask());
+        if (result.IsCompleted || result.IsCanceled)
+        {
+            throw new OperationCanceledException("the client has disconnected");
+        }
+
+        _lastFlush = time.GetTimestamp();
+    }
+
+    private async Task<FlushResult> WaitAsync(Task<FlushResult> flush)
+    {
+        try
+        {
+            return await flush.WaitAsync(timeout, time, cancellation);
+        }
+        catch (TimeoutException) when (!flush.IsFaulted)
+        {
+            throw new ClientTooSlowException($"the client has read nothing for {timeout.TotalSeconds} s");
+        }
+    }
+}
+
+/// <summary>The client does not read the response. A <see cref="TimeoutException"/> comes from the store.</summary>
+internal sealed class ClientTooSlowException(string message) : Exception(message);

@@ -1,0 +1,19 @@
+namespace Diststore.Server.Http.Routing;
+
+/// <summary>Says how the keys of a route's requests are found, so that a token's prefix can be enforced.</summary>
+internal enum KeySource
+{
+    /// <summary>Not stated. A token with a prefix cannot use the route.</summary>
+    Unstated = 0,
+
+    /// <summary>Neither requests nor responses contain keys.</summary>
+    None = 1,
+
+    /// <summary>The key is at the end of the path. It is checked before the route is called.</summary>
+    Path = 2,
+
+    /// <summary>
+    /// The keys are in the query, in the body or in the response. The handler passes them to <c>RequestAccess</c>.
+    /// </summary>
+    Handler = 3,
+}

@@ -1,0 +1,19 @@
+using Microsoft.AspNetCore.Http;
+
+namespace Diststore.Server.Http.Routing;
+
+/// <summary>
+/// Case-sensitive tests of the request method (RFC 9110, section 9.1). <see cref="HttpMethods"/> ignores the case, but
+/// Kestrel does not: it would wait for the body of a response to <c>head</c>.
+/// </summary>
+internal static class RequestMethods
+{
+    /// <summary>Returns true for GET and HEAD.</summary>
+    public static bool IsRead(this HttpRequest request) => request.Method is "GET" or "HEAD";
+
+    public static bool IsGet(this HttpRequest request) => request.Method is "GET";
+
+    public static bool IsHead(this HttpRequest request) => request.Method is "HEAD";
+
+    public static bool IsPut(this HttpRequest request) => request.Method is "PUT";
+}

@@ -1,0 +1,44 @@
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+
+namespace Diststore.Server.Http.Routing;
+
+/// <summary>Adds metadata to routes, and reads it for the middleware.</summary>
+internal static class RouteMetadata
+{
+    /// <summary>Says where the keys of a request are. Without it, tokens with a prefix cannot use the route.</summary>
+    public static T WithKeys<T>(this T route, KeySource source)
+        where T : IEndpointConventionBuilder => route.WithMetadata(new KeysMetadata(source));
+
+    /// <summary>Counts the requests for <c>/v1/activity</c>.</summary>
+    public static T CountedAs<T>(this T route, RequestKind kind)
+        where T : IEndpointConventionBuilder => route.WithMetadata(new KindMetadata(kind));
+
+    /// <summary>Accepts an <c>Idempotency-Key</c>. Other routes return 400 for one.</summary>
+    public static T WithIdempotencyKey<T>(this T route)
+        where T : IEndpointConventionBuilder => route.WithMetadata(new IdempotencyMetadata());
+
+    /// <summary>Aborts a response if its token is revoked. Not for writes: their outcome would be unknown.</summary>
+    public static T AbortedOnRevocation<T>(this T route)
+        where T : IEndpointConventionBuilder => route.WithMetadata(new RevocationMetadata());
+
+    public static KeySource GetKeySource(this Endpoint route) =>
+        route.Metadata.GetMetadata<KeysMetadata>()?.Source ?? KeySource.Unstated;
+
+    public static RequestKind GetRequestKind(this Endpoint route) =>
+        route.Metadata.GetMetadata<KindMetadata>()?.Kind ?? RequestKind.Uncounted;
+
+    public static bool TakesIdempotencyKey(this Endpoint route) =>
+        route.Metadata.GetMetadata<IdempotencyMetadata>() is not null;
+
+    public static bool IsAbortedOnRevocation(this Endpoint route) =>
+        route.Metadata.GetMetadata<RevocationMetadata>() is not null;
+
+    private sealed record KeysMetadata(KeySource Source);
+
+    private sealed record KindMetadata(RequestKind Kind);
+
+    private sealed class IdempotencyMetadata;
+
+    private sealed class RevocationMetadata;
+}

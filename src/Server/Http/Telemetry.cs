@@ -1,0 +1,96 @@
+using Diststore.Core.Model.Monitoring;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+using OpenTelemetry;
+using OpenTelemetry.Logs;
+using OpenTelemetry.Metrics;
+using OpenTelemetry.Resources;
+using OpenTelemetry.Trace;
+
+namespace Diststore.Server.Http;
+
+/// <summary>
+/// Publishes metrics for Prometheus, and metrics, traces and logs by OTLP if the standard environment variables name a
+/// receiver.
+/// </summary>
+public static class Telemetry
+{
+    /// <summary>Traces per second that begin at this process, unless <c>OTEL_TRACES_SAMPLER</c> says otherwise.</summary>
+    internal const int MaxTracesPerSecond = 10;
+
+    private const string Endpoint = "OTEL_EXPORTER_OTLP_ENDPOINT";
+    private const string Sampler = "OTEL_TRACES_SAMPLER";
+    private const string RequestActivityName = "Microsoft.AspNetCore.Hosting.HttpRequestIn";
+
+    /// <summary>Whether a receiver of traces is configured.</summary>
+    public static bool IsExported => !string.IsNullOrEmpty(Environment.GetEnvironmentVariable(Endpoint));
+
+    /// <summary>Adds the metrics and the exporters.</summary>
+    /// <param name="services">The services of the host.</param>
+    /// <param name="process">Returns the name of the node or gateway.</param>
+    internal static void AddTelemetry(this IServiceCollection services, Func<IServiceProvider, string> process)
+    {
+        OpenTelemetryBuilder telemetry = services.AddOpenTelemetry()
+            .WithMetrics(static metrics => metrics.AddMeter("Diststore.*", "System.Runtime").AddPrometheusExporter());
+        if (!IsExported)
+        {
+            telemetry.ConfigureResource(static resource => resource.AddService("diststore", autoGenerateServiceInstanceId: false));
+            return;
+        }
+
+        services.ConfigureOpenTelemetryTracerProvider((provider, traces) => traces.ConfigureResource(resource => Describe(resource, process(provider))));
+        services.ConfigureOpenTelemetryMeterProvider((provider, metrics) => metrics.ConfigureResource(resource => Describe(resource, process(provider))));
+        services.ConfigureOpenTelemetryLoggerProvider((provider, logs) => logs.ConfigureResource(resource => Describe(resource, process(provider))));
+        services.Configure<OpenTelemetryLoggerOptions>(static logs => logs.IncludeFormattedMessage = true);
+        telemetry.WithTracing(static traces =>
+        {
+            traces.AddSource(RequestTrace.SourceName, "Microsoft.Orleans.Application")
+                .AddAspNetCoreInstrumentation(static requests => requests.Filter = IsTraced);
+            if (string.IsNullOrEmpty(Environment.GetEnvironmentVariable(Sampler)))
+            {
+                traces.SetSampler(new ParentBasedSampler(new RequestSampler()));
+            }
+        }).UseOtlpExporter();
+    }
+
+    /// <summary>Sends the logs of a factory outside of the host, if a receiver is configured.</summary>
+    /// <param name="logging">The logging of the factory.</param>
+    /// <param name="process">The name of the node or gateway.</param>
+    public static ILoggingBuilder AddExporter(this ILoggingBuilder logging, string process) => !IsExported ? logging : logging.AddOpenTelemetry(logs =>
+    {
+        var resource = ResourceBuilder.CreateDefault();
+        Describe(resource, process);
+        logs.SetResourceBuilder(resource).AddOtlpExporter();
+        logs.IncludeFormattedMessage = true;
+    });
+
+    // OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES come last, so that they override these names.
+    internal static ResourceBuilder Describe(ResourceBuilder resource, string process) =>
+        resource.AddService("diststore", serviceInstanceId: process).AddEnvironmentVariableDetector();
+
+    // Probes and scrapes would use up the samples.
+    private static bool IsTraced(HttpContext context) =>
+        !context.Request.Path.StartsWithSegments("/health", StringComparison.Ordinal) && context.Request.Path != "/metrics";
+
+    /// <summary>Samples a limited number of requests. Calls between nodes are traced only as a part of a request.</summary>
+    private sealed class RequestSampler : Sampler
+    {
+        private long _second;
+        private int _taken; // within that second
+
+        public override SamplingResult ShouldSample(in SamplingParameters samplingParameters) =>
+            new(samplingParameters.Name == RequestActivityName && TryTake() ? SamplingDecision.RecordAndSample : SamplingDecision.Drop);
+
+        private bool TryTake()
+        {
+            long second = Environment.TickCount64 / 1000;
+            if (Interlocked.Exchange(ref _second, second) != second)
+            {
+                Volatile.Write(ref _taken, 0);
+            }
+
+            return Interlocked.Increment(ref _taken) <= MaxTracesPerSecond;
+        }
+    }
+}

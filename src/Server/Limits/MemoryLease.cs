@@ -1,0 +1,120 @@
+namespace Diststore.Server.Limits;
+
+/// <summary>
+/// Memory that a request or a stream has reserved in the <see cref="MemoryLimiter"/>. Disposing releases all of it.
+/// Not thread-safe.
+/// </summary>
+internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long opened) : IDisposable
+{
+    private CancellationTokenSource? _tooSlow;
+    private bool _isDisposed;
+    private long _transferred; // bytes; the holder writes, the limiter reads
+    private long _windowStart = opened; // guarded by the limiter's lock
+    private long _windowTransferred; // guarded by the limiter's lock
+
+    /// <summary>The purpose of the memory. Guarded by the limiter's lock.</summary>
+    internal MemoryUse Use { get; set; } = use;
+
+    /// <summary>The reserved bytes. Guarded by the limiter's lock.</summary>
+    internal long Held { get; set; }
+
+    /// <summary>Whether the client was too slow.</summary>
+    public bool HasEnded => _tooSlow?.IsCancellationRequested == true;
+
+    /// <summary>Reserves more bytes. Returns false if they do not fit.</summary>
+    public bool TryAcquire(long bytes) => memory.TryAcquire(this, bytes);
+
+    /// <summary>Increases the reservation to a number of bytes. Returns false if they do not fit.</summary>
+    public bool TryHold(long bytes) => bytes <= Held || memory.TryAcquire(this, bytes - Held);
+
+    /// <summary>
+    /// Waits in a queue until the bytes fit, then reserves them. Returns false after <paramref name="timeout"/>, and at
+    /// once if the bytes exceed the limit for their purpose.
+    /// </summary>
+    /// <exception cref="InvalidOperationException">The lease already holds memory. Waiting could deadlock.</exception>
+    /// <exception cref="OperationCanceledException">The wait was cancelled.</exception>
+    public async ValueTask<bool> AcquireAsync(long bytes, TimeSpan timeout, CancellationToken cancellation)
+    {
+        using var timedOut = new CancellationTokenSource(timeout, memory.Time);
+        using var linked = CancellationTokenSource.CreateLinkedTokenSource(cancellation, timedOut.Token);
+        try
+        {
+            return await memory.AcquireAsync(this, bytes, linked.Token);
+        }
+        catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
+        {
+            return false;
+        }
+    }
+
+    /// <summary>Releases some of the bytes.</summary>
+    public void Release(long bytes) => memory.Release(this, bytes, ends: false);
+
+    /// <summary>
+    /// Requires a minimum transfer rate until <see cref="StopEnforcingRate"/>. The returned token is cancelled if the
+    /// client is too slow. The holder reports transferred bytes with <see cref="Progress"/>.
+    /// </summary>
+    public CancellationToken EnforceMinimumRate()
+    {
+        if (_tooSlow is null)
+        {
+            // Not disposed, because the limiter can cancel it after the lease has ended. It has no timer.
+            _tooSlow = new CancellationTokenSource();
+            memory.SetRateEnforced(this, isEnforced: true);
+        }
+
+        return _tooSlow.Token;
+    }
+
+    /// <summary>Reports received or sent bytes.</summary>
+    public void Progress(long bytes) => Volatile.Write(ref _transferred, _transferred + bytes);
+
+    /// <summary>Ends <see cref="EnforceMinimumRate"/>.</summary>
+    public void StopEnforcingRate()
+    {
+        if (_tooSlow is not null)
+        {
+            memory.SetRateEnforced(this, isEnforced: false);
+        }
+    }
+
+    /// <summary>Requires the minimum rate again after <see cref="StopEnforcingRate"/>. The measurement begins anew.</summary>
+    public void ResumeEnforcingRate()
+    {
+        if (_tooSlow is not null)
+        {
+            memory.SetRateEnforced(this, isEnforced: true);
+        }
+    }
+
+    /// <inheritdoc/>
+    public void Dispose()
+    {
+        if (!_isDisposed)
+        {
+            _isDisposed = true;
+            memory.Release(this, 0, ends: true);
+        }
+    }
+
+    /// <summary>Starts to measure the rate. Called under the limiter's lock.</summary>
+    internal void BeginWindow(long now) => (_windowStart, _windowTransferred) = (now, Volatile.Read(ref _transferred));
+
+    /// <summary>Checks the rate since the last successful check. Called under the limiter's lock.</summary>
+    internal bool IsSlow(TimeProvider time, long now)
+    {
+        TimeSpan window = time.GetElapsedTime(_windowStart, now);
+        if (window < MemoryLimiter.Grace)
+        {
+            return false;
+        }
+
+        long transferred = Volatile.Read(ref _transferred);
+        bool isSlow = transferred - _windowTransferred < window.TotalSeconds * MemoryLimiter.MinBytesPerSecond;
+        (_windowStart, _windowTransferred) = isSlow ? (_windowStart, _windowTransferred) : (now, transferred);
+        return isSlow;
+    }
+
+    /// <summary>Cancels the transfer. Called without the limiter's lock, because callbacks run at once.</summary>
+    internal void Cancel() => _tooSlow!.Cancel();
+}

@@ -1,0 +1,104 @@
+using System.Globalization;
+using System.Text;
+using System.Text.Unicode;
+using Diststore.Core.Model.Entries;
+using Diststore.Server.Redis.Protocol;
+
+namespace Diststore.Server.Redis.Commands;
+
+/// <summary>
+/// Maps the keys of the databases 0 to 15 to stored keys, and back. A key of database 0 is stored as it is, so that HTTP clients share
+/// it; one of database N as <c>redis/N/KEY</c>. Other keys are percent-encoded below <c>redis/N/%/</c>: those that are
+/// no valid keys of the store, and those with a reserved beginning. So no database can name a key of another one, and
+/// a token for <c>redis/N/</c> owns all of database N.
+/// </summary>
+internal static class Databases
+{
+    /// <summary>The number of databases.</summary>
+    public const int Count = 16;
+
+    /// <summary>The prefix of all stored keys that differ from the client's.</summary>
+    public const string Reserved = "redis/";
+
+    private const string Encoded = "%/";
+
+    private static readonly string[] Prefixes = ["", .. Enumerable.Range(1, Count - 1).Select(static number => $"{Reserved}{number}/")];
+
+    /// <summary>Returns the prefix of the keys that are not encoded.</summary>
+    public static string PrefixOf(int database) => Prefixes[database];
+
+    /// <summary>Returns the prefix of the encoded keys.</summary>
+    public static string BinaryPrefixOf(int database) => $"{Reserved}{database}/{Encoded}";
+
+    /// <summary>Returns whether keys that begin with this text are encoded, although they may be valid.</summary>
+    public static bool IsReserved(int database, string start) =>
+        start.StartsWith(database == 0 ? Reserved : Encoded, StringComparison.Ordinal);
+
+    /// <summary>Reads the number of a database. Returns the error, or null.</summary>
+    public static string? Parse(byte[] argument, out int database)
+    {
+        bool isNumber = Numbers.TryParse(argument, out long number);
+        database = (int)number;
+        return !isNumber ? Errors.NoInteger : number is < 0 or >= Count ? Errors.NoDatabase : null;
+    }
+
+    /// <summary>Returns the stored key; <see langword="null"/> if it would be longer than <see cref="KeyRules.MaxBytes"/>.</summary>
+    public static string? ToStored(int database, ReadOnlySpan<byte> key)
+    {
+        if (key.Length + PrefixOf(database).Length > KeyRules.MaxBytes)
+        {
+            return null;
+        }
+
+        if (!key.IsEmpty && !key.Contains((byte)0) && Utf8.IsValid(key))
+        {
+            string text = Encoding.UTF8.GetString(key);
+            if (!IsReserved(database, text))
+            {
+                return PrefixOf(database) + text;
+            }
+        }
+
+        var stored = new StringBuilder(BinaryPrefixOf(database));
+        foreach (byte next in key)
+        {
+            _ = next is > (byte)' ' and <= (byte)'~' and not (byte)'%'
+                ? stored.Append((char)next)
+                : stored.Append(CultureInfo.InvariantCulture, $"%{next:X2}");
+        }
+
+        return stored.Length > KeyRules.MaxBytes ? null : stored.ToString();
+    }
+
+    /// <summary>Returns the key that clients of a database know; <see langword="null"/> if the stored key is none of that database.</summary>
+    public static byte[]? FromStored(int database, string stored)
+    {
+        (string plain, string binary) = (PrefixOf(database), BinaryPrefixOf(database));
+        byte[]? key = stored.StartsWith(binary, StringComparison.Ordinal) ? Decode(stored.AsSpan(binary.Length))
+            : stored.StartsWith(plain, StringComparison.Ordinal) ? Encoding.UTF8.GetBytes(stored[plain.Length..])
+            : null;
+
+        // HTTP clients can store any key below these prefixes.
+        return key is not null && ToStored(database, key) == stored ? key : null;
+    }
+
+    /// <summary>Returns the key that the clients of its database know; <see langword="null"/> if no database has the stored key.</summary>
+    public static byte[]? FromStored(string stored) => stored.StartsWith(Reserved, StringComparison.Ordinal)
+        ? Enumerable.Range(0, Count).Reverse().Select(database => FromStored(database, stored)).FirstOrDefault(static key => key is not null)
+        : Encoding.UTF8.GetBytes(stored);
+
+    private static byte[] Decode(ReadOnlySpan<char> text)
+    {
+        var key = new List<byte>(text.Length);
+        for (int i = 0; i < text.Length; i++)
+        {
+            byte escaped = 0;
+            bool isEscape = text[i..] is ['%', _, _, ..]
+                && byte.TryParse(text.Slice(i + 1, 2), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out escaped);
+            key.Add(isEscape ? escaped : (byte)text[i]);
+            i += isEscape ? 2 : 0;
+        }
+
+        return [.. key];
+    }
+}

@@ -1,0 +1,47 @@
+using System.Net;
+using Diststore.Server.Limits;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Server.Redis;
+
+/// <summary>
+/// Logs why clients are disconnected, each reason at most once a minute. Otherwise they could fill the log.
+/// Thread-safe.
+/// </summary>
+internal sealed partial class DisconnectLog(TimeProvider time, ILogger<DisconnectLog> logger)
+{
+    private static readonly TimeSpan Period = TimeSpan.FromMinutes(1);
+
+    private readonly RefusalLimit _setups = new(time, Period);
+    private readonly RefusalLimit _pipelines = new(time, Period);
+
+    public void OnSetupFailed(string client, string error)
+    {
+        if (_setups.TryAdmit(IPAddress.None, out _))
+        {
+            LogSetupFailed(client, error);
+        }
+    }
+
+    public void OnPipelineTooLong(string client)
+    {
+        if (_pipelines.TryAdmit(IPAddress.None, out _))
+        {
+            LogPipelineTooLong(client);
+        }
+    }
+
+    [LoggerMessage(
+        1210,
+        LogLevel.Warning,
+        "Disconnected the Redis client {Client}, so that it subscribes, tracks or loads its script again: {Error}. "
+        + "Others are not logged for a minute.")]
+    private partial void LogSetupFailed(string client, string error);
+
+    [LoggerMessage(
+        1211,
+        LogLevel.Warning,
+        "Disconnected the Redis client {Client}: it reads no replies, and its commands exceed Limits:MaxBytesInFlight. "
+        + "Others are not logged for a minute.")]
+    private partial void LogPipelineTooLong(string client);
+}

@@ -1,0 +1,178 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Server.Redis.Commands;
+using Diststore.Server.Redis.Protocol;
+using Diststore.Server.Redis.Scripts;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Server.Redis.Sessions;
+
+/// <summary>
+/// One FLUSHDB, FLUSHALL or SCRIPT FLUSH. It lists the keys of a snapshot, page by page, and deletes them whatever
+/// their versions are. It ends with its reply: nothing goes on in the background. Not thread-safe.
+/// </summary>
+/// <param name="backend">The cluster.</param>
+/// <param name="client">The connection.</param>
+/// <param name="database">The client's database.</param>
+/// <param name="unsettled">The token of an earlier run of this client that may still be on its way.</param>
+internal sealed partial class Flush(Backend backend, IClient client, int database, IdempotencyToken? unsettled)
+{
+    // A flush that has begun to delete outlasts a failover. It ends if no page succeeds for so long.
+    private static readonly TimeSpan MaxStall = TimeSpan.FromMinutes(1);
+
+    private readonly long _began = backend.Time.GetTimestamp();
+    private bool _mayHaveDeleted;
+
+    /// <summary>The token of a run that may still take effect. There is none after OK.</summary>
+    public IdempotencyToken? Unsettled { get; private set; } = unsettled;
+
+    private bool IsAbandoned =>
+        client.Gone.IsCancellationRequested && backend.Time.GetElapsedTime(_began) >= Backend.MaxWaitWithoutClient;
+
+    /// <summary>Returns whether a command is a flush.</summary>
+    public static bool Is(string name, byte[][] arguments) =>
+        name is "flushdb" or "flushall" || (name == "script" && Call.Option(arguments[1]) == "FLUSH");
+
+    /// <summary>Executes the command. Writes its reply, or returns the error.</summary>
+    public async Task<string?> ExecuteAsync(string name, byte[][] arguments, RespWriter reply)
+    {
+        if (FindRefusal(name, arguments) is { } refusal)
+        {
+            return refusal;
+        }
+
+        if (!backend.Flushes.Wait(0))
+        {
+            return Errors.NothingDone("too many flushes are in progress");
+        }
+
+        try
+        {
+            string? error = await DeleteAllAsync(name);
+            if (error is null)
+            {
+                reply.Ok();
+                return null;
+            }
+
+            if (!_mayHaveDeleted)
+            {
+                return error;
+            }
+
+            LogEnded(backend.Logger, Errors.ReasonOf(error));
+            return Errors.Unknown("the flush has ended early, so some keys may be left; repeat it");
+        }
+        finally
+        {
+            backend.Flushes.Release();
+        }
+    }
+
+    private string? FindRefusal(string name, byte[][] arguments)
+    {
+        if (name == "script" && client.Prefix != "")
+        {
+            return "NOPERM all clients share the scripts, so SCRIPT FLUSH needs a token without a prefix";
+        }
+
+        // Database 0 also has configuration and leases, and caches of frameworks flush theirs without a question.
+        bool isShared = name == "flushall" || (name == "flushdb" && database == 0);
+        if (isShared && client.Rights < Rights.Admin)
+        {
+            return "NOPERM FLUSHALL, and FLUSHDB in database 0, need the token of an admin";
+        }
+
+        if (isShared && !backend.AllowsFlush)
+        {
+            return "ERR FLUSHALL, and FLUSHDB in database 0, also delete the keys of HTTP clients, "
+                + "so they need Redis:AllowFlush=true; or use another database";
+        }
+
+        // ASYNC changes nothing: in Redis it delays only the release of the memory.
+        byte[][] options = arguments[(name == "script" ? 2 : 1)..];
+        bool isValid = options is [] || (options is [byte[] option] && Call.Option(option) is "SYNC" or "ASYNC");
+        return isValid ? null : Errors.Syntax;
+    }
+
+    private async Task<string?> DeleteAllAsync(string name)
+    {
+        // Otherwise the earlier write could create a key behind the listing.
+        if (Unsettled is not null && await RunAsync(InternalCommands.Literal([])) is { } error)
+        {
+            return error;
+        }
+
+        return await (name switch
+        {
+            "script" => DeleteAsync(ScriptStore.Prefix, static _ => true),
+            "flushall" => DeleteAsync("", static key => !key.StartsWith(ScriptStore.Prefix, StringComparison.Ordinal)),
+            _ when database == 0 => DeleteAsync("", static key => Databases.FromStored(0, key) is not null),
+            _ => DeleteAsync(Databases.PrefixOf(database), static _ => true),
+        });
+    }
+
+    // Without the snapshot, clients that add keys faster than the pages delete them would keep it from ending.
+    private async Task<string?> DeleteAsync(string prefix, Func<string, bool> includes)
+    {
+        if (KeyScans.Narrow(prefix, client.Prefix) is not { } allowed)
+        {
+            return null;
+        }
+
+        var query = new ListQuery(allowed, null, ListQuery.MaxLimit, IsStrong: true, Snapshot: backend.NewSnapshotId());
+        long progressAt = backend.Time.GetTimestamp();
+        while (!IsAbandoned && !backend.Stopping.IsCancellationRequested)
+        {
+            ListResult page = await backend.ListAsync(query, backend.Time.GetTimestamp());
+            string? error = page.IsAvailable ? await DeletePageAsync(page, includes) : Errors.NothingDone(page.Detail);
+            if (error is null && page.Next is null)
+            {
+                return null;
+            }
+
+            if (error is null)
+            {
+                query = query with { After = page.Next };
+                progressAt = backend.Time.GetTimestamp();
+                await client.YieldAsync();
+            }
+            else if (_mayHaveDeleted && backend.Time.GetElapsedTime(progressAt) < MaxStall)
+            {
+                await Task.Delay(Backend.RetryPause, backend.Time);
+            }
+            else
+            {
+                return error;
+            }
+        }
+
+        return Errors.NothingDone(IsAbandoned ? "the client has gone" : "this process stops");
+    }
+
+    private async Task<string?> DeletePageAsync(ListResult page, Func<string, bool> includes)
+    {
+        string[] keys = [.. page.Keys.Select(static key => key.Key).Where(includes)];
+
+        // After an unknown outcome, even an empty page needs a run. It settles the delete that may still be on its way.
+        if (keys.Length == 0 && Unsettled is null)
+        {
+            return null;
+        }
+
+        string? error = await RunAsync(InternalCommands.Delete(keys));
+        _mayHaveDeleted |= error is null || error.StartsWith("UNKNOWN", StringComparison.Ordinal);
+        return error;
+    }
+
+    private async Task<string?> RunAsync(Command command)
+    {
+        RunOutcome outcome = await backend.RunAsync([command], mayWrite: true, Unsettled, clientGone: client.Gone);
+        Unsettled = outcome.Unsettled;
+        return outcome.Error ?? Errors.In(outcome.Result!.Replies[0]);
+    }
+
+    [LoggerMessage(1200, LogLevel.Warning,
+        "A flush of a Redis client has ended before all keys were deleted: {Reason}")]
+    private static partial void LogEnded(ILogger logger, string reason);
+}

@@ -1,0 +1,12 @@
+using Diststore.Server.Settings.Values;
+
+namespace Diststore.Server.Settings.Sections;
+
+/// <summary>The section <c>Cluster</c>, as far as nodes and gateways share it.</summary>
+public abstract record ClusterOptions
+{
+    /// <summary>The name of the cluster. All its nodes and gateways need the same one.</summary>
+    /// <value>1 to 64 letters, digits, dots, dashes or underscores, not dots alone</value>
+    [Name]
+    public string Id { get; set; } = "diststore";
+}

@@ -1,0 +1,24 @@
+using System.ComponentModel.DataAnnotations;
+using System.Net;
+using Diststore.Server.Settings.Values;
+
+namespace Diststore.Server.Settings.Sections;
+
+/// <summary>The section <c>Http</c>.</summary>
+public sealed record HttpOptions
+{
+    /// <summary>The port of the HTTP API without TLS.</summary>
+    /// <value>a port</value>
+    [Range(0, IPEndPoint.MaxPort)]
+    public int Port { get; set; } = 8181;
+
+    /// <summary>If false, the HTTP API is served with TLS only.</summary>
+    public bool Enabled { get; set; } = true;
+
+    /// <summary>
+    /// Hosts that requests may name besides Node:Address; others get 421. Behind a proxy, add the public host.
+    /// </summary>
+    /// <value>hosts without a port, separated by commas, or * for any</value>
+    /// <default>on loopback: localhost and Node:Name; else any</default>
+    public CommaList? AllowedHosts { get; set; }
+}

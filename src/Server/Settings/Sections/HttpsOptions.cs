@@ -1,0 +1,25 @@
+using System.ComponentModel.DataAnnotations;
+using System.Net;
+
+namespace Diststore.Server.Settings.Sections;
+
+/// <summary>The section <c>Https</c>.</summary>
+public sealed record HttpsOptions
+{
+    /// <summary>The port of the HTTP API with TLS. Used with Https:CertificateFile.</summary>
+    /// <value>a port</value>
+    [Range(0, IPEndPoint.MaxPort)]
+    public int Port { get; set; } = 8444;
+
+    /// <summary>Serves the HTTP API with TLS. Reloaded when it changes, like the next two.</summary>
+    /// <value>a PEM file: the certificate, then its intermediate certificates</value>
+    public string? CertificateFile { get; set; }
+
+    /// <summary>Readable for the user of this process only. It can be the same file.</summary>
+    /// <value>a PEM file with the key of Https:CertificateFile, without a passphrase</value>
+    public string? KeyFile { get; set; }
+
+    /// <summary>If set, HTTPS clients need a certificate of one of these CAs.</summary>
+    /// <value>a PEM file with one or more CAs</value>
+    public string? ClientCaFile { get; set; }
+}

@@ -1,0 +1,31 @@
+using System.ComponentModel.DataAnnotations;
+using Diststore.Server.Settings.Values;
+
+namespace Diststore.Server.Settings.Sections;
+
+/// <summary>The section <c>Limits</c>.</summary>
+public sealed record LimitsOptions
+{
+    /// <summary>The largest value. Use the same limit on all nodes and gateways.</summary>
+    [Range(typeof(ByteSize), "1", "64 MiB")] // one message carries an entire value
+    public ByteSize MaxValueBytes { get; set; } = ByteSize.FromMiB(4);
+
+    /// <summary>
+    /// Above it, the connection that has been idle longest is closed. If none is idle, the new one is closed.
+    /// </summary>
+    [Range(1, 1_000_000)]
+    public int MaxConnections { get; set; } = 10_000;
+
+    /// <summary>
+    /// Memory for request bodies and for responses to slow clients, at least 4 times Limits:MaxValueBytes. Above it,
+    /// requests get 503.
+    /// </summary>
+    [Range(typeof(ByteSize), "1 MiB", "1024 GiB")]
+    public ByteSize MaxBytesInFlight { get; set; } = ByteSize.FromMiB(256);
+
+    /// <summary>
+    /// Concurrent watchers of changes, at most half of Limits:MaxConnections. Above it, new ones get 503.
+    /// </summary>
+    [Range(1, DiststoreHttpOptions.MaxStreamsUpperBound)]
+    public int MaxStreams { get; set; } = 1000;
+}

@@ -1,0 +1,28 @@
+using System.ComponentModel.DataAnnotations;
+using System.Net;
+
+namespace Diststore.Server.Settings.Sections;
+
+/// <summary>The section <c>Redis</c>.</summary>
+public sealed record RedisOptions
+{
+    /// <summary>
+    /// The port of the Redis protocol, usually 6379. Reads return the newest value. Without tokens it listens on
+    /// loopback only.
+    /// </summary>
+    /// <value>a port, or 0 for none</value>
+    [Range(0, IPEndPoint.MaxPort)]
+    public int Port { get; set; }
+
+    /// <summary>
+    /// The same, usually 6380, but reads return what this machine has, at most Copies:MaxStaleness old.
+    /// </summary>
+    /// <value>a port, or 0 for none</value>
+    [Range(0, IPEndPoint.MaxPort)]
+    public int CopiesPort { get; set; }
+
+    /// <summary>
+    /// If true, admins may send FLUSHALL, and FLUSHDB in database 0. Both also delete the keys of HTTP clients.
+    /// </summary>
+    public bool AllowFlush { get; set; }
+}

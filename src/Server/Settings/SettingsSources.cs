@@ -1,0 +1,61 @@
+using Microsoft.Extensions.Configuration;
+
+namespace Diststore.Server.Settings;
+
+/// <summary>Reads all sources of settings. Later ones override earlier ones.</summary>
+internal static class SettingsSources
+{
+    /// <summary>Returns the configuration. <paramref name="path"/> is the value of <c>--config</c>.</summary>
+    /// <exception cref="ConfigurationException">A file cannot be read, or a section is misspelt.</exception>
+    public static IConfiguration Read(IConfiguration arguments, string? path)
+    {
+        RefuseMisspeltEnvironment();
+        var builder = new ConfigurationBuilder();
+        foreach (string folder in new[] { AppContext.BaseDirectory, Environment.CurrentDirectory })
+        {
+            // Other programs can have sections in this file.
+            string shared = Path.Combine(folder, "appsettings.json");
+            if (File.Exists(shared))
+            {
+                builder.AddInMemoryCollection(ValuesOf(ConfigFile.Read("This program", shared)));
+            }
+        }
+
+        if (path is not null)
+        {
+            IConfiguration file = ConfigFile.Read("--config", path);
+            if (file.GetChildren().FirstOrDefault(static section => !IsSection(section.Key)) is { } unknown)
+            {
+                throw new ConfigurationException(
+                    $"{path} has the unknown section '{unknown.Key}'. Only Diststore and Logging are allowed.");
+            }
+
+            builder.AddInMemoryCollection(ValuesOf(file));
+        }
+
+        return builder.AddEnvironmentVariables().AddInMemoryCollection(ValuesOf(arguments)).Build();
+    }
+
+    /// <summary>Returns whether this is the name of a known section.</summary>
+    public static bool IsSection(string name) => name.ToUpperInvariant() is "DISTSTORE" or "LOGGING";
+
+    // AddConfiguration would skip empty values. An empty list of tokens must be an error, and not an open API.
+    private static IEnumerable<KeyValuePair<string, string?>> ValuesOf(IConfiguration source) =>
+        source.AsEnumerable().Where(static setting => setting.Value is not null);
+
+    // Otherwise a setting with a misspelt section, perhaps a secret, would silently be missing.
+    private static void RefuseMisspeltEnvironment()
+    {
+        foreach (string name in Environment.GetEnvironmentVariables().Keys)
+        {
+            string section = name.Split("__")[0];
+            bool isSimilar = section.StartsWith("dis", StringComparison.OrdinalIgnoreCase)
+                && section.EndsWith("tore", StringComparison.OrdinalIgnoreCase);
+            if (isSimilar && section != name && !IsSection(section))
+            {
+                throw new ConfigurationException(
+                    $"The environment variable {name} is misspelt. Settings begin with Diststore__.");
+            }
+        }
+    }
+}

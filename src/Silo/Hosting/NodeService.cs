@@ -1,0 +1,66 @@
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Nodes;
+using Diststore.Silo.Multicast;
+using Diststore.Silo.Settings;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Silo.Hosting;
+
+/// <summary>Receives the exception that ended a node. Called from any thread, perhaps more than once.</summary>
+internal delegate void NodeFailureHandler(Exception exception);
+
+/// <summary>
+/// Starts the node after its silo has joined, and stops it before the silo leaves. Otherwise the node could not
+/// transfer its role.
+/// </summary>
+internal sealed partial class NodeService(
+    Node node, DatagramSockets sockets, DuplicateNodeCheck check, HostedNodeSettings settings,
+    NodeFailureHandler onFailed, EventRecorder events, ILogger<NodeService> logger) : IHostedService, IDisposable
+{
+    private readonly CancellationTokenSource _stopping = new();
+    private Task _watch = Task.CompletedTask;
+
+    public async Task StartAsync(CancellationToken cancellationToken)
+    {
+        await check.RunAsync(cancellationToken);
+        node.Failed += exception => onFailed(exception);
+        if (await node.JoinAsync().WaitAsync(cancellationToken) is { } problem)
+        {
+            LogRefused(node.Name, problem);
+            events.JoinRefused(problem);
+            throw new JoinRefusedException(
+                $"{node.Name} cannot join the cluster '{settings.ClusterId}': {problem}. "
+                + "Either this node or the cluster may have the newer data, so first copy this node's directory "
+                + "and run 'diststore backup'. If the data of this node does not count, run "
+                + "'diststore restore --empty' here, and the node joins. If it counts and that of the cluster "
+                + $"does not, stop all nodes and gateways, and run 'diststore restore --source {node.Name}' here "
+                + "and 'diststore restore --empty' on every other machine. Both commands take the node's --config. "
+                + $"The data is in {settings.DataPath}.");
+        }
+
+        _watch = WatchAsync();
+        sockets.Open();
+        node.Start();
+    }
+
+    public async Task StopAsync(CancellationToken cancellationToken)
+    {
+        await _stopping.CancelAsync();
+        await _watch;
+        await node.StopAsync().WaitAsync(cancellationToken);
+    }
+
+    public void Dispose() => _stopping.Dispose();
+
+    private async Task WatchAsync()
+    {
+        if (await check.WatchAsync(_stopping.Token) is { } problem)
+        {
+            onFailed(new JoinRefusedException(problem));
+        }
+    }
+
+    [LoggerMessage(EventId = 3020, Level = LogLevel.Warning, Message = "{Node} may not join the cluster: {Reason}")]
+    private partial void LogRefused(string node, string reason);
+}

@@ -1,0 +1,52 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Nodes;
+using Diststore.Core.Paxos;
+using Diststore.Server.Settings;
+using Diststore.Silo.Settings;
+using Diststore.Silo.Voters;
+
+namespace Diststore.Silo.Membership;
+
+/// <summary>The register of the voters, which has the membership and the masters' view. All nodes of the process share it.</summary>
+internal abstract class Clustering(RegisterClient register, Func<string?>? voter = null) : IAsyncDisposable
+{
+    /// <summary>The voters that this process sees; none if it runs the whole cluster. Thread-safe.</summary>
+    public virtual VoterReport Voters => VoterReport.None;
+
+    /// <summary>The nodes that are down, and the names of the voters.</summary>
+    public Roster Roster { get; } = new(voter);
+
+    /// <summary>The masters' view.</summary>
+    protected RegisterViewStorage Views { get; } = new(register, TimeProvider.System);
+
+    /// <summary>Starts the voter of this process.</summary>
+    /// <param name="settings">The settings.</param>
+    /// <param name="loggers">The logs of the voter.</param>
+    /// <param name="events">Records connections that the voter refuses; optional.</param>
+    /// <exception cref="ConfigurationException">Its port or its folder cannot be used.</exception>
+    public static async Task<Clustering> OpenAsync(
+        SiloSettings settings, ILoggerFactory loggers, EventRecorder? events = null) =>
+        settings.Cluster.Join.Count == 0 ? new LoneCluster(loggers) : await VotersCluster.StartAsync(settings, loggers, events);
+
+    /// <summary>Waits until membership and view can be read, before the first node starts.</summary>
+    /// <param name="storeId">The store of the first node.</param>
+    /// <param name="onWaiting">Called with each reason for waiting.</param>
+    /// <param name="stop">Ends the wait.</param>
+    public virtual Task JoinAsync(Guid storeId, Action<string> onWaiting, CancellationToken stop) => Task.CompletedTask;
+
+    /// <summary>Adds the membership table and the storage of the view to a silo.</summary>
+    public void Configure(ISiloBuilder silo)
+    {
+        silo.Services.AddSingleton<IMembershipTable>(services => new RegisterMembershipTable(
+            register,
+            () => services.GetService<Node>()?.Id.StoreId ?? Guid.Empty,
+            services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping,
+            Roster));
+        silo.Services.AddHostedService<RosterRefresh>();
+        silo.Services.AddSingleton<IViewStorage>(Views);
+    }
+
+    public abstract ValueTask DisposeAsync();
+}

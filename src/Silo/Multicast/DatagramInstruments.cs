@@ -1,0 +1,27 @@
+using System.Diagnostics.Metrics;
+using Diststore.Core.Model.Monitoring;
+
+namespace Diststore.Silo.Multicast;
+
+/// <summary>Counts dropped datagrams and socket errors, tagged with the node's name.</summary>
+internal sealed class DatagramInstruments : IDisposable
+{
+    private readonly Meter _meter;
+    private readonly Counter<long> _dropped;
+    private readonly Counter<long> _failed;
+    private readonly KeyValuePair<string, object?> _node;
+
+    public DatagramInstruments(IMeterFactory meters, string node)
+    {
+        _node = NodeMeters.TagOf(node);
+        _meter = meters.CreateFor(node, "Diststore.Datagrams");
+        _dropped = _meter.CreateCounter<long>("diststore.datagrams.dropped", "{datagram}", "Datagrams from unknown senders, or too long.");
+        _failed = _meter.CreateCounter<long>("diststore.datagrams.failed", "{error}", "Socket errors.");
+    }
+
+    public void Dropped(bool unknownSender) => _dropped.Add(1, _node, new("reason", unknownSender ? "unknown-sender" : "too-long"));
+
+    public void Failed() => _failed.Add(1, _node);
+
+    public void Dispose() => _meter.Dispose();
+}

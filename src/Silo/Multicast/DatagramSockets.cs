@@ -1,0 +1,186 @@
+using System.Diagnostics.Metrics;
+using System.Net;
+using System.Net.Sockets;
+using Diststore.Grains;
+using Diststore.Silo.Settings;
+
+namespace Diststore.Silo.Multicast;
+
+/// <summary>
+/// The two UDP sockets of a node. The <em>group</em> socket receives multicast; nodes on one machine share its port.
+/// The <em>own</em> socket sends everything and receives unicast. It has the endpoint of the silo, so the membership
+/// identifies the sender. Datagrams from other endpoints are dropped.
+/// </summary>
+internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMembers members, IMeterFactory meters) : IDatagrams, IDisposable
+{
+    /// <summary>The limit of a datagram in bytes. It fits into an Ethernet frame.</summary>
+    public const int MaxDatagramBytes = 1200;
+
+    private const int MulticastHops = 1;
+    private const int ReceiveBufferBytes = 1 << 20;
+
+    private static readonly TimeSpan s_pauseAfterFailure = TimeSpan.FromMilliseconds(10);
+
+    private readonly SocketAddress? _groupAddress = settings.Group?.Serialize();
+    private readonly DatagramInstruments _instruments = new(meters, settings.Name);
+    private Socket? _own; // set once by Open
+    private Socket? _group; // set once by Open; null without multicast
+    private volatile bool _isDisposed;
+
+    /// <summary>Binds the sockets. Datagrams that are sent earlier are lost.</summary>
+    public void Open()
+    {
+        _own = new Socket(settings.Endpoint.AddressFamily, SocketType.Dgram, ProtocolType.Udp) { ReceiveBufferSize = ReceiveBufferBytes };
+        _own.Bind(settings.Endpoint);
+        if (settings.Group is not null)
+        {
+            _own.SetSocketOption(SocketOptionLevel.IP, SocketOptionName.MulticastInterface, settings.Endpoint.Address.GetAddressBytes());
+            _own.SetSocketOption(SocketOptionLevel.IP, SocketOptionName.MulticastTimeToLive, MulticastHops);
+            _own.SetSocketOption(SocketOptionLevel.IP, SocketOptionName.MulticastLoopback, true);
+            _group = OpenGroup(settings.Group, settings.Endpoint.Address);
+        }
+    }
+
+    /// <summary>Opens a socket that receives the group's datagrams on the interface of an IPv4 address.</summary>
+    public static Socket OpenGroup(IPEndPoint group, IPAddress address)
+    {
+        var socket = new Socket(AddressFamily.InterNetwork, SocketType.Dgram, ProtocolType.Udp);
+        try
+        {
+            socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.ReuseAddress, true);
+            socket.ReceiveBufferSize = ReceiveBufferBytes;
+
+            // Bound to the group address, the socket receives no unicast. Windows does not support that.
+            socket.Bind(new IPEndPoint(OperatingSystem.IsWindows() ? IPAddress.Any : group.Address, group.Port));
+            var membership = new MulticastOption(group.Address, address);
+            socket.SetSocketOption(SocketOptionLevel.IP, SocketOptionName.AddMembership, membership);
+            return socket;
+        }
+        catch
+        {
+            socket.Dispose();
+            throw;
+        }
+    }
+
+    public void Multicast(ReadOnlySpan<byte> datagram)
+    {
+        if (_groupAddress is not null)
+        {
+            SendTo(_groupAddress, datagram);
+            return;
+        }
+
+        MemberSet current = members.Current;
+        foreach ((string name, SocketAddress endpoint) in current.Endpoints)
+        {
+            if (name != current.Self)
+            {
+                SendTo(endpoint, datagram);
+            }
+        }
+    }
+
+    public void Send(string node, ReadOnlySpan<byte> datagram)
+    {
+        if (members.Current.Endpoints.TryGetValue(node, out SocketAddress? endpoint))
+        {
+            SendTo(endpoint, datagram);
+        }
+    }
+
+    /// <summary>
+    /// Passes every datagram of another live node to <paramref name="handler"/>, which must not block. Each socket has
+    /// its own thread, because the thread pool would wake two or three for each query.
+    /// </summary>
+    public Task ReceiveAsync(DatagramHandler handler, CancellationToken cancellation) => Task.WhenAll(
+        _own is null ? Task.CompletedTask : StartReceiving(_own, handler, cancellation),
+        _group is null ? Task.CompletedTask : StartReceiving(_group, handler, cancellation));
+
+    public void Dispose()
+    {
+        _isDisposed = true;
+        _own?.Dispose();
+        _group?.Dispose();
+        _instruments.Dispose();
+    }
+
+    // The task completes on cancellation. The thread ends later, with the next datagram or when the socket closes.
+    private Task StartReceiving(Socket socket, DatagramHandler handler, CancellationToken cancellation)
+    {
+        var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        cancellation.UnsafeRegister(static ended => ((TaskCompletionSource)ended!).TrySetResult(), ended);
+        new Thread(Run) { IsBackground = true, Name = $"datagrams {settings.Name}" }.Start();
+        return ended.Task;
+
+        void Run()
+        {
+            try
+            {
+                Receive(socket, handler, cancellation);
+                ended.TrySetResult();
+            }
+            catch (Exception exception)
+            {
+                ended.TrySetException(exception);
+            }
+        }
+    }
+
+    private void Receive(Socket socket, DatagramHandler handler, CancellationToken cancellation)
+    {
+        // The extra byte detects datagrams that are too long. There is no allocation and no exception per datagram.
+        Span<byte> buffer = stackalloc byte[MaxDatagramBytes + 1];
+        var from = new SocketAddress(socket.AddressFamily);
+        while (!cancellation.IsCancellationRequested)
+        {
+            try
+            {
+                int length = socket.ReceiveFrom(buffer, SocketFlags.None, from);
+                if (!cancellation.IsCancellationRequested)
+                {
+                    Dispatch(buffer[..length], from, handler);
+                }
+            }
+            catch (Exception exception) when (_isDisposed && exception is SocketException or ObjectDisposedException)
+            {
+                return;
+            }
+            catch (SocketException)
+            {
+                // An ICMP error for an earlier datagram, or a lack of buffers. The pause prevents a busy loop.
+                _instruments.Failed();
+                cancellation.WaitHandle.WaitOne(s_pauseAfterFailure);
+            }
+        }
+    }
+
+    private void Dispatch(ReadOnlySpan<byte> datagram, SocketAddress from, DatagramHandler handler)
+    {
+        MemberSet current = members.Current;
+        string? sender = current.FindSender(from);
+        if (sender is null || datagram.Length > MaxDatagramBytes)
+        {
+            _instruments.Dropped(sender is null);
+        }
+        else if (sender != current.Self)
+        {
+            handler(sender, datagram);
+        }
+    }
+
+    private void SendTo(SocketAddress endpoint, ReadOnlySpan<byte> datagram)
+    {
+        try
+        {
+            _own?.SendTo(datagram, SocketFlags.None, endpoint);
+        }
+        catch (Exception exception) when (exception is SocketException or ObjectDisposedException)
+        {
+            _instruments.Failed();
+        }
+    }
+}
+
+/// <summary>Handles a datagram from the endpoint of a live node.</summary>
+internal delegate void DatagramHandler(string sender, ReadOnlySpan<byte> datagram);

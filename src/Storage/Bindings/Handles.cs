@@ -1,0 +1,147 @@
+using System.Reflection;
+using System.Runtime.InteropServices;
+
+namespace Diststore.Storage.Bindings;
+
+/// <summary>Options of the database or of a column family, see <see cref="EngineOptions"/>.</summary>
+internal sealed class DatabaseOptions : IDisposable
+{
+    // The engine needs options before anything else, so this runs before its first call.
+    static DatabaseOptions() => NativeLibrary.SetDllImportResolver(typeof(Native).Assembly, Find);
+
+    public nint Handle { get; } = Native.rocksdb_options_create();
+
+    public void Dispose() => Native.rocksdb_options_destroy(Handle);
+
+    // On musl systems, only the build for musl is published (Directory.Build.targets).
+    private static nint Find(string name, Assembly assembly, DllImportSearchPath? paths) =>
+        NativeLibrary.TryLoad(name, assembly, paths, out nint library) || NativeLibrary.TryLoad($"{name}-musl", assembly, paths, out library)
+            ? library
+            : 0; // the runtime then throws, and lists the paths that it tried
+}
+
+/// <summary>Options of reads. Keep a reference while the engine uses them, because the finalizer frees them.</summary>
+internal sealed class EngineReadOptions
+{
+    public nint Handle { get; } = Native.rocksdb_readoptions_create();
+
+    ~EngineReadOptions() => Native.rocksdb_readoptions_destroy(Handle);
+
+    public EngineReadOptions SetVerifyChecksums(bool value)
+    {
+        Native.rocksdb_readoptions_set_verify_checksums(Handle, value ? (byte)1 : (byte)0);
+        return this;
+    }
+
+    public EngineReadOptions SetFillCache(bool value)
+    {
+        Native.rocksdb_readoptions_set_fill_cache(Handle, value ? (byte)1 : (byte)0);
+        return this;
+    }
+
+    /// <summary>Reads only from memory. Reads that need the disk return the error "Result incomplete".</summary>
+    public EngineReadOptions SetMemoryOnly()
+    {
+        Native.rocksdb_readoptions_set_read_tier(Handle, 1); // kBlockCacheTier
+        return this;
+    }
+
+    public EngineReadOptions SetSnapshot(Snapshot snapshot)
+    {
+        Native.rocksdb_readoptions_set_snapshot(Handle, snapshot.Handle);
+        return this;
+    }
+}
+
+/// <summary>Options of writes that are logged but not synced.</summary>
+internal sealed class WriteOptions
+{
+    public nint Handle { get; } = Native.rocksdb_writeoptions_create();
+
+    ~WriteOptions() => Native.rocksdb_writeoptions_destroy(Handle);
+}
+
+/// <summary>A snapshot of the database.</summary>
+internal sealed class Snapshot(nint db) : IDisposable
+{
+    public nint Handle { get; } = Native.rocksdb_create_snapshot(db);
+
+    public void Dispose() => Native.rocksdb_release_snapshot(db, Handle);
+}
+
+/// <summary>An atomic batch of rows.</summary>
+internal sealed unsafe class WriteBatch : IDisposable
+{
+    public nint Handle { get; private set; } = Native.rocksdb_writebatch_create();
+
+    public void Put(nint family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
+    {
+        fixed (byte* k = key, r = row)
+        {
+            Native.rocksdb_writebatch_put_cf(Handle, family, k, (nuint)key.Length, r, (nuint)row.Length);
+        }
+    }
+
+    public void Delete(nint family, ReadOnlySpan<byte> key)
+    {
+        fixed (byte* k = key)
+        {
+            Native.rocksdb_writebatch_delete_cf(Handle, family, k, (nuint)key.Length);
+        }
+    }
+
+    public void Dispose()
+    {
+        if (Handle != 0)
+        {
+            Native.rocksdb_writebatch_destroy(Handle);
+            Handle = 0;
+        }
+    }
+}
+
+/// <summary>Iterates over rows. It also ends after an error: check <see cref="TakeError"/>.</summary>
+internal sealed unsafe class Iterator(RocksDb db, ColumnFamily family, EngineReadOptions options) : IDisposable
+{
+    private readonly EngineReadOptions _options = options; // the engine uses them while it iterates
+    private nint _handle = Native.rocksdb_create_iterator_cf(db.Handle, options.Handle, db[family]);
+
+    public bool IsValid => Native.rocksdb_iter_valid(_handle) != 0;
+
+    /// <summary>The key, valid until the next move.</summary>
+    public ReadOnlySpan<byte> Key => new(Native.rocksdb_iter_key(_handle, out nuint length), (int)length);
+
+    /// <summary>The value, valid until the next move.</summary>
+    public ReadOnlySpan<byte> Row => new(Native.rocksdb_iter_value(_handle, out nuint length), (int)length);
+
+    public void Seek(ReadOnlySpan<byte> key)
+    {
+        fixed (byte* k = key)
+        {
+            Native.rocksdb_iter_seek(_handle, k, (nuint)key.Length);
+        }
+    }
+
+    public void SeekToFirst() => Native.rocksdb_iter_seek_to_first(_handle);
+
+    public void SeekToLast() => Native.rocksdb_iter_seek_to_last(_handle);
+
+    public void Next() => Native.rocksdb_iter_next(_handle);
+
+    /// <summary>Returns the text of the error, which the caller frees, or 0.</summary>
+    public nint TakeError()
+    {
+        nint error = 0;
+        Native.rocksdb_iter_get_error(_handle, ref error);
+        return error;
+    }
+
+    public void Dispose()
+    {
+        if (_handle != 0)
+        {
+            Native.rocksdb_iter_destroy(_handle);
+            _handle = 0;
+        }
+    }
+}

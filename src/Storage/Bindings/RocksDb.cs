@@ -1,0 +1,152 @@
+using System.Runtime.InteropServices;
+
+namespace Diststore.Storage.Bindings;
+
+/// <summary>An open RocksDB database with its column families. Dispose iterators and snapshots before it.</summary>
+internal sealed unsafe class RocksDb : IDisposable
+{
+    private readonly nint[] _families; // by ColumnFamily
+    private readonly EngineReadOptions _read = new EngineReadOptions().SetVerifyChecksums(true);
+
+    private RocksDb(nint handle, nint[] families) => (Handle, _families) = (handle, families);
+
+    public nint Handle { get; private set; }
+
+    /// <summary>The engine's sequence number of the last write.</summary>
+    public long Sequence => (long)Native.rocksdb_get_latest_sequence_number(Handle);
+
+    /// <summary>Opens a database for writing. Creates the database and its families if necessary.</summary>
+    /// <exception cref="RocksDbException">The database cannot be opened.</exception>
+    public static RocksDb Open(string path, long blockCacheBytes) => Open(path, blockCacheBytes, isReadOnly: false);
+
+    /// <summary>Opens a database for reading. Changes nothing.</summary>
+    /// <exception cref="RocksDbException">The database cannot be opened.</exception>
+    public static RocksDb OpenReadOnly(string path, long blockCacheBytes) => Open(path, blockCacheBytes, isReadOnly: true);
+
+    /// <summary>Opens a database for reading. Returns <see langword="null"/> if it cannot be opened.</summary>
+    public static RocksDb? TryOpenReadOnly(string path, long blockCacheBytes)
+    {
+        try
+        {
+            return OpenReadOnly(path, blockCacheBytes);
+        }
+        catch (RocksDbException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Returns the existing families.</summary>
+    /// <exception cref="RocksDbException">The database cannot be read.</exception>
+    public static IReadOnlyCollection<ColumnFamily> FamiliesOf(string path)
+    {
+        using DatabaseOptions options = EngineOptions.Database();
+        nint error = 0;
+        nint* names = Native.rocksdb_list_column_families(options.Handle, path, out nuint count, ref error);
+        RocksDbException.ThrowIf(error);
+        var found = new HashSet<string>();
+        for (nuint i = 0; i < count; i++)
+        {
+            found.Add(Marshal.PtrToStringUTF8(names[i])!);
+        }
+
+        Native.rocksdb_list_column_families_destroy(names, count);
+        return [.. Enum.GetValues<ColumnFamily>().Where(family => found.Contains(EngineOptions.Name(family)))];
+    }
+
+    public nint this[ColumnFamily family] => _families[(int)family];
+
+    public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key)
+    {
+        nint pinned, error = 0;
+        fixed (byte* k = key)
+        {
+            pinned = Native.rocksdb_get_pinned_cf(Handle, _read.Handle, this[family], k, (nuint)key.Length, ref error);
+        }
+
+        RocksDbException.ThrowIf(error);
+        if (pinned == 0)
+        {
+            return null;
+        }
+
+        byte* value = Native.rocksdb_pinnableslice_value(pinned, out nuint length);
+        byte[] row = new ReadOnlySpan<byte>(value, (int)length).ToArray();
+        Native.rocksdb_pinnableslice_destroy(pinned);
+        return row;
+    }
+
+    /// <summary>Iterates over rows in key order.</summary>
+    public Iterator Scan(ColumnFamily family, EngineReadOptions options) => new(this, family, options);
+
+    public Snapshot Snapshot() => new(Handle);
+
+    /// <summary>Writes a batch and syncs it.</summary>
+    public void WriteSynced(WriteBatch batch)
+    {
+        nint options = Native.rocksdb_writeoptions_create();
+        Native.rocksdb_writeoptions_set_sync(options, 1);
+        nint error = 0;
+        Native.rocksdb_write(Handle, options, batch.Handle, ref error);
+        Native.rocksdb_writeoptions_destroy(options);
+        RocksDbException.ThrowIf(error);
+    }
+
+    public void Dispose()
+    {
+        if (Handle == 0)
+        {
+            return;
+        }
+
+        foreach (nint family in _families)
+        {
+            Native.rocksdb_column_family_handle_destroy(family);
+        }
+
+        Native.rocksdb_close(Handle);
+        Handle = 0;
+    }
+
+    // The engine copies the options, so they can be freed afterwards.
+    private static RocksDb Open(string path, long blockCacheBytes, bool isReadOnly)
+    {
+        ColumnFamily[] families = Enum.GetValues<ColumnFamily>(); // in the order of their numbers
+        using DatabaseOptions database = EngineOptions.Database();
+        DatabaseOptions[] options = EngineOptions.Families(families, blockCacheBytes);
+        string[] names = [.. families.Select(EngineOptions.Name)];
+        nint[] optionHandles = [.. options.Select(static family => family.Handle)], handles = new nint[families.Length];
+        nint db, error = 0;
+        fixed (nint* o = optionHandles, h = handles)
+        {
+            db = isReadOnly
+                ? Native.rocksdb_open_for_read_only_column_families(database.Handle, path, names.Length, names, o, h, 0, ref error)
+                : Native.rocksdb_open_column_families(database.Handle, path, names.Length, names, o, h, ref error);
+        }
+
+        Array.ForEach(options, static family => family.Dispose());
+        RocksDbException.ThrowIf(error);
+        return new RocksDb(db, handles);
+    }
+}
+
+/// <summary>An error of RocksDB.</summary>
+internal sealed class RocksDbException(string message) : Exception(message)
+{
+    /// <summary>Throws if there is an error, and frees its text.</summary>
+    public static void ThrowIf(nint error)
+    {
+        if (error != 0)
+        {
+            throw new RocksDbException(Take(error));
+        }
+    }
+
+    /// <summary>Returns the text of an error, and frees the original.</summary>
+    public static string Take(nint error)
+    {
+        string text = Marshal.PtrToStringUTF8(error) ?? "";
+        Native.rocksdb_free(error);
+        return text;
+    }
+}

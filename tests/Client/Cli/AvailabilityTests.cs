@@ -1,0 +1,167 @@
+using System.Diagnostics.Metrics;
+using System.Text.Json;
+using System.Text.RegularExpressions;
+using Diststore.Cli.Operating;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Views;
+using Diststore.Tests.Common.Http;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace Diststore.Client.Tests.Cli;
+
+/// <summary>The health check, the status, the metrics and both commands agree on the state of a cluster.</summary>
+public sealed class AvailabilityTests
+{
+    private static readonly MasterId s_a = new("a", Guid.NewGuid(), Guid.NewGuid());
+    private static readonly MasterId s_b = new("b", Guid.NewGuid(), Guid.NewGuid());
+
+    private static readonly ClusterObservation s_healthy = new()
+    {
+        View = new MasterView(4, Guid.Empty, s_a, s_b, OtherInSync: true),
+        InSync = [s_a, s_b],
+        HasLiveMasterStore = true,
+        Primary = PrimaryProblems.None,
+    };
+
+    // The observation, the reason for refused writes, the masters in sync.
+    private static readonly (ClusterObservation Seen, WriteRefusal Refusal, string[] InSync)[] s_refused =
+    [
+        (new ClusterObservation { Registry = RegistryState.Silent }, WriteRefusal.NoMasters, []),
+        (new ClusterObservation { HasFailedToElect = true }, WriteRefusal.NoMasters, []),
+        (new ClusterObservation { Conflict = "a (1 key) and b (2 keys) hold data of different clusters" }, WriteRefusal.ClustersDiffer, []),
+        (s_healthy with { View = s_healthy.View! with { IsContested = true } }, WriteRefusal.HistoryContested, ["a", "b"]),
+        (s_healthy with { InSync = [], HasLiveMasterStore = false, Primary = null }, WriteRefusal.MastersMissing, []),
+        (s_healthy with { InSync = [], Primary = null, MissingMaster = "b" }, WriteRefusal.ViewLost, []),
+        (s_healthy with { InSync = [], Primary = null, OlderStore = new OlderStore("b", new(3, 17), new(3, 20), "a") }, WriteRefusal.StoreIsOlder, []),
+        (s_healthy with { InSync = [s_b], Primary = null }, WriteRefusal.PrimarySilent, ["b"]),
+        (s_healthy with { InSync = [s_b], Primary = null, Registry = RegistryState.Silent }, WriteRefusal.PrimarySilent, ["b"]),
+        (s_healthy with { InSync = [s_a], Primary = PrimaryProblems.DiskFailed }, WriteRefusal.DiskFailed, ["a"]),
+        (With(PrimaryProblems.SecondaryLost), WriteRefusal.SecondaryLost, ["a"]), // this node may reach the secondary, the primary does not
+        (With(PrimaryProblems.SecondaryLost) with { Registry = RegistryState.ReadOnly }, WriteRefusal.SecondaryLost, ["a"]),
+        (s_healthy with { InSync = [s_a], Primary = PrimaryProblems.TooFewInSync }, WriteRefusal.TooFewInSync, ["a"]),
+        (With(PrimaryProblems.Stalled), WriteRefusal.Stalled, ["a", "b"]),
+        (With(PrimaryProblems.QuotaReached), WriteRefusal.QuotaReached, ["a", "b"]),
+        (With(PrimaryProblems.RedisQuotaReached), WriteRefusal.RedisQuotaReached, ["a", "b"]),
+        (With(PrimaryProblems.RedisQuotaReached | PrimaryProblems.QuotaReached), WriteRefusal.QuotaReached, ["a", "b"]),
+        (With(PrimaryProblems.IdempotencyFull), WriteRefusal.IdempotencyFull, ["a", "b"]),
+        (With(PrimaryProblems.Changing), WriteRefusal.PrimaryChanging, ["a", "b"]),
+    ];
+
+    [Fact]
+    public async Task Every_reason_for_refused_writes_is_reported_consistently()
+    {
+        foreach ((ClusterObservation seen, WriteRefusal refusal, string[] inSync) in s_refused)
+        {
+            Availability now = Availability.Of(seen);
+            Assert.Equal((refusal, string.Join(' ', inSync)), (now.Refusal, string.Join(' ', now.InSync)));
+            await SaysAsync(seen, now, HealthLevel.Critical);
+        }
+
+        // A gateway without a node is not ready. Nothing else matters.
+        WriteRefusal[] compared = [WriteRefusal.None, WriteRefusal.NoNode, .. s_refused.Select(static one => one.Refusal)];
+        Assert.Empty(Enum.GetValues<WriteRefusal>().Except(compared));
+    }
+
+    [Theory]
+    [InlineData(RegistryState.Working, true, (int)HealthLevel.Ok)]
+    [InlineData(RegistryState.ReadOnly, true, (int)HealthLevel.Warning)]
+    [InlineData(RegistryState.Silent, true, (int)HealthLevel.Warning)]
+    [InlineData(RegistryState.Working, false, (int)HealthLevel.Warning)]
+    public async Task Without_failover_writes_continue_with_a_warning(RegistryState registry, bool isPair, int level)
+    {
+        ClusterObservation seen = s_healthy with { Registry = registry, InSync = isPair ? [s_a, s_b] : [s_a] };
+        Availability now = Availability.Of(seen);
+        Assert.Equal((true, level == 0), (now.IsWritable, now.NoFailoverReason is null));
+        await SaysAsync(seen, now, (HealthLevel)level);
+    }
+
+    [Theory]
+    [InlineData("+++", true, null)]
+    [InlineData("+-+", false, null)] // the primary is on another machine, so its loss leaves two of three
+    [InlineData("+-+", true, "the voter v1 does not answer, so the loss of a would leave no majority of the voters")]
+    [InlineData("+--", false, "the voters v1, v2 do not answer, so the loss of a would leave no majority of the voters")]
+    [InlineData("-++", true, null)] // the primary's own voter cannot write, and counts once
+    [InlineData("++-++", true, null)]
+    [InlineData("+-+-+", true, "the voters v1, v3 do not answer, so the loss of a would leave no majority of the voters")]
+    [InlineData("+", false, null)]
+    [InlineData("+", true, "the only voter runs on the machine of a")]
+    public async Task Without_enough_voters_for_a_failover_writes_continue_with_a_warning(string voters, bool isPrimaryVoter, string? reason)
+    {
+        ClusterObservation seen = s_healthy with
+        {
+            Voters = [.. voters.Select(static (answers, number) => new VoterStatus($"v{number}", answers == '+'))],
+            PrimaryVoter = isPrimaryVoter ? "v0" : null,
+        };
+        Availability now = Availability.Of(seen);
+        Assert.Equal((true, reason), (now.IsWritable, now.NoFailoverReason));
+        await SaysAsync(seen, now, reason is null ? HealthLevel.Ok : HealthLevel.Warning);
+    }
+
+    [Fact]
+    public void The_voters_that_are_needed_are_named_when_no_majority_answers()
+    {
+        ClusterObservation seen = s_healthy with
+        {
+            InSync = [s_b],
+            Primary = null,
+            Registry = RegistryState.Silent,
+            Voters = [new VoterStatus("v0", Answers: false, "a"), new VoterStatus("v1", Answers: true, "b"), new VoterStatus("v2", Answers: false)],
+        };
+        Assert.Equal(
+            "the primary a does not answer, and no master can take over: the voters a, v2 do not answer, and a majority has to; start a or v2",
+            Availability.Of(seen).Reason);
+    }
+
+    private static ClusterObservation With(PrimaryProblems problems) => s_healthy with { Primary = problems };
+
+    private static async Task SaysAsync(ClusterObservation seen, Availability now, HealthLevel level)
+    {
+        // A new server for each case, because metrics are cached for a moment.
+        await using TestServer server = await TestServer.StartAsync();
+        Meter meter = server.Services.GetRequiredService<IMeterFactory>().CreateFor("a", "Diststore.Test");
+        meter.ObserveAvailability(NodeMeters.TagOf("a"), () => now);
+        MastersStatus? masters = seen.View is { } view ? new MastersStatus(view, []) : null;
+        server.Store.Availability = now;
+        server.Store.Status = () => new ClusterStatus(masters, [FakeCluster.New("a")], "a", now);
+
+        Answer ready = await server.SendAsync("GET", "/health/ready");
+        Assert.Equal((200, now.IsWritable ? "ok\n" : $"ok, but not writable: {now.Reason}\n"), (ready.Status, ready.Body));
+
+        using JsonDocument cluster = JsonDocument.Parse((await server.SendAsync("GET", "/v1/cluster")).Body);
+        JsonElement root = cluster.RootElement;
+        Assert.Equal(now.IsWritable ? null : CodeOf(now.Refusal), root.GetProperty("writesRefused").GetString());
+        Assert.Equal(now.Reason, root.GetProperty("writesRefusedBecause").GetString());
+        Assert.Equal(now.IsRegistryReachable, root.GetProperty("registryReachable").GetBoolean());
+        Assert.Equal(now.NoFailoverReason is null, root.GetProperty("failoverPossible").GetBoolean());
+        JsonElement elected = root.GetProperty("masters");
+        Assert.Equal(masters is null, elected.ValueKind == JsonValueKind.Null);
+        if (masters is not null)
+        {
+            Assert.Equal(now.IsWritable, elected.GetProperty("writable").GetBoolean());
+            Assert.Equal(now.InSync, elected.GetProperty("inSync").EnumerateArray().Select(static name => name.GetString()!));
+        }
+
+        string metrics = (await server.SendAsync("GET", "/metrics")).Body;
+        Assert.Equal(
+            (now.IsWritable ? 1 : 0, now.IsRegistryReachable ? 1 : 0, now.InSync.Length),
+            (Gauge(metrics, "diststore_writable"), Gauge(metrics, "diststore_registry_reachable"), Gauge(metrics, "diststore_masters_in_sync")));
+
+        CliRun shown = await CliRun.OfAsync(server, "cluster", "-o", "table");
+        Assert.Matches(now.IsWritable ? "^Writes are taken" : $"^Writes are refused.*: {Regex.Escape(now.Reason!)}\\.", shown.Output);
+        CliRun check = await CliRun.OfAsync(server, "check");
+        Assert.Equal((int)level, check.Code);
+        Assert.Contains(now.Reason is { } because ? $"writes are refused: {because}" : "", check.Output, StringComparison.Ordinal);
+        if (now.NoFailoverReason is { } reason && reason != now.Reason && seen.View is not null)
+        {
+            Assert.Contains($"No failover is possible: {reason}.", shown.Output, StringComparison.Ordinal);
+            Assert.Single(Regex.Matches(check.Output, Regex.Escape(reason)));
+        }
+    }
+
+    private static string CodeOf(WriteRefusal refusal) => string.Concat($"{refusal}".Select(static (letter, index) =>
+        char.IsUpper(letter) ? (index == 0 ? "" : "-") + char.ToLowerInvariant(letter) : $"{letter}"));
+
+    private static int Gauge(string metrics, string name) => int.Parse(Regex.Match(metrics, $"(?m)^{name}\\{{.*\\}} (\\d+)").Groups[1].Value, provider: null);
+}

@@ -1,0 +1,186 @@
+using System.Security.Cryptography;
+using Diststore.Cli.Invocation;
+using Diststore.Cli.Operating;
+using Diststore.Tests.Common;
+using Diststore.Tests.Common.Http;
+
+namespace Diststore.Client.Tests.Cli;
+
+public sealed class BackupCommandTests : IAsyncLifetime
+{
+    private readonly TempDirectory _folder = new();
+
+    private TestServer _server = null!;
+
+    public async Task InitializeAsync() => _server = await TestServer.StartAsync();
+
+    public async Task DisposeAsync()
+    {
+        await _server.DisposeAsync();
+        _folder.Dispose();
+    }
+
+    [Fact]
+    public async Task A_backup_has_its_name_once_it_is_whole()
+    {
+        byte[] backup = Serve(300_000);
+        CliRun run = await BackUpAsync("a.backup");
+        Assert.Equal((0, $"{_folder.Path}/a.backup\n", ""), (run.Code, run.Output, run.Error));
+        Assert.Equal(backup, await File.ReadAllBytesAsync(_folder["a.backup"]));
+        Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(_folder["a.backup"]));
+
+        Serve(10);
+        CliRun refused = await BackUpAsync("a.backup");
+        Assert.Equal((2, $"diststore: {_folder.Path}/a.backup exists; use --overwrite to replace it\n"), (refused.Code, refused.Error));
+        Assert.Equal(backup.Length, new FileInfo(_folder["a.backup"]).Length);
+        Assert.Equal(
+            $$"""{"file":"{{_folder.Path}}/a.backup","bytes":42,"deleted":[]}""" + "\n", (await BackUpAsync("a.backup", "--overwrite", "-o", "json")).Output);
+        Assert.Equal(["a.backup"], Files());
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task An_incomplete_backup_leaves_no_file_and_replaces_none(bool isCut)
+    {
+        Serve(10);
+        await BackUpAsync("a.backup");
+        _server.Store.BackupParts = isCut ? new([new byte[100_000], null!]) : new([new byte[100_000]]);
+        CliRun run = await BackUpAsync("a.backup", "--overwrite");
+        Assert.Equal((3, ""), (run.Code, run.Output));
+        Assert.StartsWith("diststore: the backup is incomplete: ", run.Error, StringComparison.Ordinal);
+        Assert.Equal(["a.backup"], Files());
+        Assert.Equal(42, new FileInfo(_folder["a.backup"]).Length);
+    }
+
+    [Fact]
+    public async Task Pipes_are_written_to_and_links_are_followed()
+    {
+        string pipe = _folder["pipe"];
+        Assert.Equal(0, (await Shell.RunAsync("mkfifo", [pipe], null)).Code);
+        Serve(10);
+        Task<byte[]> read = Task.Run(() => File.ReadAllBytes(pipe)); // blocks until the other end is open
+        Assert.Equal(0, (await BackUpAsync("pipe", "--overwrite")).Code);
+        Assert.Equal(42, (await read).Length);
+        Assert.False(FileType.IsRegular(pipe));
+
+        string disk = Directory.CreateDirectory(_folder["disk"]).FullName;
+        File.CreateSymbolicLink(_folder["last"], Path.Combine(disk, "a.backup"));
+        Serve(10);
+        Assert.Equal(0, (await BackUpAsync("last")).Code);
+        Assert.Equal(42, new FileInfo(Path.Combine(disk, "a.backup")).Length);
+        Assert.Equal(["disk", "last", "pipe"], Files());
+    }
+
+    [Fact]
+    public async Task Partial_files_of_killed_backups_are_deleted_after_a_day()
+    {
+        string[] remains = ["diststore-20240101T000000Z.backup.x.partial", "diststore-20250101T000000Z.backup.y.partial", "main.backup.z.partial"];
+        Array.ForEach(remains, name => File.WriteAllText(_folder[name], ""));
+        foreach (int old in (int[])[0, 2])
+        {
+            File.SetLastWriteTimeUtc(Path.Combine(_folder.Path, remains[old]), DateTime.UtcNow.AddDays(-2));
+        }
+
+        Serve(10);
+        Assert.Equal(0, (await BackUpAsync("", "--keep", "1")).Code);
+        Assert.Equal(remains[1..], Files().Where(static name => name.EndsWith(".partial", StringComparison.Ordinal)));
+    }
+
+    [Fact]
+    public async Task Only_the_newest_in_a_folder_are_kept()
+    {
+        string[] others = ["diststore-20200101T000000Z.backup.old", "diststore-x.backup", "main-20200101T000000Z.backup", "notes"];
+        string[] series = ["diststore-20240101T000000Z.backup", "diststore-20250101T000000Z.backup", "diststore-20250101T000001Z.backup"];
+        foreach (string file in (string[])[.. others, .. series])
+        {
+            await File.WriteAllTextAsync(_folder[file], "");
+        }
+
+        Serve(10);
+        CliRun run = await BackUpAsync("", "--keep", "2", "-o", "table");
+        Assert.Equal(0, run.Code);
+        Assert.EndsWith(": 42 bytes; 2 older deleted\n", run.Output, StringComparison.Ordinal);
+        Assert.Equal(others.Length + 2, Files().Length);
+        Assert.Contains("diststore-20250101T000001Z.backup", Files());
+        Assert.All(others, file => Assert.Contains(file, Files()));
+    }
+
+    [Fact]
+    public async Task Backups_with_a_future_date_are_neither_deleted_nor_counted()
+    {
+        string[] later = ["diststore-29990101T000000Z.backup", "diststore-29990102T000000Z.backup"];
+        string[] earlier = ["diststore-20240101T000000Z.backup", "diststore-20250101T000000Z.backup"];
+        foreach (string file in (string[])[.. later, .. earlier])
+        {
+            await File.WriteAllTextAsync(_folder[file], "");
+        }
+
+        Serve(10);
+        CliRun run = await BackUpAsync("", "--keep", "2");
+        Assert.Equal(0, run.Code);
+        Assert.Equal(
+            $"diststore: 2 backups have a later date than {run.Output.Trim()}. A clock was wrong, so they were neither counted nor deleted\n",
+            run.Error);
+        Assert.Equal([earlier[1], Path.GetFileName(run.Output.Trim()), .. later], Files());
+    }
+
+    [Fact]
+    public async Task Errors_are_reported_before_a_file_is_written()
+    {
+        Serve(10);
+        Assert.Equal(2, (await BackUpAsync("a.backup", "--keep", "2")).Code);
+        Assert.Equal(2, (await BackUpAsync("", "--keep", "0")).Code);
+        Assert.Equal(2, (await BackUpAsync("a.backup", "--verify", "--keep", "2")).Code);
+        Assert.Equal(6, (await BackUpAsync("none/a.backup")).Code);
+        await _server.StopAsync();
+        Assert.Equal(3, (await BackUpAsync("a.backup", "--timeout", "0.3")).Code);
+        Assert.Empty(Files());
+    }
+
+    [Fact]
+    public async Task A_file_is_read_by_the_daemon_which_says_what_is_in_it()
+    {
+        using var daemon = new FakeDaemon();
+        string whole = _folder["whole"];
+        await File.WriteAllTextAsync(whole, FakeDaemon.Whole);
+        CliRun run = await daemon.Around().RunAsync("backup", "--verify", whole);
+        Assert.Equal((0, $"{whole} is a backup of the cluster main: 1,234 entries up to 3-51, 5.60 MB.\n", ""), (run.Code, run.Output, run.Error));
+        Assert.Equal($"{FakeDaemon.Content}\n", (await daemon.Around().RunAsync("backup", whole, "--verify", "-o", "json")).Output);
+
+        string damaged = _folder["damaged"];
+        await File.WriteAllTextAsync(damaged, "?");
+        run = await daemon.Around().RunAsync("backup", "--verify", damaged);
+        Assert.Equal((1, "", $"diststore: {damaged} is damaged: it ends too early.\n"), (run.Code, run.Output, run.Error));
+        Assert.Equal(6, (await daemon.Around().RunAsync("backup", "--verify", _folder["none"])).Code);
+        run = await new Surroundings().RunAsync("backup", "--verify", whole);
+        Assert.Equal((6, "diststore: diststored is neither next to this program nor on the PATH; set DISTSTORED to its path\n"), (run.Code, run.Error));
+        Assert.Equal(0, (await new Surroundings { Environment = { ["PATH"] = $"/none:{daemon.Folder}" } }.RunAsync("backup", "--verify", whole)).Code);
+        Assert.Equal(6, (await new Surroundings { Environment = { ["DISTSTORED"] = whole } }.RunAsync("backup", "--verify", whole)).Code);
+    }
+
+    [Theory]
+    [InlineData(0, "0 bytes")]
+    [InlineData(999, "999 bytes")]
+    [InlineData(1_000, "1.00 kB")]
+    [InlineData(9_999, "10.0 kB")]
+    [InlineData(99_960, "100 kB")]
+    [InlineData(999_499, "999 kB")]
+    [InlineData(999_500, "1.00 MB")]
+    [InlineData(long.MaxValue, "9223372 TB")]
+    public void Amounts_have_three_digits(long bytes, string text) => Assert.Equal(text, Bytes.Text(bytes));
+
+    private Task<CliRun> BackUpAsync(string file, params string[] options) => CliRun.OfAsync(_server, ["backup", _folder[file], .. options]);
+
+    private string[] Files() =>
+        [.. Directory.EnumerateFileSystemEntries(_folder.Path).Select(static file => Path.GetFileName(file)).Order(StringComparer.Ordinal)];
+
+    // In parts, with the checksum in the last one, like a master.
+    private byte[] Serve(int bytes)
+    {
+        byte[] content = RandomNumberGenerator.GetBytes(bytes);
+        byte[] checksum = SHA256.HashData(content);
+        _server.Store.BackupParts = new([content[..(bytes / 2)], content[(bytes / 2)..], checksum[..7], checksum[7..]]);
+        return [.. content, .. checksum];
+    }
+}

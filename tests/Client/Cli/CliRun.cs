@@ -1,0 +1,35 @@
+using System.Text;
+using Diststore.Cli;
+using Diststore.Cli.Invocation;
+using Diststore.Tests.Common.Http;
+
+namespace Diststore.Client.Tests.Cli;
+
+/// <summary>The output and the exit code of a command.</summary>
+internal sealed record CliRun(int Code, byte[] Bytes, string Error)
+{
+    public string Output => Encoding.UTF8.GetString(Bytes);
+
+    /// <summary>Runs a command in this process, with a test server.</summary>
+    public static Task<CliRun> OfAsync(TestServer server, params string[] args) =>
+        OfAsync([], canAsk: false, [.. args, "--url", $"http://127.0.0.1:{server.Port}"]);
+
+    /// <summary>Runs a command with standard input.</summary>
+    public static Task<CliRun> WithInputAsync(TestServer server, byte[] input, params string[] args) =>
+        OfAsync(input, canAsk: false, [.. args, "--url", $"http://127.0.0.1:{server.Port}"]);
+
+    /// <summary>Runs a command in this process.</summary>
+    public static async Task<CliRun> OfAsync(byte[] input, bool canAsk, params string[] args)
+    {
+        using var output = new MemoryStream();
+        using var error = new StringWriter();
+        int code;
+        var text = new StreamWriter(output, leaveOpen: true) { AutoFlush = true };
+        using (var terminal = new Terminal(new MemoryStream(input), output, text, error) { CanPrompt = canAsk })
+        {
+            code = await CommandLine.RunAsync(args, terminal);
+        }
+
+        return new CliRun(code, output.ToArray(), error.ToString());
+    }
+}

@@ -1,0 +1,51 @@
+namespace Diststore.Client.Tests.Cli;
+
+/// <summary><c>diststore restore</c> asks, and then lets the daemon do it.</summary>
+public sealed class RestoreCommandTests : IDisposable
+{
+    private readonly FakeDaemon _daemon = new();
+
+    public void Dispose() => _daemon.Dispose();
+
+    [Theory]
+    [InlineData("--restore /monday.backup", "/monday.backup")]
+    [InlineData("--empty", "--empty")]
+    [InlineData("--source a", "--source", "a")]
+    public async Task The_daemon_says_what_changes_and_does_it_after_a_yes(string operation, params string[] arguments)
+    {
+        string config = Path.Combine(_daemon.Folder, "settings.json");
+        CliRun run = await _daemon.Around("yes").RunAsync(["restore", .. arguments, "--config", config]);
+        Assert.Equal((0, "Done.\n"), (run.Code, run.Output));
+        Assert.StartsWith("This changes everything.\nType yes to continue:", run.Error, StringComparison.Ordinal);
+        Assert.Equal([$"{operation} --config {config} --dry-run", $"{operation} --config {config}"], _daemon.Asked);
+    }
+
+    [Theory]
+    [InlineData("y", 1)]
+    [InlineData(null, 2)]
+    public async Task Without_a_yes_nothing_is_changed(string? typed, int code)
+    {
+        Assert.Equal(code, (await _daemon.Around(typed).RunAsync("restore", "--empty")).Code);
+        Assert.EndsWith("--dry-run", Assert.Single(_daemon.Asked), StringComparison.Ordinal);
+        Assert.Equal("""{"done":"Done."}""" + "\n", (await _daemon.Around(typed).RunAsync("restore", "--empty", "--yes", "-o", "json")).Output);
+    }
+
+    [Fact]
+    public async Task A_refusal_of_the_daemon_is_the_error()
+    {
+        _daemon.Refuse();
+        CliRun run = await _daemon.Around("yes").RunAsync("restore", "monday.backup");
+        Assert.Equal((5, "", "diststore: Nothing was changed: a node is running\n"), (run.Code, run.Output, run.Error));
+        Assert.Single(_daemon.Asked);
+    }
+
+    [Theory]
+    [InlineData]
+    [InlineData("monday.backup", "--empty")]
+    [InlineData("--source", "a", "--empty")]
+    public async Task One_operation_is_required(params string[] arguments)
+    {
+        Assert.Equal(2, (await _daemon.Around().RunAsync(["restore", .. arguments, "--yes"])).Code);
+        Assert.Empty(_daemon.Asked);
+    }
+}

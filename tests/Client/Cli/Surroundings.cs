@@ -1,0 +1,40 @@
+using System.Text;
+using Diststore.Cli;
+using Diststore.Cli.Invocation;
+using Diststore.Tests.Common.Http;
+
+namespace Diststore.Client.Tests.Cli;
+
+/// <summary>The terminal, environment and interrupts of a command.</summary>
+internal sealed record Surroundings
+{
+    /// <summary>The input at a prompt, or null without a terminal.</summary>
+    public string? Typed { get; init; }
+
+    public bool IsOutputTerminal { get; init; }
+
+    public Dictionary<string, string> Environment { get; init; } = [];
+
+    public CancellationToken Interrupt { get; init; }
+
+    /// <summary>Receives standard output.</summary>
+    public MemoryStream Output { get; init; } = new();
+
+    public Task<CliRun> RunAsync(TestServer server, params string[] args) => RunAsync([.. args, "--url", $"http://127.0.0.1:{server.Port}"]);
+
+    public async Task<CliRun> RunAsync(params string[] args)
+    {
+        using var error = new StringWriter();
+        var text = new StreamWriter(Output, leaveOpen: true) { AutoFlush = true };
+        TextWriter messages = IsOutputTerminal ? text : error; // a terminal shows both streams
+        using var terminal = new Terminal(new MemoryStream(Encoding.UTF8.GetBytes($"{Typed}\n")), Output, text, messages)
+        {
+            CanPrompt = Typed is not null,
+            IsOutputTerminal = IsOutputTerminal,
+            IsErrorTerminal = IsOutputTerminal,
+            Variables = Environment,
+        };
+        int code = await CommandLine.RunAsync(args, terminal, Interrupt);
+        return new CliRun(code, Output.ToArray(), error.ToString());
+    }
+}

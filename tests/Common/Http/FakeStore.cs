@@ -1,0 +1,403 @@
+using System.Collections.Concurrent;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Health;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Nodes.Writes;
+using Diststore.Core.Replication;
+using Diststore.Core.Replication.Primary;
+
+namespace Diststore.Tests.Common.Http;
+
+/// <summary>A cluster of one node, <c>n1</c>, in a dictionary.</summary>
+internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
+{
+    public const string Name = "n1";
+
+    private static readonly NodeInstruments s_instruments = new(Name, null);
+
+    private readonly ConcurrentDictionary<string, Entry> _changes = new(); // latest change of each key, including tombstones
+    private readonly ConcurrentDictionary<Guid, Queue<byte[]>> _backups = new(); // remaining parts
+    private readonly Dictionary<string, Entry> _memories = []; // idempotency records; guarded by its own lock
+    private volatile TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private long _sequence;
+
+    public ConcurrentDictionary<string, Entry> Replicated { get; } = new();
+
+    public ConcurrentDictionary<string, Entry> LocalOnly { get; } = new();
+
+    /// <summary>The events, the newest first.</summary>
+    public List<ClusterEvent> Events { get; } = [];
+
+    /// <summary>Whether no node answers a request for events.</summary>
+    public bool IsSilent { get; set; }
+
+    /// <summary>Called before the events are read.</summary>
+    public Action? OnEventsRead { get; set; }
+
+    /// <summary>The reported requests of operators.</summary>
+    public ConcurrentQueue<OperatorRequest> Reported { get; } = [];
+
+    /// <summary>Replaces the result of local-only writes, if set.</summary>
+    public WriteResult? LocalWritten { get; set; }
+
+    /// <summary>Replaces the result of reads, if set.</summary>
+    public ReadResult? Read { get; set; }
+
+    public WriteResult? Write { get; set; }
+
+    /// <summary>Changes the result of reads, for example its age.</summary>
+    public Func<ReadResult, ReadResult> Shown { get; set; } = static result => result;
+
+    /// <summary>The options of the last read.</summary>
+    public ReadOptions? AskedRead { get; set; }
+
+    /// <summary>Replaces the result of reads of many keys, if set.</summary>
+    public MultiGetResult? Many { get; set; }
+
+    public MultiGetRequest? AskedMany { get; private set; }
+
+    /// <summary>The last request for a listing.</summary>
+    public ListQuery? AskedList { get; private set; }
+
+    /// <summary>Replaces the result of reads of changes, unless it returns null.</summary>
+    public Func<ChangesQuery, ChangesResult?>? Changes { get; set; }
+
+    /// <summary>The number of reads of changes for each position.</summary>
+    public ConcurrentDictionary<LogPosition, int> ChangeReads { get; } = new();
+
+    /// <summary>Replaces the result of reads of a node's keys, unless it returns null.</summary>
+    public Func<string?, string?, KeysResult?>? Keys { get; set; }
+
+    /// <summary>The number of a node's keys in one page.</summary>
+    public int KeysPerPage { get; set; } = 3;
+
+    public ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellation = default)
+    {
+        OnEventsRead?.Invoke();
+        return new(new EventList(IsSilent ? "" : Name, [.. Events.Take(limit)]));
+    }
+
+    public ValueTask ReportAsync(OperatorRequest request)
+    {
+        Reported.Enqueue(request);
+        return ValueTask.CompletedTask;
+    }
+
+    /// <summary>The first operation of the last write.</summary>
+    public Write? Asked { get; private set; }
+
+    /// <summary>The last write.</summary>
+    public Transaction? AskedTransaction { get; private set; }
+
+    /// <summary>Replaces the log position of listings, if set.</summary>
+    public LogPosition? ListedUpTo { get; set; }
+
+    /// <summary>Called before each listing.</summary>
+    public Action<ListQuery>? Listing { get; set; }
+
+    public Exception? Throws { get; set; }
+
+    public string? NotReadyBecause { get; set; }
+
+    /// <summary>The parts of the backup.</summary>
+    public Queue<byte[]> BackupParts { get; set; } = new();
+
+    /// <summary>Completes when the backup is ended.</summary>
+    public TaskCompletionSource BackupEnded { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    /// <summary>Clears the store when it holds more than this number of changes. The sequence continues.</summary>
+    public void ForgetAbove(int count)
+    {
+        if (_changes.Count + LocalOnly.Count > count)
+        {
+            Replicated.Clear();
+            LocalOnly.Clear();
+            _changes.Clear();
+            RoleWishes.Clear();
+        }
+    }
+
+    public ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellation = default)
+    {
+        if (Throws is not null)
+        {
+            throw Throws;
+        }
+
+        AskedRead = options;
+        bool isFound = Replicated.TryGetValue(key, out Entry? entry)
+            || (options.Scope == ReadScope.IncludingLocalOnly && LocalOnly.TryGetValue(key, out entry));
+        isFound &= entry?.HasExpired(DateTimeOffset.UnixEpoch) == false;
+        ReadOutcome outcome = isFound ? ReadOutcome.Found : options.OnlyIfCached ? ReadOutcome.NotCached : ReadOutcome.NotFound;
+        TimeSpan? timeToLive = isFound ? entry!.ExpiresAt - DateTimeOffset.UnixEpoch : null;
+        return ValueTask.FromResult(Read ?? Shown(new ReadResult(outcome, isFound ? entry : null, Name, RemainingTimeToLive: timeToLive)));
+    }
+
+    public async ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellation = default)
+    {
+        await Task.Yield();
+        Assert.All(query.Keys, static key => Assert.Null(KeyRules.FindError(key)));
+        Assert.InRange(query.Keys.Length, 0, MultiGetRequest.MaxKeys);
+        AskedMany = query;
+        return Many ?? new MultiGetResult(
+            Shown(new ReadResult(ReadOutcome.Found, null, Name)), [.. query.Keys.Select(key => Replicated.GetValueOrDefault(key))], null);
+    }
+
+    public async ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellation = default)
+    {
+        await Task.Yield();
+        Assert.All(transaction.Operations, static operation => Assert.Null(KeyRules.FindError(operation.Key)));
+        AskedTransaction = transaction;
+        Asked = transaction.Operations is [var only, ..] ? only : null;
+        if (Write is { } fixedAnswer)
+        {
+            return fixedAnswer;
+        }
+
+        var pending = new WaitingWrite(transaction, s_instruments);
+        lock (_memories)
+        {
+            var newest = new Dictionary<string, KeyState>(StringComparer.Ordinal);
+            foreach (string key in pending.Keys)
+            {
+                newest[key] = (Replicated.GetValueOrDefault(key) ?? _memories.GetValueOrDefault(key)) is { } entry ? KeyState.Of(entry) : default;
+            }
+
+            var builder = new BatchBuilder(newest, new LogPosition(1, _sequence), 1, DateTimeOffset.UnixEpoch, default);
+            pending.Evaluation = builder.Evaluate(pending);
+            foreach (Entry entry in builder.ToBatch()?.Entries ?? [])
+            {
+                Take(entry);
+            }
+        }
+
+        pending.AnswerAsEvaluated(null, new CommittedPosition(Guid.Empty, _sequence));
+        return WritePath.ToResult(await pending.Reply, Name);
+    }
+
+    public async ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete asked, CancellationToken cancellation = default)
+    {
+        string[] keys = [.. Replicated.Keys.Where(key => key.StartsWith(asked.Prefix, StringComparison.Ordinal)).Order(KeyOrder.Instance)];
+        foreach (string key in keys.Take(asked.Limit))
+        {
+            await this.WriteAsync(new Write(key, null), cancellation);
+        }
+
+        return new PrefixDeleteResult(
+            WriteOutcome.Done, Math.Min(keys.Length, asked.Limit), keys.Length > asked.Limit, Name, Last: new LogPosition(1, _sequence));
+    }
+
+    private void Take(Entry entry)
+    {
+        _sequence = entry.Version.Sequence;
+        if (InternalKeys.Is(entry.Key))
+        {
+            _memories[entry.Key] = entry;
+            return;
+        }
+
+        if (entry.IsTombstone)
+        {
+            Replicated.TryRemove(entry.Key, out _);
+        }
+
+        Change(entry);
+    }
+
+    /// <summary>Applies an entry or a tombstone.</summary>
+    public void Change(Entry entry)
+    {
+        if (!entry.IsTombstone)
+        {
+            Replicated[entry.Key] = entry;
+        }
+
+        _changes[entry.Key] = entry;
+        Interlocked.Exchange(ref _changed!, new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
+    }
+
+    public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(
+        GatewayInvalidationRequest request, CancellationToken cancellation = default) => default;
+
+    public async ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellation = default)
+    {
+        for (Task next = _changed.Task; ; next = _changed.Task)
+        {
+            Entry[] after = [.. _changes.Values.Where(entry => entry.Version > query.Since.Position).OrderBy(static entry => entry.Version)];
+            Entry[] changed = [.. after.Where(entry => query.Filter.Matches(entry.Key))];
+            if (Changes?.Invoke(query) is { } instead)
+            {
+                return Counted(instead);
+            }
+
+            if (changed.Length > 0)
+            {
+                return Counted(query.Filter == default ? new ChangesResult(ChangesOutcome.Page, changed, Name) : Scanned(after, changed));
+            }
+
+            try
+            {
+                await next.WaitAsync(query.Wait, cancellation);
+            }
+            catch (TimeoutException)
+            {
+                return Scanned(after, []);
+            }
+        }
+
+        ChangesResult Scanned(Entry[] after, Entry[] shown)
+        {
+            LogPosition through = after.Length > 0 ? after[^1].Version : default;
+            return new ChangesResult(
+                ChangesOutcome.Page,
+                query.Filter.OmitsValues ? [] : shown,
+                Name,
+                Through: through,
+                ReadAt: through,
+                Heads: query.Filter.OmitsValues ? [.. shown.Select(EntryHead.Of)] : null);
+        }
+
+        ChangesResult Counted(ChangesResult result)
+        {
+            ChangeReads.AddOrUpdate(query.Since.Position, 1, static (_, count) => count + 1);
+            return result;
+        }
+    }
+
+    public ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellation = default)
+    {
+        AskedList = query;
+        Listing?.Invoke(query);
+        ListedKey[] keys = [.. Replicated.Values
+            .Where(entry => entry.Key.StartsWith(query.Prefix, StringComparison.Ordinal)
+                && (query.After is null || KeyOrder.Instance.Compare(entry.Key, query.After) > 0))
+            .OrderBy(entry => entry.Key, KeyOrder.Instance)
+            .Take(query.Limit + 1)
+            .Select(entry => new ListedKey(
+                entry.Key, entry.Version, entry.Value!.Length, entry.ContentType, entry.ExpiresAt, query.Fields == ListFields.Values ? entry.Value : null))];
+        if (query.Fields == ListFields.Count)
+        {
+            return ValueTask.FromResult(new ListResult(
+                Read is null, [], null, default, Name, Count: keys.Length, ValueBytes: keys.Sum(static key => (long)key.SizeBytes)));
+        }
+
+        bool more = keys.Length > query.Limit;
+        string? next = more ? keys[^2].Key : null;
+        return ValueTask.FromResult(new ListResult(Read is null, more ? keys[..^1] : keys, next, ListedUpTo ?? new LogPosition(1, _sequence), Name));
+    }
+
+    public ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellation = default) =>
+        node is not (null or Name) ? ValueTask.FromResult(new ReadResult(ReadOutcome.UnknownNode, null, "", $"there is no live node named {node}"))
+        : GetAsync(key, new ReadOptions(ReadScope.IncludingLocalOnly), cancellation);
+
+    public ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellation = default) =>
+        ValueTask.FromResult(new BackupStart(BackupOutcome.Started, Name, BeginBackup()));
+
+    public ValueTask<BackupPart> ReadBackupAsync(string node, Guid id, CancellationToken cancellation = default) =>
+        ValueTask.FromResult(new BackupPart(_backups[id].TryDequeue(out byte[]? part) ? part : []));
+
+    // Each backup has its own copy of the parts, because several can run.
+    private Guid BeginBackup()
+    {
+        var id = Guid.NewGuid();
+        _backups[id] = new Queue<byte[]>(BackupParts);
+        return id;
+    }
+
+    public ValueTask EndBackupAsync(string node, Guid id)
+    {
+        Assert.Equal(Name, node);
+        BackupEnded.TrySetResult();
+        return ValueTask.CompletedTask;
+    }
+
+    public ValueTask<WriteResult> PutLocalAsync(
+        string? node, string key, byte[] value, string? contentType, CancellationToken cancellation = default)
+    {
+        if (node is not (null or Name))
+        {
+            return ValueTask.FromResult(new WriteResult(WriteOutcome.UnknownNode, default, ""));
+        }
+
+        if (LocalWritten is { } result)
+        {
+            return ValueTask.FromResult(result);
+        }
+
+        LocalOnly[key] = new Entry(key, value, contentType, default);
+        return ValueTask.FromResult(new WriteResult(WriteOutcome.Created, default, Name));
+    }
+
+    public ValueTask<WriteResult> DeleteLocalAsync(string? node, string key, CancellationToken cancellation = default) => ValueTask.FromResult(
+        node is not (null or Name) ? new WriteResult(WriteOutcome.UnknownNode, default, "")
+        : new WriteResult(LocalOnly.TryRemove(key, out _) ? WriteOutcome.Deleted : WriteOutcome.NotFound, default, Name));
+
+    public async ValueTask<KeysResult> GetKeysAsync(string? node, string? after, CancellationToken cancellation = default)
+    {
+        await Task.Yield();
+        if (Keys?.Invoke(node, after) is { } instead)
+        {
+            return instead;
+        }
+
+        if (node is not (null or Name))
+        {
+            return new KeysResult(KeysOutcome.UnknownNode, [], null, "");
+        }
+
+        string[] keys = [.. Replicated.Keys.Concat(LocalOnly.Keys).Distinct().Order(KeyOrder.Instance)
+            .Where(key => after is null || KeyOrder.Instance.Compare(key, after) > 0)];
+        return keys.Length <= KeysPerPage
+            ? new KeysResult(KeysOutcome.Page, keys, null, Name)
+            : new KeysResult(KeysOutcome.Page, keys[..KeysPerPage], keys[KeysPerPage - 1], Name);
+    }
+
+    public RoleResult? RoleAnswer { get; set; }
+
+    public List<string> RoleWishes { get; } = [];
+
+    public ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellation = default)
+    {
+        RoleWishes.Add($"step-down {node}");
+        return ValueTask.FromResult(RoleAnswer ?? new RoleResult(RoleOutcome.Done, Name));
+    }
+
+    /// <summary>Whether writes are possible.</summary>
+    public Availability Availability { get; set; } = Availability.Joined;
+
+    public bool HasLostPrimary => Availability.HasLostPrimary;
+
+    public ValueTask<RoleResult> StartMaintenanceAsync(string node, TimeSpan time, CancellationToken cancellation = default)
+    {
+        RoleWishes.Add($"maintain {node} {time.TotalSeconds}");
+        return ValueTask.FromResult(RoleAnswer ?? new RoleResult(RoleOutcome.Done, Name));
+    }
+
+    public ValueTask<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss, CancellationToken cancellation = default)
+    {
+        RoleWishes.Add($"force {node} {acceptsDataLoss}");
+        return ValueTask.FromResult(RoleAnswer ?? new RoleResult(RoleOutcome.Done, Name));
+    }
+
+    /// <summary>Replaces the state of the cluster, if set.</summary>
+    public Func<ClusterStatus>? Status { get; set; }
+
+    public ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellation = default)
+    {
+        if (Status is { } status)
+        {
+            return ValueTask.FromResult(status());
+        }
+
+        var master = new MasterId(Name, Guid.Empty, Guid.Empty);
+        return ValueTask.FromResult(new ClusterStatus(
+            new MastersStatus(new MasterView(3, Guid.Empty, master, null, false), [new MissingMaster("n2", DateTimeOffset.UnixEpoch)]),
+            [new NodeStatus(
+                Name, NodeRole.Primary, true, Replicated.Count, new LogPosition(1, _sequence),
+                    new LogPosition(1, _sequence), 3, "http://127.0.0.1:1", "0.1.0")],
+            Name,
+            Availability));
+    }
+}

@@ -1,0 +1,185 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Text;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Server.Connections.Tls;
+using Diststore.Server.Http;
+using Diststore.Server.Settings;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Hosting.Server;
+using Microsoft.AspNetCore.Hosting.Server.Features;
+using Microsoft.AspNetCore.Http.Features;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Tests.Common.Http;
+
+/// <summary>The API on a real Kestrel over a <see cref="FakeStore"/>.</summary>
+public sealed class TestServer : IAsyncDisposable
+{
+    private readonly WebApplication _app;
+
+    private TestServer(WebApplication app, FakeStore store, TestLog log)
+    {
+        _app = app;
+        Log = log;
+        Store = store;
+        string address = app.Services.GetRequiredService<IServer>().Features.GetRequiredFeature<IServerAddressesFeature>().Addresses.Single();
+        Port = new Uri(address).Port;
+        Client = new HttpClient(new SocketsHttpHandler { UseProxy = false }) { BaseAddress = new Uri(address) };
+    }
+
+    internal FakeStore Store { get; }
+
+    internal FakeActivity Activity => (FakeActivity)Services.GetRequiredService<IClusterActivity>();
+
+    internal TestLog Log { get; }
+
+    public IServiceProvider Services => _app.Services;
+
+    public int Port { get; }
+
+    public HttpClient Client { get; }
+
+    /// <summary>Starts a server. With <paramref name="outage"/>, the reason why its node is down.</summary>
+    public static async Task<TestServer> StartAsync(
+        Action<DiststoreHttpOptions>? configure = null,
+        TimeProvider? time = null,
+        CertificateFiles? certificates = null,
+        string? outage = null,
+        Action<WebApplication>? addRoutes = null)
+    {
+        WebApplicationBuilder builder = WebApplication.CreateSlimBuilder();
+        var log = new TestLog();
+        builder.Logging.ClearProviders().AddProvider(log).AddFilter("Microsoft.AspNetCore", LogLevel.Warning);
+        builder.Services.AddDiststoreHttp(options =>
+        {
+            options.Name = FakeStore.Name;
+            configure?.Invoke(options);
+        });
+        builder.Services.AddSingleton(time ?? TimeProvider.System);
+        builder.Services.AddSingleton<IClusterActivity>(static services => new FakeActivity(services.GetRequiredService<IRequestActivity>()));
+        builder.ListenOn(IPAddress.Loopback, 0, certificates);
+        var store = new FakeStore();
+        builder.Services.AddSingleton<IClusterEvents>(store).AddSingleton<IDiststore>(store).AddSingleton<INodeAccess>(store);
+        WebApplication app = builder.Build();
+        if (outage is null)
+        {
+            app.UseDiststore();
+            addRoutes?.Invoke(app);
+        }
+        else
+        {
+            app.UseOutage(FakeStore.Name, () => outage);
+        }
+
+        await app.StartAsync();
+        return new TestServer(app, store, log);
+    }
+
+    /// <summary>Sends a raw request and reads the response.</summary>
+    public async Task<Answer> SendAsync(string request, byte[]? body = null)
+    {
+        using var client = new TcpClient();
+        await client.ConnectAsync(IPAddress.Loopback, Port);
+        NetworkStream stream = client.GetStream();
+        await stream.WriteAsync(Encoding.Latin1.GetBytes(request));
+        await stream.WriteAsync(body ?? []);
+        return await Answer.ReadAsync(stream);
+    }
+
+    /// <summary>Sends a request with a raw target.</summary>
+    public Task<Answer> SendAsync(string method, string target, string headers = "", string body = "") =>
+        SendAsync($"{method} {target} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n"
+            + (body.Length > 0 ? $"Content-Length: {body.Length}\r\n" : "") + headers + "\r\n" + body);
+
+    public Task StopAsync() => _app.StopAsync();
+
+    public async ValueTask DisposeAsync()
+    {
+        Client.Dispose();
+        await _app.DisposeAsync();
+    }
+}
+
+/// <summary>The activity of a cluster in which the server is the only node, unless a test sets another one.</summary>
+internal sealed class FakeActivity(IRequestActivity? requests = null) : IClusterActivity
+{
+    public ClusterActivity? Cluster { get; set; }
+
+    public HotKeys? Hot { get; set; }
+
+    /// <summary>Called for each request for the activity.</summary>
+    public Action? Asked { get; set; }
+
+    public Task<ClusterActivity> GetActivityAsync()
+    {
+        Asked?.Invoke();
+        return Task.FromResult(
+            Cluster ?? new ClusterActivity(FakeStore.Name, [new MemberActivity(requests!.Read(withKeys: false), IsGateway: false, IsReachable: true)]));
+    }
+
+    public Task<HotKeys> GetHotKeysAsync()
+    {
+        ProcessActivity own = requests!.Read(withKeys: true);
+        HotKey[] keys = [.. own.Keys.Take(HotKeys.MaxKeys).Select(static key => new HotKey(key.Key, key.Reads, [FakeStore.Name]))];
+        return Task.FromResult(Hot ?? new HotKeys(FakeStore.Name, own.KeyReads, keys, []));
+    }
+}
+
+/// <summary>A response that was read from a raw socket.</summary>
+public sealed record Answer(int Status, string Headers, string Body)
+{
+    /// <summary>Returns the value of a header; null if it is missing.</summary>
+    public string? Header(string name)
+    {
+        string start = name + ": ";
+        return Headers.Split("\r\n").SingleOrDefault(line => line.StartsWith(start, StringComparison.OrdinalIgnoreCase))?[start.Length..];
+    }
+
+    public static async Task<Answer> ReadAsync(Stream stream)
+    {
+        using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(15));
+        var all = new MemoryStream();
+        byte[] buffer = new byte[64 * 1024];
+        int read;
+        while (!IsWhole(all) && (read = await ReadSomeAsync(stream, buffer, deadline.Token)) > 0)
+        {
+            all.Write(buffer, 0, read);
+        }
+
+        string text = Encoding.UTF8.GetString(all.ToArray());
+        int end = text.IndexOf("\r\n\r\n", StringComparison.Ordinal);
+        Assert.True(end > 0, $"no HTTP answer: {text}");
+        return new Answer(int.Parse(text.AsSpan(9, 3), provider: null), text[..end], text[(end + 4)..]);
+    }
+
+    // Reads up to Content-Length. After a rejected body the server does not close the connection at once.
+    private static bool IsWhole(MemoryStream all)
+    {
+        ReadOnlySpan<byte> text = all.GetBuffer().AsSpan(0, (int)all.Length);
+        int end = text.IndexOf("\r\n\r\n"u8);
+        int length = end < 0 ? -1 : text[..end].IndexOf("Content-Length: "u8);
+        if (length < 0)
+        {
+            return false;
+        }
+
+        ReadOnlySpan<byte> digits = text[(length + "Content-Length: ".Length)..];
+        return int.Parse(digits[..digits.IndexOf((byte)'\r')], provider: null) <= text.Length - end - 4;
+    }
+
+    private static async Task<int> ReadSomeAsync(Stream stream, byte[] buffer, CancellationToken cancellation)
+    {
+        try
+        {
+            return await stream.ReadAsync(buffer, cancellation);
+        }
+        catch (IOException)
+        {
+            // The server closed the connection during the request. Use the data that arrived before the reset.
+            return 0;
+        }
+    }
+}

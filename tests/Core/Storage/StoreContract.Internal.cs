@@ -1,0 +1,132 @@
+using System.Globalization;
+using System.Text;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Tests.Storage;
+
+/// <content>Internal rows.</content>
+public abstract partial class StoreContract
+{
+    // More than one step can remove.
+    private const int ManyMemories = 3000;
+
+    [Fact]
+    public async Task Internal_rows_are_stored_but_not_listed()
+    {
+        await WriteAsync(Store, 1, Memory(1), Put("a", "1"), VoidUpto(0), Put("b", "2"), Memory(2), Delete("c"));
+
+        await CheckAsync();
+        Store = await ReopenTrackedAsync(Store);
+        await CheckAsync();
+
+        async Task CheckAsync()
+        {
+            Assert.Equal((2, 4, 2), (Store.State.Entries, Store.State.LiveBytes, Store.State.Idempotency.Count));
+            foreach (string? after in new[] { null, "", "\0", "\0zzz" })
+            {
+                HeadPage heads = await Store.ScanHeadsAsync(new HeadScan("", after, 100, int.MaxValue));
+                Assert.Equal(["a", "b"], heads.Heads.Select(static head => head.Key));
+            }
+
+            Assert.Empty((await Store.ScanHeadsAsync(new HeadScan("\0", null, 100, int.MaxValue))).Heads);
+            Assert.Equal(MemoryKey(1), (await Store.ReadAsync(MemoryKey(1)))!.Key);
+            KeyPage page = await Store.ScanAsync(new KeyScan("", null, 100, int.MaxValue, Tombstones: true));
+            Assert.Equal([MemoryKey(1), MemoryKey(2), InternalKeys.IdempotencyExpiredThrough, "a", "b", "c"], page.Entries.Select(static entry => entry.Key));
+            Assert.Equal(6, (await Store.ReadChangesAsync(0, int.MaxValue)).Entries.Length);
+        }
+    }
+
+    [Fact]
+    public async Task Internal_rows_are_counted_once_and_removed_by_a_sync()
+    {
+        await WriteAsync(Store, 1, Memory(1), Memory(2));
+        await WriteAsync(Store, 1, Memory(1));
+        Assert.Equal((0, 2), (Store.State.Entries, Store.State.Idempotency.Count));
+
+        await Store.StartSyncAsync(1, SyncKind.Full, Guid.NewGuid());
+        KeyPage page = new(Versioned(1, 10, Memory(2), Put("a", "1")), HasMore: false, new LogPosition(1, 12), 0);
+        Assert.Equal(PageOutcome.Written, await Store.WritePageAsync(1, null, page));
+        Assert.Equal((1, 1), (Store.State.Entries, Store.State.Idempotency.Count));
+    }
+
+    [Fact]
+    public async Task Only_expired_records_are_purged_in_steps()
+    {
+        for (int i = 0; i < ManyMemories; i += 500)
+        {
+            await WriteAsync(Store, 1, [.. Enumerable.Range(i, 500).Select(Memory)]);
+        }
+
+        Assert.False(await Store.PurgeIdempotencyRecordsAsync());
+        long end = Store.State.Applied.Sequence;
+        await WriteAsync(Store, 1, Memory(ManyMemories), Put("user", "1"), Memory(7), VoidUpto(end));
+        Store = await ReopenTrackedAsync(Store);
+        Assert.Equal((ManyMemories + 1, end), (Store.State.Idempotency.Count, Store.State.Idempotency.ExpiredThrough));
+
+        int steps = 1;
+        while (await Store.PurgeIdempotencyRecordsAsync())
+        {
+            steps++;
+        }
+
+        // The record that was used again in time has not expired.
+        Assert.InRange(steps, 3, ManyMemories);
+        Assert.Equal((1, 2), (Store.State.Entries, Store.State.Idempotency.Count));
+        Assert.NotNull(await Store.ReadAsync(MemoryKey(7)));
+        Assert.Null(await Store.ReadAsync(MemoryKey(8)));
+        ChangePage left = await Store.ReadChangesAsync(0, int.MaxValue);
+        Assert.Equal([MemoryKey(ManyMemories), "user", MemoryKey(7), InternalKeys.IdempotencyExpiredThrough], left.Entries.Select(static entry => entry.Key));
+        Assert.Equal(0, Store.State.CompactedThrough);
+    }
+
+    [Fact]
+    public async Task A_sync_carries_the_expired_sequence()
+    {
+        await Store.StartSyncAsync(1, SyncKind.Full, History);
+        await Store.WritePageAsync(1, null, new KeyPage(Versioned(1, 0, Memory(1), Memory(2), Put("a", "1")), false, new LogPosition(1, 3), 0));
+        await Store.WriteChangesAsync(1,
+            new ChangePage([], 3, true, new LogPosition(1, 3), new EpochHistory([new EpochStart(1, 1)]), 0, IdempotencyExpiredThrough: 1));
+
+        Assert.Equal((2, 1), (Store.State.Idempotency.Count, Store.State.Idempotency.ExpiredThrough));
+        Assert.False(await Store.PurgeIdempotencyRecordsAsync());
+        Assert.Equal(1, Store.State.Idempotency.Count);
+        Assert.NotNull(await Store.ReadAsync(MemoryKey(2)));
+    }
+
+    [Fact]
+    public async Task A_history_that_starts_after_an_unfinished_sync_expires_all_records()
+    {
+        await WriteAsync(Store, 1, Memory(1), Put("a", "1"));
+        await Store.AdoptAsync(View(5, Guid.NewGuid()), asPrimary: true);
+        Assert.Equal(0, Store.State.Idempotency.ExpiredThrough);
+
+        await Store.StartSyncAsync(5, SyncKind.Full, Guid.NewGuid());
+        await Store.WritePageAsync(5, null, new KeyPage(Versioned(5, 6, Memory(3), Put("b", "1")), true, new LogPosition(5, 9), 0));
+        await Store.AdoptAsync(View(6, Guid.NewGuid()), asPrimary: true);
+        Assert.Equal(9, Store.State.Idempotency.ExpiredThrough);
+    }
+
+    [Fact]
+    public void The_expired_sequence_never_decreases()
+    {
+        StoreState state = StoreState.Empty with { Idempotency = new(ExpiredThrough: 5), ShortIdempotency = new(ExpiredThrough: 1) };
+        Batch batch = new(LogPosition.Zero, Versioned(1, 0, VoidUpto(3)), Time.GetUtcNow());
+        StoreState next = state.WithAppended(batch).ApplyThrough(batch.Last).Next;
+        Assert.Equal((5, 1), (next.Idempotency.ExpiredThrough, next.ShortIdempotency.ExpiredThrough));
+    }
+
+    private static string MemoryKey(int number)
+    {
+        byte[] hash = new byte[32];
+        BitConverter.TryWriteBytes(hash, number);
+        return InternalKeys.IdempotencyRecord(hash);
+    }
+
+    private static (string Key, byte[]? Value) Memory(int number) => Put(MemoryKey(number), "remembered");
+
+    private static (string Key, byte[]? Value) VoidUpto(long sequence) =>
+        (InternalKeys.IdempotencyExpiredThrough, Encoding.ASCII.GetBytes(sequence.ToString(CultureInfo.InvariantCulture)));
+}

@@ -1,0 +1,87 @@
+using System.Net;
+using Diststore.EndToEnd.Tests.Harness;
+using Diststore.Tests.Common;
+
+namespace Diststore.EndToEnd.Tests;
+
+/// <summary>Tokens at a real node and at real gateways.</summary>
+public sealed class AccessTests : IDisposable
+{
+    private readonly TempDirectory _directory = new();
+    private readonly int[] _ports = Ports.Free(5, [IPAddress.Loopback]);
+    private readonly ChildProcess _silo;
+
+    public AccessTests()
+    {
+        File.WriteAllLines(TokensFile, AccessMatrix.FileLines);
+        _silo = ChildProcess.Start(
+            _directory.Path, "silo",
+            [
+                .. Programs.Silo, $"--Diststore:Http:Port={_ports[0]}", $"--Diststore:Silo:Port={_ports[1]}", $"--Diststore:Silo:GatewayPort={_ports[2]}",
+                $"--Diststore:Multicast:Port={_ports[3]}",
+                "--Diststore:Node:Name=guarded", $"--Diststore:Security:TokensFile={TokensFile}",
+                "--Diststore:Copies:MaxStaleness=00:00:00.05", // a node's first local-only entry waits that long
+            ]);
+    }
+
+    private string TokensFile => Path.Combine(_directory.Path, "tokens");
+
+    public void Dispose()
+    {
+        _silo.Dispose();
+        _directory.Dispose();
+    }
+
+    [Fact, Trait("Category", "nightly")]
+    public async Task A_token_allows_the_same_at_a_node_and_at_a_gateway()
+    {
+        using ChildProcess gateway = StartGateway($"--Diststore:Security:TokensFile={TokensFile}");
+        foreach ((string name, int port, ChildProcess process) in new[] { ("the node", _ports[0], _silo), ("the gateway", _ports[4], gateway) })
+        {
+            using var http = new HttpApi(IPAddress.Loopback, port);
+            await Readiness.WaitAsync(name, http, process);
+            await Eventually.TrueAsync(() => AccessMatrix.TryWriteAsync("127.0.0.1", port), Eventually.Timeout, () => process.Tail());
+            foreach (AccessToken token in AccessMatrix.Tokens)
+            {
+                string? problem = await AccessMatrix.RunAsync(token, "127.0.0.1", port);
+                Assert.True(problem is null, $"{name}: {problem}\n{_silo.Tail()}\n{gateway.Tail()}");
+            }
+
+            await WaitForLineAsync(process, " info: Diststore.Audit[1030] token=admin ");
+        }
+    }
+
+    [Fact, Trait("Category", "long")]
+    public async Task A_gateway_without_tokens_warns_if_the_nodes_have_some()
+    {
+        using ChildProcess gateway = StartGateway();
+        await WaitForLineAsync(gateway, "it requires no token, but these nodes do: guarded.");
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                (int code, string said) = await ChildProcess.RunAsync(
+                    _directory.Path, [.. Programs.Cli, "check", "--masters", "1", "--url", $"http://127.0.0.1:{_ports[4]}"]);
+                return code == 1 && said.Contains(": it requires no token, but these nodes do: guarded", StringComparison.Ordinal) ? null : $"{code} {said}";
+            },
+            Eventually.Timeout,
+            () => gateway.Tail());
+
+        // The gateway lets everyone pass, but nodes check the tokens of operators themselves.
+        using var http = new HttpApi(IPAddress.Loopback, _ports[4]);
+        Answer refused = await http.SendAsync(HttpMethod.Post, "/v1/cluster/step-down?node=guarded");
+        Assert.Equal(403, refused.Status);
+        Assert.Contains("the nodes do not accept this token", refused.Text, StringComparison.Ordinal);
+    }
+
+    private ChildProcess StartGateway(params string[] arguments) => ChildProcess.Start(
+        _directory.Path, "gateway",
+        [
+            .. Programs.Gateway, $"--Diststore:Http:Port={_ports[4]}", $"--Diststore:Cluster:Join=127.0.0.1:{_ports[2]}", .. arguments,
+        ]);
+
+    // Log lines reach the file with a delay.
+    private static Task WaitForLineAsync(ChildProcess process, string words) => Eventually.TrueAsync(
+        () => Task.FromResult(process.Output.Contains(words, StringComparison.Ordinal) ? null : $"it did not log \"{words}\""),
+        Eventually.Timeout,
+        () => process.Tail());
+}

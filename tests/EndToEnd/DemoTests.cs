@@ -1,0 +1,100 @@
+using System.Diagnostics;
+using System.Net;
+using System.Text.RegularExpressions;
+using Diststore.EndToEnd.Tests.Harness;
+using Diststore.Tests.Common;
+
+namespace Diststore.EndToEnd.Tests;
+
+/// <summary>Three nodes in one process, the commands that they print, and Ctrl-C.</summary>
+public sealed partial class DemoTests
+{
+    private const string Token = "secret";
+
+    [SkippableTheory]
+    [InlineData]
+    [InlineData("--Diststore:Security:Tokens=" + Token)]
+    public async Task Three_nodes_in_one_process_print_lines_that_work_and_stop_on_ctrl_c(params string[] arguments)
+    {
+        Skip.IfNot(Programs.Find("curl") is not null, "curl is not installed");
+        using var directory = new TempDirectory();
+        int port = Ports.FreeRange(10, [IPAddress.Loopback]); // each node takes the next one of each kind
+        using ChildProcess demo = ChildProcess.Start(
+            directory.Path,
+            "demo",
+            [
+                .. Programs.Silo, "--nodes", "3", $"--Diststore:Http:Port={port}", $"--Diststore:Silo:Port={port + 3}",
+                $"--Diststore:Silo:GatewayPort={port + 6}", $"--Diststore:Multicast:Port={port + 9}", .. arguments,
+            ]);
+
+        string[] lines = await Eventually.GetAsync<string[]>(
+            () =>
+            {
+                Assert.False(demo.HasExited, $"it ended; output:\n{demo.Output}");
+                string[] found = [.. CurlLine().Matches(demo.Output).Select(static match => match.Value.Trim())];
+                return Task.FromResult<(string[]?, string?)>(found.Length >= 3 ? (found, null) : (null, $"{found.Length} curl lines"));
+            },
+            Eventually.Timeout,
+            () => demo.Tail());
+        Assert.All(Enumerable.Range(1, 3), number => Assert.Contains($"node-{number}", demo.Output, StringComparison.Ordinal));
+        await Eventually.TrueAsync(() => demo.Output.Contains($"Open http://127.0.0.1:{port}/ in a browser", StringComparison.Ordinal));
+        Assert.DoesNotContain(" info: ", demo.Output, StringComparison.Ordinal);
+
+        foreach (string line in lines)
+        {
+            (int exit, string output) = await RunAsync(line.Replace("curl ", "curl --silent --show-error --fail ", StringComparison.Ordinal), directory.Path);
+            Assert.True(exit == 0, $"{line}\n{output}\n{demo.Tail()}");
+        }
+
+        demo.Interrupt();
+        Assert.True(await demo.WaitForExitAsync(TimeSpan.FromSeconds(20)) == 0, demo.Tail());
+        Assert.DoesNotContain("   at ", demo.Output, StringComparison.Ordinal);
+    }
+
+    [Fact, Trait("Category", "long")]
+    public async Task A_start_with_fewer_nodes_opens_the_folders_of_the_former_masters()
+    {
+        using var directory = new TempDirectory();
+        using var http = new HttpClient();
+        int port = Ports.FreeRange(13, [IPAddress.Loopback]);
+        foreach ((int before, int nodes) in ((int[])[4, 2, 1, 3]).Index())
+        {
+            using ChildProcess demo = ChildProcess.Start(
+                directory.Path,
+                $"demo-{nodes}",
+                [
+                    .. Programs.Silo, "--nodes", $"{nodes}", $"--Diststore:Http:Port={port}", $"--Diststore:Silo:Port={port + 4}",
+                    $"--Diststore:Silo:GatewayPort={port + 8}", $"--Diststore:Multicast:Port={port + 12}",
+                ]);
+            await Eventually.TrueAsync(() => demo.Output.Contains("Ctrl-C", StringComparison.Ordinal), () => demo.Tail());
+
+            // The node of the first write becomes the primary.
+            string? count = null;
+            await Eventually.TrueAsync(
+                async () =>
+                {
+                    using var add = new HttpRequestMessage(HttpMethod.Post, $"http://127.0.0.1:{port + nodes - 1}/v1/kv/runs?add=1");
+                    add.Headers.Add("Idempotency-Key", $"run-{before}");
+                    using HttpResponseMessage response = await http.SendAsync(add);
+                    count = await response.Content.ReadAsStringAsync();
+                    return response.IsSuccessStatusCode;
+                },
+                () => $"{count}\n{demo.Tail()}");
+            Assert.Equal($"{before + 1}", count);
+            demo.Kill();
+        }
+    }
+
+    private static async Task<(int Exit, string Output)> RunAsync(string line, string directory)
+    {
+        var start = new ProcessStartInfo("/bin/sh", ["-c", line + " 2>&1"]) { RedirectStandardOutput = true, WorkingDirectory = directory };
+        start.Environment["TOKEN"] = Token;
+        using Process process = Process.Start(start)!;
+        string output = await process.StandardOutput.ReadToEndAsync();
+        await process.WaitForExitAsync();
+        return (process.ExitCode, output);
+    }
+
+    [GeneratedRegex(@"^\s*curl .*$", RegexOptions.Multiline)]
+    private static partial Regex CurlLine();
+}

@@ -1,0 +1,67 @@
+using System.Text.Json;
+using Diststore.EndToEnd.Tests.Harness;
+using Diststore.Tests.Common;
+
+namespace Diststore.EndToEnd.Tests;
+
+/// <summary>The events that a cluster of processes shows.</summary>
+public sealed class EventsTests
+{
+    [SkippableFact, Trait("Category", "nightly")]
+    public async Task Events_tell_why_and_outlive_a_restart_of_every_node()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3 });
+        using GatewayProcess gateway = await cluster.StartGatewayAsync();
+        await gateway.Http.PostUntilDoneAsync("key", "1", cluster.Tails);
+        ClusterView before = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
+
+        (string lost, string next) = (before.Primary!, before.Secondary!);
+        cluster[lost].Kill();
+        string took = await WaitForAsync(cluster, gateway.Http, "took-over", $"{next} took over from {lost}");
+        Assert.Matches($"{lost} stopped answering; writes waited up to [0-9.]+ (s|min)", took);
+        await WaitForAsync(cluster, gateway.Http, "lost", $"{lost} is lost");
+        await cluster.StartAgainAsync();
+        await WaitForAsync(cluster, gateway.Http, "joined", $"{lost} joined the cluster");
+
+        SiloProcess stranger = cluster.Another("stranger", "127.1.2.9", key: "the key of another cluster");
+        stranger.Start();
+        await WaitForAsync(cluster, gateway.Http, "refused", "it has another cluster key");
+        stranger.Kill();
+
+        ClusterView after = await cluster.WaitForTwoMastersAsync(cluster[next], Eventually.Timeout);
+        Answer maintenance = await gateway.Http.SendAsync(HttpMethod.Post, $"/v1/cluster/maintenance?node={after.Secondary}&for=600");
+        Assert.True(maintenance.Status == 200, $"{maintenance}\n{cluster.Tails()}");
+        await WaitForAsync(cluster, gateway.Http, "maintenance", $"{after.Secondary} is in maintenance for up to 10 min");
+
+        foreach (SiloProcess node in cluster.Nodes)
+        {
+            await cluster.WaitForTwoMastersAsync(node, Eventually.Timeout);
+            node.Process.Terminate();
+            Assert.Equal(0, await node.Process.WaitForExitAsync(Eventually.Timeout));
+            node.Start();
+            await node.WaitUntilReadyAsync();
+            await cluster.WaitUntilCompleteAsync();
+        }
+
+        foreach (SiloProcess node in cluster.Nodes)
+        {
+            Assert.Equal(took, await WaitForAsync(cluster, node.Http, "took-over", $"{next} took over from {lost}"));
+            await WaitForAsync(cluster, node.Http, "left", $"{node.Name} leaves the cluster");
+        }
+    }
+
+    // Returns the event as JSON.
+    private static Task<string> WaitForAsync(TestCluster cluster, HttpApi http, string kind, string words) => Eventually.GetAsync<string>(
+        async () =>
+        {
+            Answer answer = await http.FetchAsync("/v1/events?limit=1000");
+            string[] events = answer.Status == 200
+                ? [.. JsonDocument.Parse(answer.Body).RootElement.GetProperty("events").EnumerateArray().Select(static one => one.GetRawText())]
+                : [];
+            string? found = events.FirstOrDefault(one =>
+                one.Contains($"\"kind\":\"{kind}\"", StringComparison.Ordinal) && one.Contains(words, StringComparison.Ordinal));
+            return (found, found is null ? $"no event {kind} with \"{words}\": {answer.Status} {string.Join('\n', events)}" : null);
+        },
+        Eventually.Timeout,
+        cluster.Tails);
+}

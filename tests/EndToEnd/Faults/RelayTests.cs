@@ -1,0 +1,91 @@
+using System.Net;
+using System.Net.Sockets;
+using Diststore.EndToEnd.Tests.Harness;
+using Diststore.Tests.Common;
+using Diststore.Tests.Common.Redis;
+
+namespace Diststore.EndToEnd.Tests.Faults;
+
+/// <summary>A node without a role that is cut off from the primary, and later from all nodes.</summary>
+[Trait("Category", "nightly")]
+public sealed class RelayTests
+{
+    private const int RedisPort = 6379;
+    private const int WritesInARow = 100;
+
+    private static readonly TimeSpan MaxRetransmissionPause = TimeSpan.FromMinutes(2); // of TCP on Linux
+    private static readonly string[] Settings = [$"Redis:Port={RedisPort}"];
+
+    [SkippableFact]
+    public async Task A_node_relays_while_it_is_cut_off_from_the_primary_and_is_not_ready_without_any_node()
+    {
+        Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
+        using Lan lan = Lan.Create(4);
+        var shape = new ClusterShape { Nodes = 4, Lan = lan, Settings = Settings };
+        await using TestCluster cluster = await TestCluster.StartAsync(shape);
+        (ClusterView before, SiloProcess registry) = await cluster.MakeMastersApartFromRegistryAsync();
+        SiloProcess primary = cluster[before.Primary!];
+        SiloProcess cut = cluster.Nodes.Single(node => node != registry && !before.Masters.Contains(node.Name));
+
+        // All calls of this gateway pass the node that is cut off, so it does not reach the primary either.
+        using GatewayProcess gateway = await cluster.StartGatewayAsync(
+            [.. Settings, $"Cluster:Join={cut.Address}:{cluster.SiloGatewayPort}"]);
+        using Wire atNode = await ConnectAsync(cut.Network!);
+        using Wire atGateway = await ConnectAsync(lan.Server);
+
+        Lan.Cut(primary.Network!, cut.Network!);
+        await WaitForWritesAsync(cut.Http, cluster);
+        await cut.WaitForLogAsync($"does not reach the primary {primary.Name}");
+        await WaitForWritesAsync(gateway.Http, cluster);
+        Assert.Equal("ok\n", (await cut.Http.FetchAsync("/health/ready")).Text);
+        Assert.Equal($"{WritesInARow}", (await HttpApi.SteadyAsync(() => cut.Http.ReadStrongAsync("key"))).Text);
+        Assert.Equal("[first]", await atNode.AskAsync("KEYS fir*"));
+
+        using Wire subscriber = await ConnectAsync(cut.Network!);
+        await subscriber.AskAsync("SUBSCRIBE channel");
+        Assert.Equal(":1", await atNode.AskAsync("PUBLISH channel text"));
+        Assert.Equal("[message channel text]", await subscriber.ReadAsync());
+        Assert.Equal(before.Epoch, (await cut.Http.ClusterAsync()).Epoch);
+
+        lan.Heal();
+        await Eventually.TrueAsync(
+            "the node calls directly",
+            () => Task.FromResult(cut.HasLogged("calls the primary directly again")),
+            within: MaxRetransmissionPause + Eventually.Timeout);
+
+        lan.CutOff(cut.Network!);
+        await Eventually.TrueAsync(
+            "the node is not ready", async () => (await cut.Http.FetchAsync("/health/ready")).Status == 503);
+        foreach (Wire client in new[] { atNode, atGateway })
+        {
+            await Eventually.TrueAsync(
+                "PING gets LOADING",
+                async () => (await client.AskAsync("PING")).StartsWith("-LOADING ", StringComparison.Ordinal));
+            Assert.Contains("loading:1", await client.AskAsync("INFO"), StringComparison.Ordinal);
+        }
+    }
+
+    private static async Task<Wire> ConnectAsync(NetworkNamespace machine)
+    {
+        Socket socket = await NetworkNamespace.ConnectAsync(machine, new IPEndPoint(IPAddress.Loopback, RedisPort));
+        return new Wire(new TcpClient { Client = socket });
+    }
+
+    // A gateway uses its nodes in turn, so a few writes would succeed by chance.
+    private static Task WaitForWritesAsync(HttpApi http, TestCluster cluster) => Eventually.TrueAsync(
+        async () =>
+        {
+            for (int i = 1; i <= WritesInARow; i++)
+            {
+                Answer answer = await http.PutAsync("key", $"{i}");
+                if (answer.Status >= 300)
+                {
+                    return $"write {i} at {http.Url}: {answer}";
+                }
+            }
+
+            return null;
+        },
+        Eventually.Timeout,
+        cluster.Tails);
+}

@@ -1,0 +1,238 @@
+using System.Net;
+using Diststore.EndToEnd.Tests.Harness;
+using Diststore.Tests.Common;
+using StackExchange.Redis;
+using Xunit.Abstractions;
+
+namespace Diststore.EndToEnd.Tests;
+
+/// <summary>
+/// Runs programs that were written for Redis against a real Redis and against a cluster. Only the address differs, and the
+/// output must be the same. The scripts are in the folder <c>Redis</c>, and the .NET program is in <c>RedisApp</c>.
+/// </summary>
+[Trait("Category", "long")]
+public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITestOutputHelper log) : IClassFixture<RedisProgramsTests.Servers>
+{
+    // Other installations of Python do not find Debian's packages.
+    internal const string Python = "/usr/bin/python3";
+
+    [SkippableTheory]
+    [InlineData("node-redis.js", "conflict: \"WatchError\"\ntransaction: [12,\"12\"]")]
+    [InlineData("ioredis.js", "conflict: null\ntransaction: [[null,3],[null,\"ab\"]]")]
+    [InlineData("connect-redis.js", "ann /cart: 2\nstored: [1,2]")]
+    [InlineData("rate-limit-redis.js", "at once: [200,200,200,429,429]\nother key: 200\nstored: [4,true]\nreset: 200")]
+    public async Task A_program_for_Node_prints_the_same(string script, string expected)
+    {
+        await SkipWithoutAsync("npm", "--version");
+        (int exitCode, string output) = await servers.NodePackages;
+        Assert.True(exitCode == 0, output);
+        await CompareAsync(["node", script], servers.Node, expected);
+    }
+
+    [SkippableTheory]
+    [InlineData("redis-py.py", "redis", "transaction: [True, b'22'] after reading [10, 11]")]
+    [InlineData("redis-py-lock.py", "redis", "extend: True True\nreacquire: True True\nrelease: False True\nnot owned: extend b'other'")]
+    [InlineData("flask-caching.py", "redis, flask_caching", "cleared: True False call 5")]
+    public async Task A_program_for_Python_prints_the_same(string script, string modules, string expected)
+    {
+        await SkipWithoutAsync(Python, "-c", $"import {modules}");
+        await CompareAsync([Python, script], servers.Node, expected);
+    }
+
+    [SkippableTheory]
+    [InlineData("sessions.php", "", "old id: 0\nnew id: {\"cart\":[\"tea\",\"milk\"]}\ndestroyed: 0")]
+    [InlineData("session-lock.php", "", "locked: 1\nreleased: [true,{\"cart\":[\"tea\",\"milk\"]}]\nlost: other cart|a:2:")]
+    [InlineData(
+        "laravel.php",
+        "require 'Illuminate/Cache/autoload.php'; require 'Illuminate/Redis/autoload.php';",
+        "add: [true,false,true]\nincrement: [11,10,\"10\"]\nforget: [true,false]\nlock: [true,false]\nrelease: [false,true,\"ran\",true]")]
+    public async Task A_program_for_PHP_prints_the_same(string script, string libraries, string expected)
+    {
+        await SkipWithoutAsync("php", "-r", $"new Redis(); {libraries}");
+        await CompareAsync(["php", script], servers.Node, expected);
+    }
+
+    [SkippableTheory]
+    [InlineData(8, "cache", "sliding: True grüße\ncache8: absexp=-1 data=grüße sldexp=18000000000\nremoved: True")]
+    [InlineData(10, "cache", "sliding: True grüße\ncache10: absexp=-1 data=grüße sldexp=18000000000\nremoved: True")]
+    [InlineData(8, "session", "new: 0 0\nstored: 1 2 3")]
+    [InlineData(10, "session", "new: 0 0\nstored: 1 2 3")]
+    [InlineData(8, "hybrid", "hit: stored Hash True\nremoved: False\nremoved by tag: created Hash")]
+    [InlineData(10, "hybrid", "hit: stored Hash True\nremoved: False\nremoved by tag: created Hash")]
+    [InlineData(8, "lock", "held: True\nreleased: True\nextended: True\nlost: True\nowner: other")]
+    [InlineData(10, "lock", "held: True\nreleased: True\nextended: True\nlost: True\nowner: other")]
+    public async Task A_program_for_ASP_NET_prints_the_same(int version, string scenario, string expected)
+    {
+        await SkipWithoutAsync("redis-server", "--version");
+        await CompareAsync([.. RedisSite.Command(version), scenario], servers.Node, expected);
+    }
+
+    [SkippableFact]
+    public async Task A_program_for_Ruby_prints_the_same()
+    {
+        await SkipWithoutAsync("ruby", "-e", "require 'redis'");
+        await CompareAsync(["ruby", "redis-rb.rb"], servers.Node, "conflict: nil\ntransaction: [3, \"ab\"]");
+    }
+
+    [SkippableTheory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task The_command_line_of_Redis_prints_the_same(bool throughGateway)
+    {
+        await SkipWithoutAsync("redis-cli", "--version");
+        await CompareAsync(["sh", "redis-cli.sh"], throughGateway ? servers.Gateway : servers.Node, "errors: 0, replies: 2000\n2000\n3");
+    }
+
+    [SkippableTheory]
+    [InlineData("", false)]
+    [InlineData(",protocol=resp2", false)]
+    [InlineData(",protocol=resp3", false)]
+    [InlineData("", true)]
+    public async Task StackExchange_Redis_returns_the_same(string options, bool throughGateway)
+    {
+        await SkipWithoutAsync("redis-server", "--version");
+        string theirs = await UseStackExchangeAsync($"{servers.Redis}{options}");
+        Assert.Contains("transaction: False True 51\nlock: True False\nextend: False True True\nrelease: False True True", theirs, StringComparison.Ordinal);
+        Assert.Equal(theirs, await UseStackExchangeAsync($"{(throughGateway ? servers.Gateway : servers.Node)}{options}"));
+    }
+
+    private async Task<string> UseStackExchangeAsync(string configuration)
+    {
+        var lines = new List<string>();
+        void Show(string label, params object?[] values) => lines.Add($"{label}: {string.Join(' ', values)}");
+        TimeSpan minutes = TimeSpan.FromMinutes(10);
+
+        using var connecting = new StringWriter();
+        await using ConnectionMultiplexer connection = await ConnectionMultiplexer.ConnectAsync(configuration, connecting);
+        log.WriteLine(connecting.ToString());
+
+        // If a reply of the handshake is missing, the client waits for its timeout and may still connect.
+        Assert.Contains("tasks completed cleanly", connecting.ToString(), StringComparison.Ordinal);
+        IServer server = connection.GetServers().Single();
+        IDatabase db = connection.GetDatabase();
+        Show("server", server.Protocol, server.ServerType, server.IsReplica, server.DatabaseCount);
+
+        Show("set", await db.StringSetAsync("net:text", "grüße", minutes), await db.StringSetAsync("net:text", "other", when: When.NotExists));
+        Show("get", string.Join(',', await db.StringGetAsync(["net:text", "net:missing"])));
+        Show("count", (await Task.WhenAll(Enumerable.Range(0, 50).Select(_ => db.StringIncrementAsync("net:count")))).Sum());
+        Show("float", await db.StringIncrementAsync("net:float", 1.5));
+        Show("expiry", await db.KeyTimeToLiveAsync("net:text") > minutes / 2, await db.KeyPersistAsync("net:text"), await db.KeyTimeToLiveAsync("net:text"));
+        Show("short expiry", await db.KeyExpireAsync("net:float", TimeSpan.FromMilliseconds(20)));
+        await Eventually.TrueAsync(async () => !await db.KeyExistsAsync("net:float"));
+
+        Task<bool> IncrementIfAsync(int count)
+        {
+            ITransaction transaction = db.CreateTransaction();
+            transaction.AddCondition(Condition.StringEqual("net:count", count));
+            transaction.AddCondition(Condition.KeyNotExists("net:missing"));
+            _ = transaction.StringIncrementAsync("net:count");
+            return transaction.ExecuteAsync();
+        }
+
+        Show("transaction", await IncrementIfAsync(49), await IncrementIfAsync(50), await db.StringGetAsync("net:count"));
+        Show("lock", await db.LockTakeAsync("net:lock", "ann", minutes), await db.LockTakeAsync("net:lock", "bob", minutes));
+        Show(
+            "extend",
+            await db.LockExtendAsync("net:lock", "bob", 3 * minutes),
+            await db.LockExtendAsync("net:lock", "ann", 2 * minutes),
+            await db.KeyTimeToLiveAsync("net:lock") > minutes);
+        Show(
+            "release",
+            await db.LockReleaseAsync("net:lock", "bob"),
+            await db.LockReleaseAsync("net:lock", "ann"),
+            await db.LockTakeAsync("net:lock", "bob", minutes));
+
+        RedisKey[] keys = await server.KeysAsync(pattern: "net:*").Distinct().ToArrayAsync();
+        Show("scan", string.Join(' ', keys.Select(static key => key.ToString()).Order(StringComparer.Ordinal)));
+        Show("deleted", await db.KeyDeleteAsync(keys));
+        return string.Join('\n', lines);
+    }
+
+    private async Task SkipWithoutAsync(params string[] probe)
+    {
+        Skip.IfNot(Servers.HasRedis, "redis-server is not installed");
+        Skip.IfNot((await ChildProcess.RunAsync(servers.Scripts, probe)).ExitCode == 0, $"a program or library is not installed: {string.Join(' ', probe)}");
+    }
+
+    // Without the expected text, a script that does nothing would pass.
+    private async Task CompareAsync(string[] command, IPEndPoint ours, string expected)
+    {
+        string[] outputs = await Task.WhenAll(RunAsync(servers.Redis), RunAsync(ours));
+        log.WriteLine(outputs[1]);
+        Assert.Contains(expected, outputs[0], StringComparison.Ordinal);
+        Assert.Equal(outputs[0], outputs[1]);
+
+        async Task<string> RunAsync(IPEndPoint server)
+        {
+            (int exitCode, string output) = await ChildProcess.RunAsync(servers.Scripts, [.. command, $"{server.Address}", $"{server.Port}"]);
+            Assert.True(exitCode == 0, $"against {(server.Equals(ours) ? "the cluster" : "Redis")}:\n{output}");
+            return output;
+        }
+    }
+
+    /// <summary>A Redis, and three nodes with a gateway. All tests share them, so each program has its own keys.</summary>
+    public sealed class Servers : IAsyncLifetime, IDisposable
+    {
+        private static readonly TimeSpan InstallDeadline = TimeSpan.FromMinutes(3);
+
+        private readonly TempDirectory _directory = new();
+        private ChildProcess? _redis;
+        private TestCluster? _cluster;
+        private GatewayProcess? _gateway;
+
+        internal static bool HasRedis => Programs.Find("redis-server") is not null;
+
+        /// <summary>A copy of the scripts.</summary>
+        internal string Scripts => _directory["scripts"];
+
+        /// <summary>The run of npm that installs the packages beside the scripts while the cluster starts.</summary>
+        internal Task<(int ExitCode, string Output)> NodePackages { get; private set; } = Task.FromResult((0, ""));
+
+        internal TestCluster Cluster => _cluster!;
+
+        internal IPEndPoint Redis { get; private set; } = null!;
+
+        /// <summary>The node that is not a master. It has to forward the commands.</summary>
+        internal IPEndPoint Node { get; private set; } = null!;
+
+        internal IPEndPoint Gateway { get; private set; } = null!;
+
+        /// <inheritdoc/>
+        public async Task InitializeAsync()
+        {
+            if (!HasRedis)
+            {
+                return;
+            }
+
+            await Folder.CopyAsync(Path.Combine(Programs.Root(), "tests/EndToEnd/Redis"), Scripts);
+            NodePackages = ChildProcess.RunAsync(Scripts, ["npm", "ci", "--prefer-offline", "--ignore-scripts", "--no-audit", "--no-fund"], InstallDeadline);
+            int[] ports = Ports.Free(3, [IPAddress.Any]);
+            Redis = new IPEndPoint(IPAddress.Loopback, ports[0]);
+            _redis = ChildProcess.Start(_directory.Path, "redis", ["redis-server", "--bind", "127.0.0.1", "--port", $"{Redis.Port}", "--save", ""]);
+            await Eventually.TrueAsync(() => _redis.Output.Contains("Ready to accept", StringComparison.Ordinal), () => _redis.Tail());
+
+            _cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={ports[1]}"] });
+            Gateway = new IPEndPoint(IPAddress.Loopback, ports[2]);
+            _gateway = await _cluster.StartGatewayAsync($"Redis:Port={Gateway.Port}");
+            await _gateway.Http.PutUntilDoneAsync("first", "1", _cluster.Tails);
+            ClusterView view = await _cluster.WaitForTwoMastersAsync(_cluster[1], Eventually.Timeout);
+            Node = new IPEndPoint(_cluster.Nodes.Single(node => !view.Masters.Contains(node.Name)).Address, ports[1]);
+        }
+
+        /// <inheritdoc/>
+        public async Task DisposeAsync()
+        {
+            _gateway?.Dispose();
+            await (_cluster?.DisposeAsync() ?? ValueTask.CompletedTask);
+            await NodePackages; // otherwise npm could write into the directory while it is deleted
+        }
+
+        /// <inheritdoc/>
+        public void Dispose()
+        {
+            _redis?.Dispose();
+            _directory.Dispose();
+        }
+    }
+}

@@ -1,0 +1,90 @@
+using Diststore.Contracts;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Runtime;
+
+namespace Diststore.Integration.Tests;
+
+/// <summary>What an Orleans client outside of the silos may call.</summary>
+public sealed class CallerFilterTests
+{
+    [Fact]
+    public async Task Gateways_cannot_make_the_calls_of_nodes_or_of_operators_of_orleans()
+    {
+        await using TestNodes nodes = await TestNodes.StartAsync(2);
+        Assert.Equal(WriteOutcome.Created, (await nodes.Nodes[0].WriteAsync(new Write("key", [1]))).Outcome);
+        string name = nodes.Nodes[1].Name;
+        MasterView view = nodes.Nodes[0].KnownView!;
+        IMasterRegistryGrain registry = nodes.Client.GetGrain<IMasterRegistryGrain>(0);
+        IPeerGrain peer = nodes.Client.GetGrain<IPeerGrain>(name);
+        Func<Task>[] attacks =
+        [
+            () => registry.ElectAsync(name),
+            () => registry.RemoveFromInSyncAsync(view.Epoch, view.Primary),
+            () => registry.HandOverAsync(view.Epoch, view.Primary, 0),
+            () => registry.ForceElectionAsync(name, acceptsDataLoss: true),
+            () => peer.AnnounceAsync(view with { Epoch = long.MaxValue }),
+            () => peer.PingAsync(write: true),
+            () => nodes.Client.GetGrain<IRelayGrain>($"{name}>{name}").GetKeysAsync(null),
+            () => peer.WriteOnPrimaryAsync(new WriteRequest(view.Epoch, new Transaction([new Write("key", [2])], []))),
+            () => nodes.Client.GetGrain<IManagementGrain>(0).GetHosts(),
+            () => nodes.Client.GetGrain<IManagementGrain>(0).ForceActivationCollection(TimeSpan.Zero),
+        ];
+        foreach (Func<Task> attack in attacks)
+        {
+            await Assert.ThrowsAsync<UnauthorizedAccessException>(attack);
+        }
+
+        // Internal rows have keys with NUL.
+        INodeGrain node = nodes.Client.GetGrain<INodeGrain>(name);
+        Write[] tooMany = [.. Enumerable.Range(0, Transaction.MaxOperations + 1).Select(static i => new Write($"k{i}", [1]))];
+        Func<Task>[] invalid =
+        [
+            () => node.GetAsync(InternalKeys.IdempotencyExpiredThrough, default),
+            () => node.TryGetManyAsync(["key", "\0"]),
+            () => node.WriteAsync(Transaction.Of(new Write(InternalKeys.IdempotencyExpiredThrough, [1]))),
+            () => node.WriteAsync(new Transaction(tooMany, [])),
+            () => node.WriteAsync(Transaction.Of(new Write("key", [1]), new IdempotencyToken("other", []))),
+            () => node.PutLocalAsync("\0", [1], null),
+
+            // These would end the primary if it evaluated them.
+            () => node.WriteAsync(new Transaction([], [], IsSingleKey: true)),
+            () => node.WriteAsync(Transaction.Of(new Write("key", [1], TimeToLive: TimeSpan.MaxValue))),
+            () => node.WriteAsync(new Transaction([], [new KeyCondition("key", null!)])),
+            () => node.WriteAsync(Transaction.Of(new Write("key", [1], Condition: new Condition(new VersionMatch(false, null!), null)))),
+            () => node.WriteAsync(Transaction.Of(new Write("key", [1]), new IdempotencyToken(InternalKeys.IdempotencyRecord(new byte[32]), null!))),
+
+            () => node.WriteAsync(Transaction.Of(
+                new Write("key", [1]), new IdempotencyToken("\0" + new string('x', 64), new byte[32], TimeSpan.FromSeconds(1)))),
+
+            () => node.WriteAsync(new Transaction([new Write("key", [1]), new Write("key", [2])], [])),
+            () => node.WriteAsync(Transaction.Of(new Write("key", [1], "text/plain\r\nx: y"))),
+            () => node.WriteAsync(Transaction.Of(new Write("key", new byte[(4 << 20) + 1]))),
+            () => node.WriteAsync(new Transaction([], [KeyCondition.HasValue("key", new byte[(4 << 20) + 1])])),
+            () => node.PutLocalAsync("key", null!, null),
+        ];
+        foreach (Func<Task> request in invalid)
+        {
+            await Assert.ThrowsAnyAsync<ArgumentException>(request);
+        }
+
+        // The same calls work between silos, but only the registry announces views.
+        IGrainFactory silo = nodes.Silos[0].SiloHost.Services.GetRequiredService<IGrainFactory>();
+        Assert.Equal(name, (await silo.GetGrain<IPeerGrain>(name).PingAsync(write: false)).Id.Name);
+        await Assert.ThrowsAsync<UnauthorizedAccessException>(() => silo.GetGrain<IPeerGrain>(name).AnnounceAsync(view));
+        Assert.Equal(view.History, (await silo.GetGrain<IMasterRegistryGrain>(0).ReadAsync())!.History);
+
+        // A relay passes calls on, and says if it has sent nothing.
+        var transport = nodes.Silos[0].SiloHost.Services.GetRequiredService<ITransport>();
+        Assert.Equal(view.Primary, (await transport.PeerThrough(name, view.Primary.Name).PingAsync(write: false)).Id);
+        await Assert.ThrowsAsync<NodeNotFoundException>(() => transport.PeerThrough(name, "none").PingAsync(false));
+
+        // And a gateway can do its work.
+        Assert.Equal([1], (await node.GetAsync("key", default)).Entry!.Value);
+        Assert.Equal(name, (await node.GetKeysAsync(null)).Node);
+        Assert.Equal(2, (await nodes.Client.GetGrain<IMembersGrain>(0).GetMembersAsync()).Members.Length);
+    }
+}

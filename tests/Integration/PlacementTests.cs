@@ -1,0 +1,146 @@
+using System.Diagnostics;
+using Diststore.Contracts;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Nodes;
+using Diststore.Grains;
+using Diststore.Tests.Common;
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Runtime;
+using Orleans.TestingHost;
+
+namespace Diststore.Integration.Tests;
+
+public sealed class PlacementTests
+{
+    [Fact]
+    public async Task A_node_grain_runs_in_its_own_silo_and_survives_the_loss_of_others()
+    {
+        await using TestNodes nodes = await TestNodes.StartAsync();
+        string[] names = [.. nodes.Silos.Select(silo => silo.Name)];
+        foreach (string name in names)
+        {
+            foreach (InProcessSiloHandle silo in nodes.Silos)
+            {
+                var grain = silo.SiloHost.Services.GetRequiredService<IGrainFactory>().GetGrain<INodeGrain>(name);
+                Assert.Equal(name, (await grain.GetKeysAsync(null)).Node);
+            }
+
+            Assert.Equal(name, (await nodes.Client.GetGrain<INodeGrain>(name).GetStatusAsync()).Node);
+        }
+
+        IGrainContext kept = Activation(nodes, names[0]);
+        await nodes.KillAsync(names[2]);
+        await Eventually.TrueAsync("the dead node is no member", async () =>
+            !(await nodes.Client.GetGrain<INodeGrain>(names[0]).WaitForMembersAsync(0, TimeSpan.Zero)).Members.Any(member => member.Name == names[2]));
+        Assert.Same(kept, Activation(nodes, names[0]));
+        Assert.False(kept.Deactivated.IsCompleted);
+    }
+
+    [Fact]
+    [Trait("Category", "long")]
+    public async Task The_registry_moves_to_the_node_without_a_role()
+    {
+        await using TestNodes nodes = await TestNodes.StartAsync();
+        await nodes.Nodes[0].WriteAsync(new Write("key", [1]));
+        MasterView view = await nodes.TwoMastersAsync();
+        await WaitForRegistryApartAsync(nodes);
+
+        // The node with the registry takes the secondary's place.
+        await nodes.Nodes[0].StepDownAsync(view.Other!.Name);
+        await Eventually.TrueAsync(() => nodes.Nodes[0].KnownView!.Epoch > view.Epoch);
+
+        await WaitForRegistryApartAsync(nodes);
+    }
+
+    [Fact]
+    public async Task Calls_to_an_unknown_node_fail_at_once()
+    {
+        await using TestNodes nodes = await TestNodes.StartAsync(2);
+        IGrainFactory silo = nodes.Silos[0].SiloHost.Services.GetRequiredService<IGrainFactory>();
+        foreach (IGrainFactory caller in new[] { silo, nodes.Client })
+        {
+            await Eventually.TrueAsync("a call fails at once", async () => // unless the machine is busy
+            {
+                long start = Stopwatch.GetTimestamp();
+                NodeNotFoundException exception = await Assert.ThrowsAsync<NodeNotFoundException>(
+                    () => caller.GetGrain<INodeGrain>("nobody").GetKeysAsync(null));
+                Assert.Contains("nobody", exception.Message, StringComparison.Ordinal);
+                return Stopwatch.GetElapsedTime(start) < TimeSpan.FromSeconds(1);
+            });
+        }
+    }
+
+    [Fact]
+    public async Task Multi_key_reads_are_bounded()
+    {
+        await using TestNodes nodes = await TestNodes.StartAsync(1);
+        Node node = nodes.Nodes[0];
+        for (int i = 0; i < 3; i++)
+        {
+            await node.WriteAsync(new Write($"k{i}", new byte[700_000]));
+        }
+
+        INodeGrain grain = nodes.Client.GetGrain<INodeGrain>(node.Name);
+        ReadResult?[] results = await grain.TryGetManyAsync(["k0", "k1", "nope"]);
+        Assert.Equal([true, false, false], results.Select(result => result is not null));
+        await Assert.ThrowsAnyAsync<ArgumentException>(() => grain.TryGetManyAsync(new string[BatchLimits.MaxRequests + 1]));
+    }
+
+    [Fact]
+    public async Task A_snapshot_of_several_messages_is_consistent()
+    {
+        await using TestNodes nodes = await TestNodes.StartAsync();
+        string[] keys = [.. Enumerable.Range(0, 5).Select(static i => $"k{i}"), "none"];
+        for (int i = 0; i < 5; i++)
+        {
+            await nodes.Nodes[0].WriteAsync(new Write(keys[i], new byte[700_000 + i], "text/plain", TimeSpan.FromHours(1)));
+        }
+
+        foreach (Node node in nodes.Nodes)
+        {
+            foreach (bool isStrong in new[] { true, false, false })
+            {
+                MultiGetResult result = await node.ReadManyAsync(new MultiGetRequest(keys, new ReadOptions(IsStrong: isStrong)));
+                Assert.Equal((ReadOutcome.Found, null), (result.Read.Outcome, result.Next));
+                Assert.Equal([700_000, 700_001, 700_002, 700_003, 700_004, null], result.Entries.Select(static entry => entry?.Value!.Length));
+                Assert.All(result.Entries.OfType<Entry>(), static entry => Assert.NotNull(entry.ExpiresAt));
+            }
+
+            INodeGrain grain = nodes.Client.GetGrain<INodeGrain>(node.Name);
+            await Eventually.TrueAsync("the rest is read", async () => // a busy machine can need longer than the snapshot is kept
+            {
+                SnapshotReply first = await grain.BeginSnapshotAsync(new MultiGetRequest(keys));
+                Assert.Equal((SnapshotStatus.Read, 6, 1), (first.Status, first.Count, first.Entries.Length));
+                SnapshotPart part = await nodes.Client.GetGrain<INodeGrain>(first.Node).ReadSnapshotRestAsync(first.ContinuationId, 1);
+                return Assert.Single(part.Entries)!.Value!.Length == 700_001;
+            });
+            ReadResult[] some = await grain.GetManyAsync(new MultiGetRequest(["none", .. keys]));
+            Assert.Equal([ReadOutcome.NotFound, ReadOutcome.Found], some.Select(static result => result.Outcome));
+            Assert.InRange(some[1].RemainingTimeToLive!.Value, TimeSpan.FromMinutes(50), TimeSpan.FromHours(1));
+            await Assert.ThrowsAnyAsync<ArgumentException>(() => grain.GetManyAsync(new MultiGetRequest(new string[BatchLimits.MaxRequests + 1])));
+            var tooMany = new MultiGetRequest(new string[MultiGetRequest.MaxKeys + 1]);
+            await Assert.ThrowsAnyAsync<ArgumentException>(() => grain.BeginSnapshotAsync(tooMany));
+        }
+    }
+
+    private static Task WaitForRegistryApartAsync(TestNodes nodes) => Eventually.TrueAsync(
+        "the registry runs on neither master",
+        async () =>
+        {
+            MasterView view = await nodes.TwoMastersAsync();
+            SiloAddress? place = nodes.ActivationOf(MasterRegistryGrain.Id)?.Address.SiloAddress;
+            return nodes.Silos.Single(silo => view.RoleOf(silo.Name) == NodeRole.Copies).SiloAddress.Equals(place);
+        });
+
+    private static IGrainContext Activation(TestNodes nodes, string name)
+    {
+        IGrainContext? activation = nodes.ActivationOf(nodes.Client.GetGrain<INodeGrain>(name).GetGrainId());
+        Assert.NotNull(activation);
+        Assert.Equal(nodes.Silos.Single(silo => silo.Name == name).SiloAddress, activation.Address.SiloAddress);
+        return activation;
+    }
+}

@@ -1,0 +1,138 @@
+using System.Collections.Concurrent;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Stores;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Nodes;
+using Diststore.Core.Replication;
+using Diststore.Grains;
+using Diststore.Grains.Hosting;
+using Diststore.Silo.Voters;
+using Diststore.Tests.Common;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging.Abstractions;
+using Orleans.Configuration;
+using Orleans.Hosting;
+using Orleans.Runtime;
+using Orleans.TestingHost;
+
+namespace Diststore.Integration.Tests;
+
+/// <summary>Silos in this process with real grains and nodes. Datagrams use an in-memory bus.</summary>
+internal sealed class TestNodes : IAsyncDisposable
+{
+    private readonly DatagramBus _bus = new();
+    private readonly RegisterViewStorage _views = new(new LoneVoter(NullLoggerFactory.Instance).Register, TimeProvider.System);
+    private readonly InProcessTestCluster _cluster;
+
+    private TestNodes(short count, NodeSettings settings, Action<ISiloBuilder>? configure)
+    {
+        var builder = new InProcessTestClusterBuilder(count);
+        builder.Options.UseRealEnvironmentStatistics = true;
+        builder.ConfigureSilo((options, silo) =>
+        {
+            string name = options.SiloName;
+            silo.Services.AddSingleton<IStore>(new MemoryStore(Guid.NewGuid(), TimeProvider.System));
+            silo.Services.AddSingleton<IDatagrams>(_bus.For(name));
+            silo.Services.AddSingleton<IRequestActivity>(Requests.GetOrAdd(name, static name => new FakeRequests(name)));
+            silo.Services.AddSingleton<IViewStorage>(_views);
+            silo.AddDiststoreGrains(settings with { Name = name }, maxValueBytes: 4 << 20);
+            silo.Services.AddHostedService(services => new BusNode(services.GetRequiredService<Node>(), _bus));
+            configure?.Invoke(silo);
+        });
+        builder.ConfigureClient(static client => client.Configure<ClientMessagingOptions>(
+            static messaging => messaging.WaitForCancellationAcknowledgement = true)); // as a gateway
+        _cluster = builder.Build();
+    }
+
+    public IReadOnlyList<InProcessSiloHandle> Silos => _cluster.Silos;
+
+    public IReadOnlyList<Node> Nodes => [.. _cluster.Silos.Select(NodeOf)];
+
+    public IGrainFactory Client => _cluster.Client;
+
+    /// <summary>The requests of each node's clients.</summary>
+    public ConcurrentDictionary<string, FakeRequests> Requests { get; } = new();
+
+    /// <summary>Starts nodes. <paramref name="configure"/> is called for each silo.</summary>
+    public static async Task<TestNodes> StartAsync(short count = 3, NodeSettings? settings = null, Action<ISiloBuilder>? configure = null)
+    {
+        var nodes = new TestNodes(count, settings ?? new NodeSettings { Name = "" }, configure);
+        await nodes._cluster.DeployAsync();
+        return nodes;
+    }
+
+    public static Node NodeOf(InProcessSiloHandle silo) => silo.SiloHost.Services.GetRequiredService<Node>();
+
+    /// <summary>Returns the activation of a grain in any silo, or <see langword="null"/>.</summary>
+    public IGrainContext? ActivationOf(GrainId grain) => _cluster.TryGetGrainContext(grain, out IGrainContext? context) ? context : null;
+
+    public IClusterActivity MonitorOf(string name) =>
+        _cluster.Silos.Single(silo => silo.Name == name).SiloHost.Services.GetRequiredService<IClusterActivity>();
+
+    public Node Named(string name) => Nodes.Single(node => node.Name == name);
+
+    public async Task KillAsync(string name)
+    {
+        _bus.Cut(name);
+        await _cluster.KillSiloAsync(_cluster.Silos.Single(silo => silo.Name == name));
+    }
+
+    /// <summary>Starts another node.</summary>
+    public async Task<InProcessSiloHandle> AddAsync() => await _cluster.StartAdditionalSiloAsync();
+
+    /// <summary>Stops a node in an orderly way.</summary>
+    public Task StopAsync(string name) => _cluster.StopSiloAsync(_cluster.Silos.Single(silo => silo.Name == name));
+
+    /// <summary>Waits for two live masters in sync.</summary>
+    public async Task<MasterView> TwoMastersAsync()
+    {
+        MasterView? view = null;
+        await Eventually.TrueAsync("there are two in-sync masters, both alive", async () =>
+        {
+            view = (await Nodes[0].GetStatusAsync()).Masters?.View;
+            return view is { OtherInSync: true } && Nodes.Count(node => node.Name == view.Primary.Name || node.Name == view.Other!.Name) == 2;
+        });
+        return view!;
+    }
+
+    public ValueTask DisposeAsync() => _cluster.DisposeAsync();
+
+    private sealed class BusNode(Node node, DatagramBus bus) : IHostedService
+    {
+        public Task StartAsync(CancellationToken cancellationToken)
+        {
+            bus.Join(node);
+            node.Start();
+            return Task.CompletedTask;
+        }
+
+        public Task StopAsync(CancellationToken cancellationToken)
+        {
+            bus.Cut(node.Name);
+            return node.StopAsync();
+        }
+    }
+}
+
+/// <summary>The requests that a node's clients would have made.</summary>
+internal sealed class FakeRequests(string name) : IRequestActivity
+{
+    private int _reads;
+
+    public KeyActivity[] Keys { get; set; } = [];
+
+    public Exception? Failure { get; set; }
+
+    /// <summary>How often the activity was read.</summary>
+    public int Reads => Volatile.Read(ref _reads);
+
+    public ProcessActivity Read(bool withKeys)
+    {
+        Interlocked.Increment(ref _reads);
+        return Failure is null
+            ? ProcessActivity.None(name) with { Keys = Keys, KeyReads = Keys.Sum(static key => key.Reads) }
+            : throw Failure;
+    }
+}

@@ -1,0 +1,113 @@
+using ArchUnitNET.Domain;
+using ArchUnitNET.Loader;
+using Diststore.Core.Nodes;
+using Diststore.Server.Http;
+
+namespace Diststore.Server.Tests;
+
+/// <summary>
+/// Checks the layers of <c>docs/ARCHITECTURE.md</c>. A folder may use its own subfolders and the folders of lower
+/// layers. Each list has the lowest layer first.
+/// </summary>
+public sealed class LayerTests
+{
+    private static readonly Architecture Code = new ArchLoader()
+        .LoadAssemblies(typeof(Node).Assembly, typeof(DiststoreHttp).Assembly)
+        .Build();
+
+    private static readonly string[][] CoreLayers =
+    [
+        ["Model", "Concurrency"],
+        ["Storage", "Caching", "Registry", "Paxos"],
+        ["Replication"],
+        ["Nodes"],
+    ];
+
+    private static readonly string[][] ServerLayers =
+    [
+        ["Formats", "Limits"],
+        ["Access"],
+        ["Settings"],
+        ["Connections"],
+        ["Http", "Redis"],
+        ["Hosting"],
+    ];
+
+    // The empty name stands for the files in Http itself.
+    private static readonly string[][] HttpLayers =
+    [
+        ["Routing"],
+        ["Responses"],
+        ["Authorization"],
+        ["Requests", "Changes", "Dashboard", "Middleware"],
+        ["Endpoints"],
+        [""],
+    ];
+
+    [Fact]
+    public void A_folder_of_Core_uses_only_lower_layers() => AssertLayers("Diststore.Core", CoreLayers);
+
+    [Fact]
+    public void A_folder_of_Server_uses_only_lower_layers() => AssertLayers("Diststore.Server", ServerLayers);
+
+    [Fact]
+    public void A_folder_of_Http_uses_only_lower_layers() => AssertLayers("Diststore.Server.Http", HttpLayers);
+
+    [Fact]
+    public void A_use_of_a_higher_layer_is_found()
+    {
+        string[][] upsideDown = [.. CoreLayers.AsEnumerable().Reverse()];
+
+        Assert.Contains(
+            "Diststore.Core.Nodes.Node uses Diststore.Core.Replication.NodeContext",
+            FindViolations("Diststore.Core", upsideDown));
+    }
+
+    private static void AssertLayers(string root, string[][] layers)
+    {
+        SortedSet<string> violations = FindViolations(root, layers);
+        Assert.True(violations.Count == 0, string.Join('\n', violations));
+    }
+
+    private static SortedSet<string> FindViolations(string root, string[][] layers)
+    {
+        var violations = new SortedSet<string>(StringComparer.Ordinal);
+        foreach (IType type in Code.Types)
+        {
+            if (FolderOf(type, root) is not { } folder)
+            {
+                continue;
+            }
+
+            if (LayerOf(folder) < 0)
+            {
+                violations.Add($"{type.FullName} is in no layer");
+                continue;
+            }
+
+            foreach (IType used in type.Dependencies.Select(static dependency => dependency.Target))
+            {
+                if (FolderOf(used, root) is { } other && other != folder && LayerOf(other) >= LayerOf(folder))
+                {
+                    violations.Add($"{type.FullName} uses {used.FullName}");
+                }
+            }
+        }
+
+        return violations;
+
+        int LayerOf(string folder) => Array.FindIndex(layers, layer => layer.Contains(folder));
+    }
+
+    // Returns the folder directly below the root that has the type; null if the type is outside of the root.
+    private static string? FolderOf(IType type, string root)
+    {
+        string name = $"{type.Namespace?.FullName}.";
+        if (!name.StartsWith($"{root}.", StringComparison.Ordinal))
+        {
+            return null;
+        }
+
+        return name[(root.Length + 1)..].Split('.')[0];
+    }
+}

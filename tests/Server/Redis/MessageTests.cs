@@ -1,0 +1,176 @@
+using Diststore.Core.Model.Protocol;
+using Diststore.Server.Connections;
+using Diststore.Server.Limits;
+using Diststore.Server.Redis.Pushes;
+using Diststore.Tests.Common;
+using Diststore.Tests.Common.Redis;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace Diststore.Server.Tests.Redis;
+
+/// <summary>PUBLISH and SUBSCRIBE in one process, and what happens if its link to the primary fails.</summary>
+public sealed class MessageTests
+{
+    [Fact]
+    public async Task A_subscriber_of_RESP2_gets_the_messages_of_its_channels_and_patterns()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire subscriber = await server.ConnectAsync(), publisher = await server.ConnectAsync();
+
+        string[] subscribed = await subscriber.SendAsync("SUBSCRIBE a", "PSUBSCRIBE a*", "PING", "GET a");
+        string[] published = await publisher.SendAsync("PUBLISH a 1", "PUBLISH b 2", "PUBLISH ab 3", "PUBSUB NUMSUB a b", "PUBSUB CHANNELS", "PUBSUB NUMPAT");
+        await subscriber.WriteAsync(Wire.Encode("UNSUBSCRIBE") + Wire.Encode("PUNSUBSCRIBE a*") + Wire.Encode("UNSUBSCRIBE") + Wire.Encode("GET a"));
+
+        Assert.Equal(["[subscribe a :1]", "[psubscribe a* :2]", "[pong ]"], subscribed[..3]);
+        Assert.StartsWith("-ERR Can't execute 'get'", subscribed[3], StringComparison.Ordinal);
+        Assert.Equal([":2", ":0", ":1", "[a :1 b :0]", "[a]", ":1"], published);
+        Assert.Equal(
+            ["[message a 1]", "[pmessage a* a 1]", "[pmessage a* ab 3]", "[unsubscribe a :1]", "[punsubscribe a* :0]", "[unsubscribe $-1 :0]", "$-1"],
+            await subscriber.ReadAsync(7));
+    }
+
+    [Fact]
+    public async Task A_subscriber_of_RESP3_can_send_any_command_until_RESET_ends_its_subscriptions()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire client = await server.ConnectAsync();
+        await client.AskAsync("HELLO 3");
+
+        Assert.Equal([">[subscribe a :1]", "+OK", ":1"], await client.SendAsync("SUBSCRIBE a", "SET k 1", "PUBLISH a 1"));
+        Assert.Equal(">[message a 1]", await client.ReadAsync());
+        Assert.Equal(["+RESET", ":0"], await client.SendAsync("RESET", "PUBLISH a 2"));
+    }
+
+    [Fact]
+    public async Task A_poll_whose_reply_is_lost_gets_the_same_messages_and_none_arrives_twice()
+    {
+        await using TestServer server = await TestServer.StartAsync(store: static node => new SlowStore(node)
+        {
+            OnExchange = async request =>
+            {
+                _ = request.Kind == MessageRequestKind.Poll ? await node.ExchangeAsync(request) : null;
+                return await node.ExchangeAsync(request);
+            },
+        });
+        using Wire subscriber = await server.ConnectAsync(), publisher = await server.ConnectAsync();
+        await subscriber.AskAsync("SUBSCRIBE a");
+
+        for (int i = 0; i < 3; i++)
+        {
+            Assert.Equal((":1", $"[message a {i}]"), (await publisher.AskAsync($"PUBLISH a {i}"), await subscriber.ReadAsync()));
+        }
+    }
+
+    [Fact]
+    public async Task A_process_that_does_not_poll_holds_up_no_publisher_for_long_and_disconnects_its_subscribers()
+    {
+        var resumed = new TaskCompletionSource();
+        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
+        {
+            OnExchange = async request =>
+            {
+                await (request.Kind == MessageRequestKind.Poll ? resumed.Task : Task.CompletedTask);
+                return await node.ExchangeAsync(request);
+            },
+        });
+        using Wire subscriber = await server.ConnectAsync(), publisher = await server.ConnectAsync(), next = await server.ConnectAsync();
+        await subscriber.AskAsync("SUBSCRIBE a");
+
+        Assert.Equal(":0", await publisher.AskAsync("PUBLISH a lost"));
+        resumed.SetResult();
+
+        Assert.Null(await subscriber.ReadAsync());
+        Assert.Equal(("[subscribe a :1]", ":1"), (await next.AskAsync("SUBSCRIBE a"), await publisher.AskAsync("PUBLISH a 1")));
+    }
+
+    [Fact]
+    public async Task A_message_whose_outcome_is_unknown_is_not_repeated_and_cannot_arrive_after_the_next_one()
+    {
+        MessageRequest? late = null;
+        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
+        {
+            OnExchange = async request => !request.IsRepeatable && Interlocked.CompareExchange(ref late, request, null) is null
+                ? new MessageReply(MessageOutcome.Unknown)
+                : await node.ExchangeAsync(request),
+        });
+        using Wire subscriber = await server.ConnectAsync(), publisher = await server.ConnectAsync();
+        await subscriber.AskAsync("SUBSCRIBE a");
+
+        Assert.StartsWith("-UNKNOWN", await publisher.AskAsync("PUBLISH a 1"), StringComparison.Ordinal);
+        await publisher.AskAsync("PUBLISH a 2");
+        await server.Node.ExchangeAsync(late!);
+        await publisher.AskAsync("PUBLISH a 3");
+
+        Assert.Equal(["[message a 2]", "[message a 3]"], await subscriber.ReadAsync(2));
+    }
+
+    [Fact]
+    public async Task A_subscriber_that_does_not_read_is_disconnected_at_its_bound_and_others_get_all()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        MemoryLimiter memory = server.Services.GetRequiredService<MemoryLimiter>();
+        using Wire stuck = await server.ConnectAsync(), reader = await server.ConnectAsync(), publisher = await server.ConnectAsync();
+        await Task.WhenAll(stuck.AskAsync("SUBSCRIBE a"), reader.AskAsync("SUBSCRIBE a"));
+        string payload = new('x', 1 << 18);
+
+        // The buffers of the system take some of it.
+        int sent = 0;
+        for (string receivers = ":2"; receivers == ":2" && sent < 3 * PushMessages.MaxLagBytes; sent += payload.Length)
+        {
+            receivers = await publisher.AskAsync($"PUBLISH a {payload}");
+            Assert.Equal($"[message a {payload}]", await reader.ReadAsync());
+            Assert.InRange(memory.ReservedBytes, 0, 4 << 20);
+        }
+
+        Assert.InRange(sent, PushMessages.MaxLagBytes, 2 * PushMessages.MaxLagBytes);
+    }
+
+    [Fact]
+    public async Task At_the_limit_of_connections_a_subscriber_stays()
+    {
+        await using TestServer server = await TestServer.StartAsync(static options => options.MaxConnections = 2);
+        using Wire subscriber = await server.ConnectAsync();
+        await subscriber.AskAsync("SUBSCRIBE a");
+        using Wire idle = await server.ConnectAsync();
+        await idle.AskAsync("PING");
+        await Eventually.TrueAsync(() => server.Services.GetRequiredService<ConnectionLimit>().BusyCount == 1);
+        using Wire publisher = await server.ConnectAsync();
+
+        Assert.Equal((":1", "[message a 1]"), (await publisher.AskAsync("PUBLISH a 1"), await subscriber.ReadAsync()));
+    }
+
+    [Fact]
+    public async Task A_subscriber_with_costly_patterns_is_disconnected_instead_of_all()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire costly = await server.ConnectAsync(), other = await server.ConnectAsync(), publisher = await server.ConnectAsync();
+        string channel = new('c', 100);
+        await costly.SendAsync(Enumerable.Range(0, 1000).Select(static i => $"PSUBSCRIBE *[{new string('Q', 240)}{i}]~"));
+        await other.AskAsync($"SUBSCRIBE {channel}");
+
+        await publisher.SendAsync(Enumerable.Repeat($"PUBLISH {channel} 1", 1000));
+
+        Assert.Null(await costly.ReadAsync());
+        Assert.Equal($"[message {channel} 1]", (await other.ReadAsync(1000))[^1]);
+    }
+
+    [Fact]
+    public async Task Patterns_have_a_limit_and_a_closed_connection_frees_its_share()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        using Wire greedy = await server.ConnectAsync(), other = await server.ConnectAsync();
+
+        int patterns = 0;
+        string? reply;
+        do
+        {
+            await greedy.WriteAsync(Wire.Encode($"PSUBSCRIBE {patterns++}*"));
+            reply = await greedy.ReadAsync();
+        }
+        while (reply == $"[psubscribe {patterns - 1}* :{patterns}]" && patterns < 5000);
+
+        Assert.Null(reply);
+
+        await Eventually.TrueAsync(async () => await other.AskAsync("PUBSUB NUMPAT") == ":0");
+    }
+}

@@ -1,0 +1,96 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Protocol;
+using Diststore.Server.Limits;
+using Diststore.Server.Redis.Scripts;
+using Diststore.Tests.Common;
+using Diststore.Tests.Common.Redis;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace Diststore.Server.Tests.Redis;
+
+/// <summary>The commands that clients send by themselves when they connect. None gets a temporary error.</summary>
+public sealed class SetupCommandTests
+{
+    private readonly TestTime _time = new();
+
+    [Theory]
+    [InlineData("SUBSCRIBE a")]
+    [InlineData("PSUBSCRIBE a*")]
+    [InlineData("SCRIPT LOAD return(1)")]
+    public async Task Without_a_primary_the_connection_is_closed_after_the_earlier_replies(string command)
+    {
+        await using TestServer server = await TestServer.StartAsync(portTime: _time, store: node => new SlowStore(node)
+        {
+            OnExchange = static _ => Task.FromResult(new MessageReply(MessageOutcome.Unknown)),
+            OnWrite = static _ => Task.FromResult(new WriteResult(WriteOutcome.Unavailable, default, "", "no master")),
+        });
+        using Wire client = await server.ConnectAsync();
+        await client.WriteAsync(Wire.Encode("ECHO before") + Wire.Encode(command) + Wire.Encode("ECHO after"));
+
+        Assert.Equal("before", await ReadWhileTimePassesAsync(client));
+        Assert.Null(await ReadWhileTimePassesAsync(client));
+    }
+
+    [Fact]
+    public async Task A_subscription_waits_for_a_primary()
+    {
+        int joins = 0;
+        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
+        {
+            OnExchange = async request => request.Kind == MessageRequestKind.Join && ++joins == 1
+                ? new MessageReply(MessageOutcome.Unknown)
+                : await node.ExchangeAsync(request),
+        });
+        using Wire client = await server.ConnectAsync();
+
+        Assert.Equal("[subscribe a :1]", await client.AskAsync("SUBSCRIBE a"));
+    }
+
+    [Fact]
+    public async Task They_run_behind_a_command_that_has_failed_and_other_commands_do_not()
+    {
+        await using TestServer server = await TestServer.StartAsync(store: static node => new SlowStore(node)
+        {
+            OnWrite = run => node.WriteAsync(run.Commands![0].Keys is ["fails"] ? run with { Commands = null } : run)
+                .AsTask(),
+        });
+        using Wire client = await server.ConnectAsync();
+        await client.AskAsync("HELLO 3");
+
+        string[] replies = await client.SendAsync(
+            "SET fails 1", "SUBSCRIBE a", "UNSUBSCRIBE a", "CLIENT TRACKING ON", "SELECT 1", "CLIENT SETNAME n",
+            "SCRIPT LOAD return(1)", "SET b 1");
+
+        string digest = ScriptStore.DigestOf("return(1)"u8.ToArray());
+        Assert.Equal(
+            ["-LOADING", ">[subscribe", ">[unsubscribe", "+OK", "+OK", "+OK", digest, "-LOADING"],
+            replies.Select(static reply => reply.Split(' ')[0]));
+    }
+
+    [Fact]
+    public async Task Without_memory_they_are_answered_or_the_connection_is_closed()
+    {
+        await using TestServer server = await TestServer.StartAsync();
+        MemoryLimiter memory = server.Services.GetRequiredService<MemoryLimiter>();
+        using MemoryLease all = memory.Open(MemoryUse.Response);
+        Assert.True(all.TryAcquire(memory.MaxBytes));
+        using Wire client = await server.ConnectAsync();
+
+        string[] replies = await client.SendAsync(Enumerable.Repeat("COMMAND", 20));
+        Assert.All(replies, static reply => Assert.StartsWith("[[get ", reply, StringComparison.Ordinal));
+
+        await client.WriteAsync(Wire.Encode($"SUBSCRIBE {string.Join(' ', Enumerable.Range(0, 2000))}"));
+        Assert.Null(await client.ReadAsync());
+    }
+
+    private async Task<string?> ReadWhileTimePassesAsync(Wire client)
+    {
+        Task<string?> reply = client.ReadAsync();
+        await Eventually.TrueAsync(() =>
+        {
+            _time.AdvanceSeconds(1);
+            return reply.IsCompleted;
+        });
+        return await reply;
+    }
+}

@@ -1,0 +1,84 @@
+using System.Net;
+using Diststore.Core.Concurrency;
+using Diststore.Core.Model;
+using Diststore.Core.Nodes;
+using Diststore.Core.Replication;
+using Diststore.Server.Connections.Tls;
+using Diststore.Server.Http;
+using Diststore.Server.Redis;
+using Diststore.Server.Redis.Commands;
+using Diststore.Server.Settings;
+using Diststore.Tests.Common;
+using Diststore.Tests.Common.Http;
+using Diststore.Tests.Common.Redis;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Hosting;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Diststore.Server.Tests.Redis;
+
+/// <summary>One node in memory with both ports of the Redis protocol.</summary>
+internal sealed class TestServer(WebApplication app, Node node, TestLog log) : IAsyncDisposable
+{
+    private const string Name = "test";
+
+    public Node Node => node;
+
+    public TestLog Log => log;
+
+    public IServiceProvider Services => app.Services;
+
+    /// <summary>The port for the newest values.</summary>
+    public int Port => new Uri(app.Urls.First()).Port;
+
+    public static async Task<TestServer> StartAsync(
+        Action<DiststoreHttpOptions>? configure = null,
+        Func<NodeSettings, NodeSettings>? settings = null,
+        bool allowsFlush = false,
+        CertificateFiles? certificates = null,
+        bool requiresTls = false,
+        Func<Node, IDiststore>? store = null,
+        TimeProvider? portTime = null)
+    {
+        TimeProvider time = TimeProvider.System;
+        var transport = new SingleNodeTransport(Name, time, new Random());
+        var usual = new NodeSettings { Name = Name, Commands = CommandEvaluator.Instance };
+        var memory = new MemoryStore(Guid.NewGuid(), time);
+        Node node = transport.Node = new Node(
+            settings?.Invoke(usual) ?? usual, memory, transport, new NodeScheduler(), time, new Random(), NullLogger<Node>.Instance);
+        node.Start();
+
+        var log = new TestLog();
+        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
+        builder.WebHost.UseKestrelCore();
+        builder.Logging.AddProvider(log);
+        builder.Services.AddSingleton(portTime ?? time);
+        builder.Services.AddDiststoreHttp(configure);
+        foreach (bool readsCopies in (bool[])[false, true])
+        {
+            var port = new RedisPort(new IPEndPoint(IPAddress.Loopback, 0), readsCopies, certificates, requiresTls);
+            builder.ListenForRedis(port, _ => store?.Invoke(node) ?? node, allowsFlush);
+        }
+
+        WebApplication app = builder.Build();
+        await app.StartAsync();
+        return new TestServer(app, node, log);
+    }
+
+    public Task<Wire> ConnectAsync(bool readsCopies = false) => Wire.ConnectAsync(new Uri(app.Urls.ElementAt(readsCopies ? 1 : 0)).Port);
+
+    /// <summary>Returns the stored keys.</summary>
+    public async Task<string[]> KeysAsync() =>
+        [.. (await node.ListAsync(new ListQuery("", null, ListQuery.MaxLimit, IsStrong: true))).Keys.Select(static key => key.Key)];
+
+    public async ValueTask DisposeAsync()
+    {
+        await app.StopAsync();
+        await app.DisposeAsync();
+        await node.StopAsync();
+        string errors = log.TakeErrors();
+        Assert.True(errors == "", errors);
+    }
+}
