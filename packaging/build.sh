@@ -68,7 +68,7 @@ for program in diststore diststored diststore-gateway; do
 done
 chmod 755 "$lib/createdump"
 install -m 755 "$root/docker/healthy.sh" "$lib/healthy"
-install -m 755 "$here/keep-place" "$lib/keep-place"
+install -m 755 "$here/planned-restart" "$lib/planned-restart"
 
 # The programs print their own help. For another architecture, the script runs a build for this machine.
 declare -A assemblies=([diststore]=Cli/diststore [diststored]=Silo/Diststore.Silo [diststore-gateway]=Gateway/Diststore.Gateway)
@@ -121,7 +121,7 @@ filled control "VERSION=$version" "ARCH=$arch" "SIZE=$(du -sk "$stage" | cut -f1
 for script in postinst prerm postrm; do put "DEBIAN/$script" 755 <"$here/$script"; done
 
 say "bill of materials"
-"$root/packaging/materials.sh" "$published" "$version" "${package%.deb}.cdx.json"
+"$root/packaging/sbom.sh" "$published" "$version" "${package%.deb}.cdx.json"
 
 say "packing"
 dpkg-deb --root-owner-group --build "$stage" "$package" >&2

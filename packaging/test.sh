@@ -104,7 +104,7 @@ on lone service diststored start >/dev/null
 [[ $(on lone diststore get greeting) == hello ]] || fail "data is missing after a restart"
 
 step "an upgrade that waits for its cluster"
-# Replaces the command that keep-place uses. It reports a cluster of two in the state that in_sync or syncing has set.
+# Replaces the command that planned-restart uses. It reports a cluster of two in the state that in_sync or syncing has set.
 cat >"$work/lone/usr/sbin/diststore" <<'END'
 #!/bin/sh
 if [ "$1" = cluster ]; then cat /tmp/cluster; fi
@@ -113,7 +113,7 @@ chmod 755 "$work/lone/usr/sbin/diststore"
 node=$(on lone diststored --config /etc/diststore/diststore.json --where | cut -d' ' -f1)
 in_sync() { printf '%s\tprimary\tup\nother\tsecondary\tup\n' "$node" >"$work/lone/tmp/cluster"; }
 syncing() { printf '%s\tprimary\tup\nother\tlearner\tsyncing\n' "$node" >"$work/lone/tmp/cluster"; }
-shorten_timeout() { sed -i 's/^timeout=.*/timeout=1/' "$work/lone/usr/lib/diststore/keep-place"; }
+shorten_timeout() { sed -i 's/^timeout=.*/timeout=1/' "$work/lone/usr/lib/diststore/planned-restart"; }
 state() { on lone dpkg-query -W -f '${Version} ${Status}' diststore; }
 cp "$work/next.deb" "$work/lone/tmp/package.deb"
 before=$(<"$work/lone/run/diststored.pid") installed=$(state)

@@ -112,8 +112,8 @@ static async Task<ISession?> TryLoadAsync(ISession session)
 
 // Real prices depend on stock, customers and contracts, and take long to compute.
 async Task<string> GetPriceAsync(string product, DiststoreClient store) =>
-    await cache.GetOrSetAsync($"price/{product}", async cancellation =>
+    await cache.GetOrSetAsync($"price/{product}", async cancellationToken =>
     {
-        DiststoreEntry? price = await store.GetAsync($"shop/prices/{product}", ReadOptions.Strong, cancellation);
+        DiststoreEntry? price = await store.GetAsync($"shop/prices/{product}", ReadOptions.Strong, cancellationToken);
         return price?.GetText() ?? "10.00";
     });

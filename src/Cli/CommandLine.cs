@@ -34,7 +34,7 @@ internal static class CommandLine
     ];
 
     /// <summary>Runs a command line and returns the <see cref="ExitCode"/>.</summary>
-    public static Task<int> RunAsync(string[] args, Terminal terminal, CancellationToken cancellation = default)
+    public static Task<int> RunAsync(string[] args, Terminal terminal, CancellationToken cancellationToken = default)
     {
         ParseResult parsed = Parse(args, terminal);
         if (FindError(parsed) is { } error)
@@ -51,7 +51,7 @@ internal static class CommandLine
             Error = terminal.Error,
             ProcessTerminationTimeout = terminal.IsOfProcess ? TimeSpan.FromSeconds(10) : null,
         };
-        return parsed.InvokeAsync(configuration, cancellation);
+        return parsed.InvokeAsync(configuration, cancellationToken);
     }
 
     /// <summary>Parses the arguments.</summary>

@@ -50,7 +50,7 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
 
     /// <summary>Runs a transaction on the masters. A cancellation goes on to the primary.</summary>
     [Alias("Write")]
-    Task<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellation = default);
+    Task<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default);
 
     /// <summary>Deletes the keys with a prefix.</summary>
     [Alias("Delete")]
@@ -74,7 +74,7 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
 
     /// <summary>Returns the activity of the cluster.</summary>
     [Alias("GetActivity")]
-    Task<ClusterActivity> GetActivityAsync();
+    Task<ClusterStats> GetStatsAsync();
 
     /// <summary>Returns the keys with the most reads.</summary>
     [Alias("GetHotKeys")]
@@ -84,7 +84,7 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     /// <param name="gateway">Identifies the process of the gateway.</param>
     /// <param name="report">Its activity, with all lists.</param>
     [Alias("ReportActivity")]
-    Task ReportActivityAsync(Guid gateway, ProcessActivity report);
+    Task ReportStatsAsync(Guid gateway, ProcessStats report);
 
     /// <summary>Keeps the role of a master that restarts within <paramref name="time"/>.</summary>
     [Alias("Maintain"), OperatorCall]

@@ -15,7 +15,7 @@ namespace Diststore.Gateway;
 /// keeps the list of live nodes and the copies up to date.
 /// </summary>
 internal sealed partial class ClusterConnection(
-    GatewaySettings settings, ConnectionGuard guard, NodePool nodes, GatewayCopies copies, IRequestActivity activity, TimeProvider time,
+    GatewaySettings settings, ConnectionGuard guard, NodePool nodes, GatewayCopies copies, IRequestStats activity, TimeProvider time,
     IHostApplicationLifetime lifetime, ILoggerFactory loggers, ILogger<ClusterConnection> logger) : BackgroundService
 {
     private static readonly TimeSpan RetryPeriod = TimeSpan.FromMilliseconds(500);
@@ -43,7 +43,7 @@ internal sealed partial class ClusterConnection(
             await Task.WhenAll(
                 members.RunAsync(grains.GetGrain<IMembersGrain>(0), stoppingToken),
                 copies.FollowAsync(upstream, time, stoppingToken),
-                new ActivityReporter(activity, nodes, time, loggers.CreateLogger<ActivityReporter>()).RunAsync(stoppingToken));
+                new StatsReporter(activity, nodes, time, loggers.CreateLogger<StatsReporter>()).RunAsync(stoppingToken));
         }
         catch (OperationCanceledException) when (stoppingToken.IsCancellationRequested)
         {

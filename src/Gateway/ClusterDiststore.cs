@@ -17,7 +17,7 @@ namespace Diststore.Gateway;
 /// Forwards requests to the live nodes in turn. A failed read is retried at another node. A write is retried only if
 /// nothing was sent, because its outcome is unknown otherwise.
 /// </summary>
-internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessageBus, IClusterActivity, IClusterEvents
+internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessageBus, IClusterStats, IClusterEvents
 {
     // Each attempt can take NodePool.ReadTimeout twice.
     private const int MaxReadAttempts = 3;
@@ -45,7 +45,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     private readonly ConcurrencyLimiter _limiter;
     private readonly ConcurrencyLimiter _localLimiter; // separate, because calls to a stalled node take longer
     private readonly WriteForwardingLimiter _writeLimiter;
-    private readonly CopyCache? _copies; // null if the gateway keeps no copies
+    private readonly LocalCache? _copies; // null if the gateway keeps no copies
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
     private readonly GatewaySettings? _settings;
@@ -66,7 +66,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     }
 
     /// <inheritdoc/>
-    public string? NotReadyBecause => _nodes.NotReadyBecause;
+    public string? NotReadyReason => _nodes.NotReadyReason;
 
     /// <inheritdoc/>
     public Availability Availability => _nodes.Availability;
@@ -75,7 +75,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     public bool HasLostPrimary => Availability.HasLostPrimary;
 
     /// <inheritdoc/>
-    public ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellation = default) =>
+    public ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellationToken = default) =>
         _reads.GetAsync(key, options);
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -119,19 +119,19 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             }
         }
 
-        return last.Outcome != ReadOutcome.Unavailable ? last : last with { Detail = last.Detail ?? _nodes.NotReadyBecause ?? "no node answers" };
+        return last.Outcome != ReadOutcome.Unavailable ? last : last with { Detail = last.Detail ?? _nodes.NotReadyReason ?? "no node answers" };
     }
 
     /// <inheritdoc/>
-    public ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellation = default) =>
-        LimitWriteAsync(transaction.SizeBytes, () => WriteThroughAsync(transaction, cancellation));
+    public ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default) =>
+        LimitWriteAsync(transaction.SizeBytes, () => WriteThroughAsync(transaction, cancellationToken));
 
     /// <inheritdoc/>
-    public async ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellation = default)
+    public async ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken = default)
     {
         ChangesQuery shorter = query with { Wait = query.Wait < MaxWait ? query.Wait : MaxWait };
         return await AnyAsync(grain => grain.ReadChangesAsync(shorter), static page => page.Outcome != ChangesOutcome.Unavailable)
-            ?? new ChangesResult(ChangesOutcome.Unavailable, [], "", _nodes.NotReadyBecause ?? "no node answers");
+            ?? new ChangesResult(ChangesOutcome.Unavailable, [], "", _nodes.NotReadyReason ?? "no node answers");
     }
 
     /// <inheritdoc/>
@@ -143,14 +143,14 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             static (outcome, _, _) => new MessageReply(outcome == WriteOutcome.Unknown ? MessageOutcome.Unknown : MessageOutcome.Unavailable));
 
     /// <inheritdoc/>
-    public async ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellation = default)
+    public async ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default)
     {
         return await AnyAsync(grain => grain.ListAsync(query), static page => page.IsAvailable || page.IsBusy)
-            ?? new ListResult(false, [], null, default, "", _nodes.NotReadyBecause ?? "no node answers");
+            ?? new ListResult(false, [], null, default, "", _nodes.NotReadyReason ?? "no node answers");
     }
 
     /// <inheritdoc/>
-    public async ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellation = default)
+    public async ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellationToken = default)
     {
         if (!await _localLimiter.AcquireAsync())
         {
@@ -172,7 +172,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         if (node is null)
         {
             ReadReply? any = await AnyAsync(async grain => new ReadReply(await grain.GetLocalAsync(key)), static _ => true);
-            return any?.Result ?? new ReadResult(ReadOutcome.Unavailable, null, "", _nodes.NotReadyBecause ?? "no node answers");
+            return any?.Result ?? new ReadResult(ReadOutcome.Unavailable, null, "", _nodes.NotReadyReason ?? "no node answers");
         }
 
         (Reached reached, ReadResult result) = await AtAsync(node, grain => grain.GetLocalAsync(key));
@@ -180,28 +180,28 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         {
             Reached.Replied => result,
             Reached.NoSuchNode => new ReadResult(ReadOutcome.UnknownNode, null, "", $"there is no live node named {node}"),
-            Reached.NotSent => new ReadResult(ReadOutcome.Unavailable, null, "", NotSentBecause),
+            Reached.NotSent => new ReadResult(ReadOutcome.Unavailable, null, "", NotSentReason),
             _ => new ReadResult(ReadOutcome.Unavailable, null, "", "the node does not answer"),
         };
     }
 
     /// <inheritdoc/>
     public ValueTask<WriteResult> PutLocalAsync(
-        string? node, string key, byte[] value, string? contentType, CancellationToken cancellation = default) =>
+        string? node, string key, byte[] value, string? contentType, CancellationToken cancellationToken = default) =>
         LimitWriteAsync(
             new Write(key, value, contentType).SizeBytes, () => WriteLocalAsync(node, grain => grain.PutLocalAsync(key, value, contentType)));
 
     /// <inheritdoc/>
-    public ValueTask<WriteResult> DeleteLocalAsync(string? node, string key, CancellationToken cancellation = default) =>
+    public ValueTask<WriteResult> DeleteLocalAsync(string? node, string key, CancellationToken cancellationToken = default) =>
         WriteLocalAsync(node, grain => grain.DeleteLocalAsync(key));
 
     /// <inheritdoc/>
-    public async ValueTask<KeysResult> GetKeysAsync(string? node, string? after, CancellationToken cancellation = default)
+    public async ValueTask<KeysResult> GetKeysAsync(string? node, string? after, CancellationToken cancellationToken = default)
     {
         if (node is null)
         {
             return await AnyAsync(grain => grain.GetKeysAsync(after), static page => page.Outcome == KeysOutcome.Page)
-                ?? new KeysResult(KeysOutcome.Unavailable, [], null, "", _nodes.NotReadyBecause ?? "no node answers");
+                ?? new KeysResult(KeysOutcome.Unavailable, [], null, "", _nodes.NotReadyReason ?? "no node answers");
         }
 
         (Reached reached, KeysResult? result) = await AtAsync(node, grain => grain.GetKeysAsync(after));
@@ -211,12 +211,12 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     }
 
     /// <inheritdoc/>
-    public async ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellation = default) =>
+    public async ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellationToken = default) =>
         await AnyAsync(static grain => grain.StartBackupOfAMasterAsync(), static start => start.Outcome != BackupOutcome.Unavailable)
         ?? new BackupStart(BackupOutcome.Unavailable, "", default);
 
     /// <inheritdoc/>
-    public async ValueTask<BackupPart> ReadBackupAsync(string node, Guid id, CancellationToken cancellation = default)
+    public async ValueTask<BackupPart> ReadBackupAsync(string node, Guid id, CancellationToken cancellationToken = default)
     {
         (_, BackupPart? part) = await AtAsync(node, grain => grain.ReadBackupAsync(id));
         return part ?? new BackupPart(null);
@@ -246,15 +246,15 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     }
 
     // Keeps a copy of what it has written.
-    private async ValueTask<WriteResult> WriteThroughAsync(Transaction transaction, CancellationToken cancellation)
+    private async ValueTask<WriteResult> WriteThroughAsync(Transaction transaction, CancellationToken cancellationToken)
     {
-        if (cancellation.IsCancellationRequested)
+        if (cancellationToken.IsCancellationRequested)
         {
             return new WriteResult(WriteOutcome.Unavailable, default, "", RefusalText.Abandoned);
         }
 
         long sent = _time.GetTimestamp();
-        WriteResult result = await WriteAsync(grain => WriteAtAsync(grain, transaction, cancellation));
+        WriteResult result = await WriteAsync(grain => WriteAtAsync(grain, transaction, cancellationToken));
         _copies?.OnWritten(transaction, result, _time.GetElapsedTime(sent));
 
         // The node may have lost the primary. Only a few nodes are polled, so the gateway would not learn that.
@@ -268,13 +268,13 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     }
 
     // Orleans throws if it cancels a call before the node has begun it. That is no failure of the node.
-    private static async Task<WriteResult> WriteAtAsync(INodeGrain grain, Transaction transaction, CancellationToken cancellation)
+    private static async Task<WriteResult> WriteAtAsync(INodeGrain grain, Transaction transaction, CancellationToken cancellationToken)
     {
         try
         {
-            return await grain.WriteAsync(transaction, cancellation);
+            return await grain.WriteAsync(transaction, cancellationToken);
         }
-        catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
+        catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
         {
             return new WriteResult(WriteOutcome.Unknown, default, "", RefusalText.Abandoned);
         }
@@ -339,7 +339,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             }
         }
 
-        return otherwise(WriteOutcome.Unavailable, "", _nodes.NotReadyBecause ?? "no node could be reached");
+        return otherwise(WriteOutcome.Unavailable, "", _nodes.NotReadyReason ?? "no node could be reached");
     }
 
     private async ValueTask<WriteResult> WriteLocalAsync(string? node, Func<INodeGrain, Task<WriteResult>> write)
@@ -354,7 +354,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         {
             Reached.Replied => result,
             Reached.NoSuchNode => new WriteResult(WriteOutcome.UnknownNode, default, ""),
-            Reached.NotSent => new WriteResult(WriteOutcome.Unavailable, default, "", NotSentBecause),
+            Reached.NotSent => new WriteResult(WriteOutcome.Unavailable, default, "", NotSentReason),
             _ => new WriteResult(WriteOutcome.Unknown, default, "", "the node did not answer"),
         };
     }
@@ -419,7 +419,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             : call(node.Grain).WaitAsync(timeout, _time, ended);
     }
 
-    private string NotSentBecause => _nodes.NotReadyBecause ?? "the node has just died, and nothing was sent to it; try again";
+    private string NotSentReason => _nodes.NotReadyReason ?? "the node has just died, and nothing was sent to it; try again";
 
     private void Eject(ClusterNode node, Exception exception)
     {
@@ -428,11 +428,11 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     }
 
     /// <inheritdoc/>
-    public ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellation = default) =>
+    public ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellationToken = default) =>
         query.Options.IsStrong && query.Keys.Length > 0 ? ReadSnapshotAsync(query) : _reads.GetManyAsync(query);
 
     /// <inheritdoc/>
-    public async ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete request, CancellationToken cancellation = default)
+    public async ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete request, CancellationToken cancellationToken = default)
     {
         PrefixDeleteResult result = await WriteAsync(
             grain => grain.DeleteAsync(request), static (outcome, node, detail) => new PrefixDeleteResult(outcome, 0, true, node, detail));
@@ -452,7 +452,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
                 grain => grain.GetManyAsync(query), static reply => reply.Length > 0 && reply[0].Outcome != ReadOutcome.Unavailable);
             return results is { Length: > 0 }
                 ? results
-                : [new ReadResult(ReadOutcome.Unavailable, null, "", _nodes.NotReadyBecause ?? "no node answers")];
+                : [new ReadResult(ReadOutcome.Unavailable, null, "", _nodes.NotReadyReason ?? "no node answers")];
         },
         static () => [TooMany]);
 
@@ -470,7 +470,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         static () => MultiGetResult.Failed(TooMany)));
 
     /// <inheritdoc/>
-    public async ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellation = default)
+    public async ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellationToken = default)
     {
         // Another node would not know which invalidation datagrams this client has seen.
         long now = _time.GetTimestamp();
@@ -496,15 +496,15 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     }
 
     /// <inheritdoc/>
-    public async Task<ClusterActivity> GetActivityAsync() =>
-        await AnyAsync(static grain => grain.GetActivityAsync(), static _ => true) ?? new ClusterActivity("", []);
+    public async Task<ClusterStats> GetStatsAsync() =>
+        await AnyAsync(static grain => grain.GetStatsAsync(), static _ => true) ?? new ClusterStats("", []);
 
     /// <inheritdoc/>
     public async Task<HotKeys> GetHotKeysAsync() =>
         await AnyAsync(static grain => grain.GetHotKeysAsync(), static _ => true) ?? new HotKeys("", 0, [], []);
 
     /// <inheritdoc/>
-    public async ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellation = default)
+    public async ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken = default)
     {
         if (node is null)
         {
@@ -515,21 +515,21 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         return result ?? reached switch
         {
             Reached.NoSuchNode => new RoleResult(RoleOutcome.UnknownNode, ""),
-            Reached.NotSent => new RoleResult(RoleOutcome.Unavailable, "", NotSentBecause),
+            Reached.NotSent => new RoleResult(RoleOutcome.Unavailable, "", NotSentReason),
             _ => new RoleResult(RoleOutcome.Unavailable, "", "the node did not answer, so the outcome is unknown; check GET /v1/cluster"),
         };
     }
 
     /// <inheritdoc/>
-    public ValueTask<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss, CancellationToken cancellation = default) =>
+    public ValueTask<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss, CancellationToken cancellationToken = default) =>
         CallOnceAsync(grain => grain.ForceElectionAsync(node, acceptsDataLoss));
 
     /// <inheritdoc/>
-    public ValueTask<RoleResult> StartMaintenanceAsync(string node, TimeSpan time, CancellationToken cancellation = default) =>
+    public ValueTask<RoleResult> StartMaintenanceAsync(string node, TimeSpan time, CancellationToken cancellationToken = default) =>
         CallOnceAsync(grain => grain.MaintainAsync(node, time));
 
     /// <inheritdoc/>
-    public async ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellation = default)
+    public async ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellationToken = default)
     {
         ClusterStatus status = await AnyAsync(grain => grain.GetStatusAsync(), static _ => true) ?? new ClusterStatus(null, [], "", Availability);
         IEnumerable<string> own = _settings is null ? []
@@ -538,7 +538,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     }
 
     /// <inheritdoc/>
-    public async ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellation = default) =>
+    public async ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellationToken = default) =>
         await AnyAsync(grain => grain.GetEventsAsync(limit), static _ => true) ?? new EventList("", []);
 
     /// <inheritdoc/>
@@ -579,7 +579,7 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             }
         }
 
-        return new RoleResult(RoleOutcome.Unavailable, "", _nodes.NotReadyBecause ?? "no node could be reached");
+        return new RoleResult(RoleOutcome.Unavailable, "", _nodes.NotReadyReason ?? "no node could be reached");
     }
 
     // The outcome of a call to a named node.

@@ -11,7 +11,7 @@ namespace Diststore.Gateway;
 /// <param name="Cache">The copies; <see langword="null"/> if the gateway keeps none.</param>
 /// <param name="Name">The gateway's name.</param>
 /// <param name="Bound">The default limit for the staleness of reads.</param>
-internal sealed record GatewayCopies(CopyCache? Cache, string Name, TimeSpan Bound)
+internal sealed record GatewayCopies(LocalCache? Cache, string Name, TimeSpan Bound)
 {
     public const string MeterName = "Diststore.Gateway";
 
@@ -19,7 +19,7 @@ internal sealed record GatewayCopies(CopyCache? Cache, string Name, TimeSpan Bou
     public static GatewayCopies Of(GatewaySettings settings, TimeProvider time) => new(
         settings.Copies.MaxBytes.Bytes == 0
             ? null
-            : new CopyCache(settings.Copies.MaxBytes.Bytes, NodeSettings.CopiesTimeToLive, time),
+            : new LocalCache(settings.Copies.MaxBytes.Bytes, NodeSettings.CopiesTimeToLive, time),
         settings.Node.Name,
         settings.Copies.MaxStaleness.Value);
 

@@ -61,11 +61,11 @@ internal sealed partial class MembershipWatcher(NodePool nodes, Func<string> end
     // The registry provides the first nodes, and new ones if no known node replies.
     private async Task PollRegistryAsync(IMembersGrain registry, CancellationToken stopping)
     {
-        string? problem = nodes.NotReadyBecause; // logged so far
+        string? problem = nodes.NotReadyReason; // logged so far
         while (true)
         {
             string? before = problem;
-            problem = nodes.NotReadyBecause;
+            problem = nodes.NotReadyReason;
             if (problem is not null && before is null)
             {
                 LogLost(problem, endpoints());

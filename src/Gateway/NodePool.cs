@@ -49,14 +49,14 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
     public TimeSpan Silence => time.GetElapsedTime(Volatile.Read(ref _updatedAt));
 
     /// <summary>The reason why the gateway cannot serve requests, or null.</summary>
-    public string? NotReadyBecause =>
+    public string? NotReadyReason =>
         _grains is null ? "the gateway has not yet found the cluster"
         : _nodes.Length == 0 ? "the cluster has not yet named a live node"
         : Silence > SilenceBeforeNotReady ? "no node of the cluster answers"
         : null;
 
     /// <summary>Whether the cluster can acknowledge writes, according to the last update.</summary>
-    public Availability Availability => NotReadyBecause is { } reason ? Availability.Unreachable(reason) : _availability;
+    public Availability Availability => NotReadyReason is { } reason ? Availability.Unreachable(reason) : _availability;
 
     /// <summary>Sets the connection to the cluster.</summary>
     public void Connect(Func<string, INodeGrain> grains) => _grains = grains;

@@ -55,8 +55,8 @@ builder.Services.AddSingleton(settings).AddSingleton(TimeProvider.System);
 builder.Services.AddSingleton(GatewayCopies.Of(settings, TimeProvider.System));
 settings.AddConnectionGuard(builder.Services);
 builder.Services.AddSingleton<NodePool>().AddSingleton<ClusterDiststore>();
-builder.Services.AddSingleton<IClusterActivity>(static provider =>
-    new SharedActivity(provider.GetRequiredService<ClusterDiststore>(), TimeProvider.System));
+builder.Services.AddSingleton<IClusterStats>(static provider =>
+    new SharedStats(provider.GetRequiredService<ClusterDiststore>(), TimeProvider.System));
 builder.Services.AddSingleton<IDiststore>(static provider => provider.GetRequiredService<ClusterDiststore>());
 builder.Services.AddSingleton<INodeAccess>(static provider => provider.GetRequiredService<ClusterDiststore>());
 builder.Services.AddSingleton<IClusterEvents>(static provider => provider.GetRequiredService<ClusterDiststore>());
@@ -99,7 +99,7 @@ log.PrintBanner(warning is null ? banner : $"{banner}\nWarning: {warning}");
 
 // The gateway is alive if the thread pool runs tasks.
 Task report = ServiceReport.RunAsync(
-    () => ServiceState.Of(store.NotReadyBecause, store.Availability.Reason),
+    () => ServiceState.Of(store.NotReadyReason, store.Availability.Reason),
     static () => Task.Run(static () => true),
     TimeProvider.System,
     app.Lifetime.ApplicationStopping);

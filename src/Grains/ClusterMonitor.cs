@@ -11,7 +11,7 @@ namespace Diststore.Grains;
 /// Collects the activity of the cluster: asks all live nodes at once. A node that does not answer in time is reported
 /// as unreachable. Thread-safe.
 /// </summary>
-internal sealed partial class ClusterMonitor : IClusterActivity
+internal sealed partial class ClusterMonitor : IClusterStats
 {
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(1);
 
@@ -20,7 +20,7 @@ internal sealed partial class ClusterMonitor : IClusterActivity
     private readonly ClusterMembers _members;
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
-    private readonly IRequestActivity _requests;
+    private readonly IRequestStats _requests;
 
     /// <param name="node">This node.</param>
     /// <param name="grains">Reaches the other nodes.</param>
@@ -30,7 +30,7 @@ internal sealed partial class ClusterMonitor : IClusterActivity
     /// <param name="requests">The requests of this node's clients.</param>
     public ClusterMonitor(
         Node node, IGrainFactory grains, ClusterMembers members, TimeProvider time, ILogger<ClusterMonitor> logger,
-        IRequestActivity requests)
+        IRequestStats requests)
     {
         (_node, _grains, _members, _time, _logger, _requests) = (node, grains, members, time, logger, requests);
         Gateways = new GatewayReports(time);
@@ -40,27 +40,27 @@ internal sealed partial class ClusterMonitor : IClusterActivity
     public GatewayReports Gateways { get; }
 
     /// <inheritdoc/>
-    public async Task<ClusterActivity> GetActivityAsync()
+    public async Task<ClusterStats> GetStatsAsync()
     {
-        (string Name, NodeActivity? Reply)[] nodes = await AskNodesAsync(withKeys: false);
-        return new ClusterActivity(_node.Name,
+        (string Name, NodeStats? Reply)[] nodes = await AskNodesAsync(withKeys: false);
+        return new ClusterStats(_node.Name,
         [
-            .. nodes.Select(static node => new MemberActivity(
-                node.Reply?.Activity ?? ProcessActivity.None(node.Name),
+            .. nodes.Select(static node => new MemberStats(
+                node.Reply?.Activity ?? ProcessStats.None(node.Name),
                 IsGateway: false,
                 IsReachable: node.Reply is not null,
                 node.Reply?.Sync,
                 node.Reply?.Disk)),
-            .. GatewaysOf(nodes).Select(static gateway => new MemberActivity(gateway, IsGateway: true, IsReachable: true)),
+            .. GatewaysOf(nodes).Select(static gateway => new MemberStats(gateway, IsGateway: true, IsReachable: true)),
         ]);
     }
 
     /// <inheritdoc/>
     public async Task<HotKeys> GetHotKeysAsync()
     {
-        (string Name, NodeActivity? Reply)[] nodes = await AskNodesAsync(withKeys: true);
-        ProcessActivity[] processes = [.. nodes.Select(static node => node.Reply?.Activity).OfType<ProcessActivity>(), .. GatewaysOf(nodes)];
-        KeyActivity[] top = HotKeyRanking.Merge(processes);
+        (string Name, NodeStats? Reply)[] nodes = await AskNodesAsync(withKeys: true);
+        ProcessStats[] processes = [.. nodes.Select(static node => node.Reply?.Activity).OfType<ProcessStats>(), .. GatewaysOf(nodes)];
+        KeyStats[] top = HotKeyRanking.Merge(processes);
         string[] keys = [.. top.Select(static key => key.Key)];
         (string Name, bool[]? Holds)[] holders = await Task.WhenAll(nodes.Where(static node => node.Reply is not null).Select(async node =>
             (node.Name, Holds: node.Name == _node.Name ? await _node.HoldsAsync(keys) : await CallAsync(node.Name, grain => grain.HoldsAsync(keys)))));
@@ -77,32 +77,32 @@ internal sealed partial class ClusterMonitor : IClusterActivity
     }
 
     /// <summary>Returns the activity of this node alone.</summary>
-    public async Task<NodeActivity> ReadOwnAsync(bool withKeys)
+    public async Task<NodeStats> ReadOwnAsync(bool withKeys)
     {
         PingReply state = await _node.PingAsync(write: false);
-        ProcessActivity activity = _requests.Read(withKeys);
-        return new NodeActivity(
+        ProcessStats activity = _requests.Read(withKeys);
+        return new NodeStats(
             activity with { Name = _node.Name },
             [.. withKeys ? GatewayReports.Limit(Gateways.Current()) : Gateways.Current().Select(WithoutKeys)],
             state.Role,
             state.Keys,
             _node.Sync,
-            _node.ReadDiskActivity());
+            _node.ReadDiskStats());
     }
 
     private static GatewayReport WithoutKeys(GatewayReport report) =>
         report with { Activity = report.Activity with { Keys = [] } };
 
-    private Task<(string Name, NodeActivity? Reply)[]> AskNodesAsync(bool withKeys) => Task.WhenAll(_members.Current.Names.Select(async name =>
-        (name, name == _node.Name ? await ReadOwnAsync(withKeys) : await CallAsync(name, grain => grain.ReadActivityAsync(withKeys)))));
+    private Task<(string Name, NodeStats? Reply)[]> AskNodesAsync(bool withKeys) => Task.WhenAll(_members.Current.Names.Select(async name =>
+        (name, name == _node.Name ? await ReadOwnAsync(withKeys) : await CallAsync(name, grain => grain.ReadStatsAsync(withKeys)))));
 
     // Any exception means that the node did not answer.
-    private async Task<T?> CallAsync<T>(string node, Func<IActivityGrain, Task<T>> call)
+    private async Task<T?> CallAsync<T>(string node, Func<IStatsGrain, Task<T>> call)
         where T : class
     {
         try
         {
-            return await call(_grains.GetGrain<IActivityGrain>(node)).WaitAsync(ReplyTimeout, _time);
+            return await call(_grains.GetGrain<IStatsGrain>(node)).WaitAsync(ReplyTimeout, _time);
         }
         catch (Exception exception)
         {
@@ -112,7 +112,7 @@ internal sealed partial class ClusterMonitor : IClusterActivity
     }
 
     // A gateway may have reported to several nodes.
-    private static IEnumerable<ProcessActivity> GatewaysOf((string Name, NodeActivity? Reply)[] nodes) => nodes
+    private static IEnumerable<ProcessStats> GatewaysOf((string Name, NodeStats? Reply)[] nodes) => nodes
         .SelectMany(static node => node.Reply?.Gateways ?? [])
         .GroupBy(static report => report.Id)
         .Select(static reports => reports.MinBy(static report => report.Age)!.Activity);

@@ -14,12 +14,12 @@ internal sealed class GatewayReports(TimeProvider time)
     public static readonly TimeSpan Retention = TimeSpan.FromSeconds(10);
 
     // The keys of all reports in one reply. About five nodes have a report of the same gateway.
-    private const int MaxKeyCharacters = 4 * ProcessActivity.MaxKeyCharacters;
+    private const int MaxKeyCharacters = 4 * ProcessStats.MaxKeyCharacters;
 
-    private readonly ConcurrentDictionary<Guid, (ProcessActivity Activity, long ReceivedAt)> _reports = new();
+    private readonly ConcurrentDictionary<Guid, (ProcessStats Activity, long ReceivedAt)> _reports = new();
 
     /// <summary>Stores a report, in place of the one before.</summary>
-    public void Add(Guid id, ProcessActivity activity)
+    public void Add(Guid id, ProcessStats activity)
     {
         if (_reports.ContainsKey(id) || Current().Length < MaxGateways)
         {
@@ -41,7 +41,7 @@ internal sealed class GatewayReports(TimeProvider time)
     /// <summary>Returns the reports that are recent enough, and drops the others.</summary>
     public GatewayReport[] Current()
     {
-        foreach ((Guid id, (ProcessActivity, long ReceivedAt) report) in _reports)
+        foreach ((Guid id, (ProcessStats, long ReceivedAt) report) in _reports)
         {
             if (time.GetElapsedTime(report.ReceivedAt) > Retention)
             {

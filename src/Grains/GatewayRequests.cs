@@ -37,10 +37,10 @@ internal sealed class GatewayRequests(int maxValueBytes)
 
     /// <summary>Checks the report of a gateway.</summary>
     /// <exception cref="ArgumentException">It is too large, or a key is invalid.</exception>
-    public static void Check(ProcessActivity activity)
+    public static void Check(ProcessStats activity)
     {
-        Check([.. activity.Keys.Select(static key => key.Key)], ProcessActivity.MaxKeys);
-        bool isValid = activity.Keys.Sum(static key => key.Key.Length) <= ProcessActivity.MaxKeyCharacters
+        Check([.. activity.Keys.Select(static key => key.Key)], ProcessStats.MaxKeys);
+        bool isValid = activity.Keys.Sum(static key => key.Key.Length) <= ProcessStats.MaxKeyCharacters
             && activity.Name.Length <= MaxNameLength
             && IsNumber(activity.Rates)
             && activity.Keys.Select(static key => key.Reads).Append(activity.KeyReads).Append(activity.ReadSeconds ?? 0).Append(activity.WriteSeconds ?? 0)

@@ -6,16 +6,16 @@ namespace Diststore.Grains;
 internal static class HotKeyRanking
 {
     /// <summary>Returns the keys with the most reads at all processes together.</summary>
-    public static KeyActivity[] Merge(IEnumerable<ProcessActivity> processes)
+    public static KeyStats[] Merge(IEnumerable<ProcessStats> processes)
     {
         int characters = 0;
         return [.. processes
             .SelectMany(static process => process.Keys)
             .GroupBy(static key => key.Key, static key => key.Reads, StringComparer.Ordinal)
-            .Select(static reads => new KeyActivity(reads.Key, reads.Sum()))
+            .Select(static reads => new KeyStats(reads.Key, reads.Sum()))
             .OrderByDescending(static key => key.Reads)
-            .Take(ProcessActivity.MaxKeys)
-            .TakeWhile(key => (characters += key.Key.Length) <= ProcessActivity.MaxKeyCharacters)];
+            .Take(ProcessStats.MaxKeys)
+            .TakeWhile(key => (characters += key.Key.Length) <= ProcessStats.MaxKeyCharacters)];
     }
 
     /// <summary>

@@ -16,9 +16,9 @@ namespace Diststore.Grains;
 /// <summary>Makes the silo's node callable from the whole cluster. Has no state.</summary>
 [Reentrant, Immovable, KeepAlive, NodePlacement, GrainDirectory(NoDirectory.Name)]
 internal sealed class NodeGrain(
-    Node node, ClusterMembers members, GatewayRequests requests, ClusterMonitor monitor, IClusterActivity activity, EventLog eventLog,
+    Node node, ClusterMembers members, GatewayRequests requests, ClusterMonitor monitor, IClusterStats activity, EventLog eventLog,
     ClusterEvents clusterEvents)
-    : Grain, INodeGrain, IPeerGrain, IActivityGrain
+    : Grain, INodeGrain, IPeerGrain, IStatsGrain
 {
     // A gateway calls another node after this exception.
     private Node Serving => node.IsStopping ? throw Stopping : node;
@@ -52,9 +52,9 @@ internal sealed class NodeGrain(
         return Serving.BeginSnapshotAsync(query);
     }
 
-    public async Task<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellation)
+    public async Task<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken)
     {
-        WriteResult result = await Serving.WriteAsync(requests.Check(transaction), cancellation);
+        WriteResult result = await Serving.WriteAsync(requests.Check(transaction), cancellationToken);
         return result.Outcome == WriteOutcome.Unavailable && node.IsStopping ? throw Stopping : result;
     }
 
@@ -78,11 +78,11 @@ internal sealed class NodeGrain(
 
     public Task<ClusterStatus> GetStatusAsync() => Serving.GetStatusAsync().AsTask();
 
-    public Task<ClusterActivity> GetActivityAsync() => activity.GetActivityAsync();
+    public Task<ClusterStats> GetStatsAsync() => activity.GetStatsAsync();
 
     public Task<HotKeys> GetHotKeysAsync() => activity.GetHotKeysAsync();
 
-    public Task ReportActivityAsync(Guid gateway, ProcessActivity report)
+    public Task ReportStatsAsync(Guid gateway, ProcessStats report)
     {
         GatewayRequests.Check(report);
         monitor.Gateways.Add(gateway, report);
@@ -90,11 +90,11 @@ internal sealed class NodeGrain(
     }
 
     // On the thread pool, because this grain also replicates.
-    public Task<NodeActivity> ReadActivityAsync(bool withKeys) => Task.Run(() => monitor.ReadOwnAsync(withKeys));
+    public Task<NodeStats> ReadStatsAsync(bool withKeys) => Task.Run(() => monitor.ReadOwnAsync(withKeys));
 
     public Task<bool[]> HoldsAsync(string[] keys)
     {
-        ArgumentOutOfRangeException.ThrowIfGreaterThan(keys.Length, ProcessActivity.MaxKeys);
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(keys.Length, ProcessStats.MaxKeys);
         return node.HoldsAsync(keys).AsTask();
     }
 
@@ -119,8 +119,8 @@ internal sealed class NodeGrain(
     public async Task<MemberList> WaitForMembersAsync(long known, TimeSpan timeout) =>
         await members.WaitAsync(known, timeout) with { Availability = node.Availability };
 
-    public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellation) =>
-        node.WriteOnPrimaryAsync(request, cancellation);
+    public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellationToken) =>
+        node.WriteOnPrimaryAsync(request, cancellationToken);
 
     public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) => node.ReplicateAsync(request);
 
@@ -148,7 +148,7 @@ internal sealed class NodeGrain(
         return node.ReadVersionsAsync(wanted);
     }
 
-    public Task<KeyVersion[]> ReadKeptIndexAsync(long after) => node.ReadKeptIndexAsync(after);
+    public Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after) => node.ReadQuarantinedIndexAsync(after);
 
     public Task<LogReply> FindInLogAsync(LogRequest request) => node.FindInLogAsync(request);
 

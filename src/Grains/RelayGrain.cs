@@ -31,8 +31,8 @@ internal sealed class RelayGrain(ITransport transport) : Grain, IRelayGrain
     /// <summary>Returns the name of the relay in a key.</summary>
     public static string RelayOf(string key) => key.Split(Separator)[0];
 
-    public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellation) =>
-        Target.WriteOnPrimaryAsync(request, cancellation);
+    public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellationToken) =>
+        Target.WriteOnPrimaryAsync(request, cancellationToken);
 
     public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) =>
         Target.DeletePrefixPageAsync(request);
@@ -53,7 +53,7 @@ internal sealed class RelayGrain(ITransport transport) : Grain, IRelayGrain
 
     public Task<Entry?[]> ReadVersionsAsync(KeyVersion[] wanted) => Target.ReadVersionsAsync(wanted);
 
-    public Task<KeyVersion[]> ReadKeptIndexAsync(long after) => Target.ReadKeptIndexAsync(after);
+    public Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after) => Target.ReadQuarantinedIndexAsync(after);
 
     public Task<SyncStartReply> StartSyncAsync(SyncStartRequest request) => Target.StartSyncAsync(request);
 

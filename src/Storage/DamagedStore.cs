@@ -33,7 +33,7 @@ internal sealed class DamagedStore : IDisposable
     public IReadOnlyList<Batch> Overtaken { get; private set; } = [];
 
     /// <summary>Whether the state and the log up to its end were read.</summary>
-    public bool IsLogWhole { get; private set; }
+    public bool IsLogIntact { get; private set; }
 
     /// <summary>Opens a damaged store.</summary>
     /// <param name="path">Its folder. No store may have it open.</param>
@@ -145,7 +145,7 @@ internal sealed class DamagedStore : IDisposable
 
             Overtaken = overtaken;
             state = state with { Pending = pending.ToImmutable() };
-            IsLogWhole = !isCut && Id != Guid.Empty && Get(MetaRows.Summary.ToArray()) is { } summary && MetaRows.ReadLogEnd(summary) == state.Last;
+            IsLogIntact = !isCut && Id != Guid.Empty && Get(MetaRows.Summary.ToArray()) is { } summary && MetaRows.ReadLogEnd(summary) == state.Last;
             return state;
         }
         catch (Exception e) when (RowFormat.IsDamage(e))

@@ -16,7 +16,7 @@ namespace Diststore.Storage;
 /// run on the caller's thread if the data is in memory, otherwise on <see cref="ReadThreads"/>. After a failed write or
 /// detected damage, the store accepts no more writes until it is reopened.
 /// </summary>
-public sealed partial class RocksStore : IStore, IKeptStores
+public sealed partial class RocksStore : IStore, IQuarantine
 {
     // Scans for replication (sync pages, changes) and all others (listings, expiry, backups) have separate threads.
     private const int ReplicationScanThreads = 2;
@@ -34,7 +34,7 @@ public sealed partial class RocksStore : IStore, IKeptStores
     private readonly StoreWriter _writer;
     private readonly GroupCommitter _committer;
     private readonly StorageInstruments _instruments;
-    private readonly KeptStores _kept;
+    private readonly Quarantine _kept;
     private int _disposed;
     private byte[]? _nextTombstone; // where the next step begins; one caller at a time
     private StoreScrub? _scrub; // one caller at a time; closing disposes it when no read is left
@@ -43,7 +43,7 @@ public sealed partial class RocksStore : IStore, IKeptStores
     {
         _options = options;
         _directory = directory;
-        _kept = new KeptStores(options);
+        _kept = new Quarantine(options);
         Id = opened.Id;
         _engine = new Engine(db, OnFailed);
         var cache = new EntryCache(options.HotBytes);
@@ -71,18 +71,18 @@ public sealed partial class RocksStore : IStore, IKeptStores
     public StoreFailedException? Failure => _engine.Failure;
 
     /// <summary>Whether this store is set aside when it is opened the next time.</summary>
-    public bool IsMarkedToBeKept => _kept.IsMarked;
+    public bool IsMarkedForQuarantine => _kept.IsMarked;
 
     /// <inheritdoc/>
-    IKeptStores IStore.KeptStores => this;
+    IQuarantine IStore.Quarantine => this;
 
     /// <inheritdoc/>
-    IReadOnlyList<KeptStore> IKeptStores.All => _kept.All;
+    IReadOnlyList<QuarantinedStore> IQuarantine.All => _kept.All;
 
     internal StorageInstruments Instruments => _instruments;
 
     /// <inheritdoc/>
-    public DiskActivity ReadDiskActivity() => _instruments.ReadDiskActivity();
+    public DiskStats ReadDiskStats() => _instruments.ReadDiskStats();
 
     /// <inheritdoc/>
     public long? RecentFreeBytes => _instruments.RecentFreeBytes;
@@ -123,13 +123,13 @@ public sealed partial class RocksStore : IStore, IKeptStores
     }
 
     /// <inheritdoc/>
-    void IKeptStores.Keep(KeptReason reason, string text) => _kept.Keep(reason, text, Id, State);
+    void IQuarantine.Keep(QuarantineReason reason, string text) => _kept.Keep(reason, text, Id, State);
 
     /// <inheritdoc/>
-    void IKeptStores.Describe(KeptStore store) => _kept.Describe(store);
+    void IQuarantine.Describe(QuarantinedStore store) => _kept.Describe(store);
 
     /// <inheritdoc/>
-    void IKeptStores.Delete(KeptStore store) => _ = Task.Run(() =>
+    void IQuarantine.Delete(QuarantinedStore store) => _ = Task.Run(() =>
     {
         try
         {
@@ -142,14 +142,14 @@ public sealed partial class RocksStore : IStore, IKeptStores
     });
 
     /// <inheritdoc/>
-    ValueTask<Entry?> IKeptStores.ReadVersionAsync(KeyVersion wanted) => _kept.ReadVersionAsync(wanted);
+    ValueTask<Entry?> IQuarantine.ReadVersionAsync(KeyVersion wanted) => _kept.ReadVersionAsync(wanted);
 
     /// <inheritdoc/>
-    ValueTask<KeyVersion[]> IKeptStores.ReadIndexAsync(long after) => _kept.ReadIndexAsync(after);
+    ValueTask<KeyVersion[]> IQuarantine.ReadIndexAsync(long after) => _kept.ReadIndexAsync(after);
 
     /// <inheritdoc/>
-    Task<(RepairAttempt Attempt, bool IsUsed)> IKeptStores.RepairAsync(KeptStore damaged, IRepairSource source, CancellationToken cancellation) =>
-        Task.Run(() => _kept.RepairAsync(damaged, Id, State, source, cancellation), cancellation);
+    Task<(RepairAttempt Attempt, bool IsUsed)> IQuarantine.RepairAsync(QuarantinedStore damaged, IRepairSource source, CancellationToken cancellationToken) =>
+        Task.Run(() => _kept.RepairAsync(damaged, Id, State, source, cancellationToken), cancellationToken);
 
     /// <summary>
     /// Deletes the store in a folder, damaged or not. The next start creates a store with a new id. Use this only if
@@ -439,8 +439,8 @@ public sealed partial class RocksStore : IStore, IKeptStores
     }
 
     /// <inheritdoc/>
-    Task IStore.WriteBackupAsync(Stream destination, CancellationToken cancellation) =>
-        Task.Run(() => BackupAsync(destination, cancellation), cancellation); // not on the caller's scheduler
+    Task IStore.WriteBackupAsync(Stream destination, CancellationToken cancellationToken) =>
+        Task.Run(() => BackupAsync(destination, cancellationToken), cancellationToken); // not on the caller's scheduler
 
     /// <summary>
     /// Streams a snapshot of the applied entries and tombstones, without blocking writes. Local-only entries and
@@ -448,7 +448,7 @@ public sealed partial class RocksStore : IStore, IKeptStores
     /// </summary>
     /// <exception cref="InvalidOperationException">The store is empty, or a full sync is in progress.</exception>
     /// <exception cref="StoreFailedException">The store is damaged.</exception>
-    public Task<BackupInfo> BackupAsync(Stream destination, CancellationToken cancellation = default) => _backup.WriteAsync(destination, cancellation);
+    public Task<BackupInfo> BackupAsync(Stream destination, CancellationToken cancellationToken = default) => _backup.WriteAsync(destination, cancellationToken);
 
     /// <summary>Completes and syncs queued writes, waits for readers, and closes the engine.</summary>
     public async ValueTask DisposeAsync()

@@ -96,7 +96,7 @@ internal sealed class StorageInstruments : IDisposable
     }
 
     /// <summary>Returns the state of the disk.</summary>
-    public DiskActivity ReadDiskActivity()
+    public DiskStats ReadDiskStats()
     {
         double? fsyncSeconds;
         lock (_lock)
@@ -106,7 +106,7 @@ internal sealed class StorageInstruments : IDisposable
         }
 
         // Not under the lock, which each fsync takes: a disk that hangs may not answer.
-        return new DiskActivity(fsyncSeconds, FreeBytes, SizeBytes);
+        return new DiskStats(fsyncSeconds, FreeBytes, SizeBytes);
     }
 
     public void Dispose() => _meter.Dispose();

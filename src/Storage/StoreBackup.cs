@@ -11,7 +11,7 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
 {
     private const int BackupChunkBytes = 1 << 20; // held in memory at once
 
-    public async Task<BackupInfo> WriteAsync(Stream destination, CancellationToken cancellation)
+    public async Task<BackupInfo> WriteAsync(Stream destination, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(destination);
         engine.Enter();
@@ -27,16 +27,16 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
             bool more;
             do
             {
-                cancellation.ThrowIfCancellationRequested();
+                cancellationToken.ThrowIfCancellationRequested();
                 more = await threads.RunAsync(() => FillChunk(rows, chunk, options));
                 hash.AppendData(chunk.Written);
-                await destination.WriteAsync(chunk.Written.ToArray(), cancellation);
+                await destination.WriteAsync(chunk.Written.ToArray(), cancellationToken);
                 bytes += chunk.Written.Length;
                 chunk.Clear();
             }
             while (more);
             byte[] checksum = hash.GetHashAndReset();
-            await destination.WriteAsync(checksum, cancellation);
+            await destination.WriteAsync(checksum, cancellationToken);
             return new BackupInfo(ownClusterId, state.Applied, state.Entries, bytes + checksum.Length);
         }
         finally
@@ -48,7 +48,7 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
     public static BackupInfo RestoreAsOwner(Stream file, RocksStoreOptions options)
     {
         using DataDirectory directory = DataDirectory.AcquireStopped(options.Path);
-        var folders = new KeptFolders(options.Path);
+        var folders = new QuarantineFolders(options.Path);
         bool isRestored = false;
         try
         {
@@ -66,8 +66,8 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
             folders.UseRepaired();
             if (directory.Files().Count > 0)
             {
-                using var kept = new KeptStores(options);
-                kept.Keep(KeptReason.Replaced, "a backup takes its place", Guid.Empty, StoreState.Empty);
+                using var kept = new Quarantine(options);
+                kept.Keep(QuarantineReason.Replaced, "a backup takes its place", Guid.Empty, StoreState.Empty);
             }
 
             isRestored = true;

@@ -18,14 +18,14 @@ internal static class StoreRepair
     /// <param name="options">The folder of the new store, and its options. An earlier attempt in it is deleted.</param>
     /// <param name="source">Has what the damaged store lacks.</param>
     /// <param name="missing">Receives the versions that no node has.</param>
-    /// <param name="cancellation">Stops the repair.</param>
+    /// <param name="cancellationToken">Stops the repair.</param>
     /// <exception cref="StoreOpenException">Nothing can be read, or the new store cannot be written.</exception>
     public static async Task<RepairedStore> RunAsync(
         Func<DamagedStore> open,
         RocksStoreOptions options,
         IRepairSource source,
         Action<KeyVersion> missing,
-        CancellationToken cancellation = default)
+        CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(options);
         ArgumentNullException.ThrowIfNull(source);
@@ -37,15 +37,15 @@ internal static class StoreRepair
             using DataDirectory directory = DataDirectory.Acquire(options.Path);
             directory.Clear();
             using var builder = new StoreBuilder(options, directory);
-            CopyReadable(damaged, builder, cancellation);
+            CopyReadable(damaged, builder, cancellationToken);
             var search = new Search(damaged, builder, source, missing, options.TimeProvider.GetUtcNow());
-            await search.RunAsync(cancellation);
+            await search.RunAsync(cancellationToken);
             RepairedStore Describe() => damaged.State.Repaired(
-                damaged.Id, Guid.NewGuid(), builder.Counted, damaged.IsLogWhole, isIndexWhole: search.FoundAll);
+                damaged.Id, Guid.NewGuid(), builder.Counted, damaged.IsLogIntact, isIndexIntact: search.FoundAll);
             RepairedStore repaired = Describe();
             if (!repaired.IsComplete)
             {
-                await search.FillHolesAsync(cancellation);
+                await search.FillHolesAsync(cancellationToken);
                 repaired = Describe();
             }
 
@@ -58,12 +58,12 @@ internal static class StoreRepair
         }
     }
 
-    private static void CopyReadable(DamagedStore damaged, StoreBuilder builder, CancellationToken cancellation)
+    private static void CopyReadable(DamagedStore damaged, StoreBuilder builder, CancellationToken cancellationToken)
     {
         using ReadableRows rows = damaged.Rows(ColumnFamily.Entries);
         while (rows.MoveNext())
         {
-            cancellation.ThrowIfCancellationRequested();
+            cancellationToken.ThrowIfCancellationRequested();
             if (damaged.ReadRow(rows.Key, rows.Row) is { } read)
             {
                 builder.Put(read.Entry, read.OrderedAt, ExistingRow.None);
@@ -79,12 +79,12 @@ internal static class StoreRepair
         /// <summary>Whether the index was read as a whole, and each version was found.</summary>
         public bool FoundAll { get; private set; } = true;
 
-        public async Task RunAsync(CancellationToken cancellation)
+        public async Task RunAsync(CancellationToken cancellationToken)
         {
             using ReadableRows rows = damaged.Rows(ColumnFamily.Changes);
             while (rows.MoveNext())
             {
-                cancellation.ThrowIfCancellationRequested();
+                cancellationToken.ThrowIfCancellationRequested();
                 await CompareAsync(damaged.ReadVersion(rows.Key));
             }
 
@@ -96,7 +96,7 @@ internal static class StoreRepair
         /// Searches versions that the change index lacks, too, because the log has a hole. Other damaged stores may have them in their
         /// indexes. The digest shows whether any are still missing.
         /// </summary>
-        public async Task FillHolesAsync(CancellationToken cancellation)
+        public async Task FillHolesAsync(CancellationToken cancellationToken)
         {
             FoundAll = false;
             foreach (Entry entry in damaged.Overtaken.SelectMany(static batch => batch.Entries))
@@ -109,7 +109,7 @@ internal static class StoreRepair
                 long after = damaged.State.CompactedThrough;
                 while (await source.ReadIndexAsync(node, after) is { Length: > 0 } page)
                 {
-                    cancellation.ThrowIfCancellationRequested();
+                    cancellationToken.ThrowIfCancellationRequested();
                     foreach (KeyVersion version in page.Where(row => damaged.State.Epochs.Contains(row.Version, damaged.State.Applied)))
                     {
                         await CompareAsync(version);

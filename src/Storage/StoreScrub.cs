@@ -14,12 +14,12 @@ internal sealed class StoreScrub : IDisposable
     private const long MaxStepBytes = 1 << 20;
 
     // Long values are read with their entries.
-    private static readonly ColumnFamily[] s_families = [.. Enum.GetValues<ColumnFamily>().Where(static family => family != ColumnFamily.Values)];
+    private static readonly ColumnFamily[] Families = [.. Enum.GetValues<ColumnFamily>().Where(static family => family != ColumnFamily.Values)];
 
     private readonly Engine _engine;
     private readonly Snapshot _snapshot;
     private readonly StoreState _state;
-    private int _family; // index in s_families
+    private int _family; // index in Families
     private byte[] _next = []; // where the next step begins
     private long _digest;
     private string? _changed; // the first key whose content has another hash than its row
@@ -38,9 +38,9 @@ internal sealed class StoreScrub : IDisposable
     {
         int rows = 0;
         long bytes = 0;
-        for (; _family < s_families.Length; _family++, _next = [])
+        for (; _family < Families.Length; _family++, _next = [])
         {
-            ColumnFamily family = s_families[_family];
+            ColumnFamily family = Families[_family];
             using RowIterator all = _engine.Scan(family, _snapshot, fillCache: false);
             using RowIterator? values = family == ColumnFamily.Entries ? _engine.Scan(ColumnFamily.Values, _snapshot, fillCache: false) : null;
             bool isAtValue = false;

@@ -32,11 +32,11 @@ internal sealed class Network
     public HttpMessageHandler Connect() => new Handler(this, new SocketsHttpHandler
     {
         UseProxy = false,
-        ConnectCallback = async (context, cancellation) =>
+        ConnectCallback = async (context, cancellationToken) =>
         {
             var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
             _sockets.Enqueue(socket);
-            await socket.ConnectAsync(context.DnsEndPoint, cancellation);
+            await socket.ConnectAsync(context.DnsEndPoint, cancellationToken);
             return new NetworkStream(socket, ownsSocket: true);
         },
     });

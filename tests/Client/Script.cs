@@ -50,10 +50,10 @@ internal sealed class Script : HttpMessageHandler
     public Script Loses() => Throws(new HttpRequestException(HttpRequestError.ResponseEnded, "lost"));
 
     /// <summary>Never responds. Completes <paramref name="arrived"/> when the request has arrived.</summary>
-    public Script Hangs(TaskCompletionSource? arrived = null) => Then(async (_, cancellation) =>
+    public Script Hangs(TaskCompletionSource? arrived = null) => Then(async (_, cancellationToken) =>
     {
         arrived?.TrySetResult();
-        await new TaskCompletionSource().Task.WaitAsync(cancellation);
+        await new TaskCompletionSource().Task.WaitAsync(cancellationToken);
         throw new InvalidOperationException("this never ends");
     });
 

@@ -309,7 +309,7 @@ public sealed partial class ServerTests : IAsyncLifetime
         await _client.Cluster.SetMaintenanceAsync("n1", TimeSpan.FromMinutes(1));
         await _client.Cluster.ForceElectionAsync("n1", acceptDataLoss: true);
         Assert.Equal(["step-down n1", "maintain n1 60", "force n1 True"], _server.Store.RoleWishes);
-        _server.Store.NotReadyBecause = "no reason";
+        _server.Store.NotReadyReason = "no reason";
         Assert.False(await _client.Cluster.IsReadyAsync());
     }
 

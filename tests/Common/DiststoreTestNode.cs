@@ -55,7 +55,7 @@ public sealed class DiststoreTestNode : IAsyncDisposable
         builder.ListenOn(IPAddress.Loopback, port: 0);
         builder.Services.AddDiststoreHttp(static options => options.Name = Name);
         builder.Services.AddSingleton(time);
-        builder.Services.AddSingleton<IClusterActivity>(static services => new SingleNodeActivity(Name, services.GetRequiredService<IRequestActivity>()));
+        builder.Services.AddSingleton<IClusterStats>(static services => new SingleNodeStats(Name, services.GetRequiredService<IRequestStats>()));
         builder.Services.AddSingleton<IClusterEvents>(new NoEvents(Name));
         builder.Services.AddSingleton<IDiststore>(node).AddSingleton<INodeAccess>(node);
         WebApplication app = builder.Build();
@@ -88,14 +88,14 @@ public sealed class DiststoreTestNode : IAsyncDisposable
         await _node.StopAsync().ConfigureAwait(false);
     }
 
-    private sealed class SingleNodeActivity(string name, IRequestActivity requests) : IClusterActivity
+    private sealed class SingleNodeStats(string name, IRequestStats requests) : IClusterStats
     {
-        public Task<ClusterActivity> GetActivityAsync() =>
-            Task.FromResult(new ClusterActivity(name, [new MemberActivity(requests.Read(withKeys: false), IsGateway: false, IsReachable: true)]));
+        public Task<ClusterStats> GetStatsAsync() =>
+            Task.FromResult(new ClusterStats(name, [new MemberStats(requests.Read(withKeys: false), IsGateway: false, IsReachable: true)]));
 
         public Task<HotKeys> GetHotKeysAsync()
         {
-            ProcessActivity own = requests.Read(withKeys: true);
+            ProcessStats own = requests.Read(withKeys: true);
             HotKey[] keys = [.. own.Keys.Take(HotKeys.MaxKeys).Select(key => new HotKey(key.Key, key.Reads, [name]))];
             return Task.FromResult(new HotKeys(name, own.KeyReads, keys, []));
         }
@@ -103,7 +103,7 @@ public sealed class DiststoreTestNode : IAsyncDisposable
 
     private sealed class NoEvents(string name) : IClusterEvents
     {
-        public ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellation = default) => new(new EventList(name, []));
+        public ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellationToken = default) => new(new EventList(name, []));
 
         public ValueTask ReportAsync(OperatorRequest request) => default;
     }

@@ -81,16 +81,16 @@ public sealed class MemoryStore : IStore
     public StoreState State => _state;
 
     /// <inheritdoc/>
-    public IKeptStores KeptStores { get; } = new NoKeptStores();
+    public IQuarantine Quarantine { get; } = new NoQuarantine();
 
     /// <inheritdoc/>
     public long? RecentFreeBytes => null;
 
     /// <inheritdoc/>
-    public DiskActivity ReadDiskActivity() => new(FsyncSeconds: null, FreeBytes: null, SizeBytes: null);
+    public DiskStats ReadDiskStats() => new(FsyncSeconds: null, FreeBytes: null, SizeBytes: null);
 
     /// <inheritdoc/>
-    public Task WriteBackupAsync(Stream destination, CancellationToken cancellation) =>
+    public Task WriteBackupAsync(Stream destination, CancellationToken cancellationToken) =>
         throw new NotSupportedException();
 
     /// <inheritdoc/>

@@ -89,7 +89,7 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEvaluator
     }
 
     // The commands arrive while the primary evaluates another one, so all of them are in its queue at once.
-    private async Task<WriteReply[]> QueueAsync(CancellationToken cancellation)
+    private async Task<WriteReply[]> QueueAsync(CancellationToken cancellationToken)
     {
         var request = new WriteRequest(_node.KnownView!.Epoch, Costly);
         Task<WriteReply>[] replies = [];
@@ -97,7 +97,7 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEvaluator
         {
             if (count == 1)
             {
-                replies = [.. Enumerable.Range(0, Commands).Select(_ => _node.WriteOnPrimaryAsync(request, cancellation))];
+                replies = [.. Enumerable.Range(0, Commands).Select(_ => _node.WriteOnPrimaryAsync(request, cancellationToken))];
             }
         };
         await _node.WriteOnPrimaryAsync(request, CancellationToken.None);

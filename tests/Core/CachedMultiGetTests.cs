@@ -14,14 +14,14 @@ public sealed class CachedMultiGetTests
     private static readonly TimeSpan Bound = TimeSpan.FromSeconds(1);
 
     private readonly TestTime _time = new() { HasSystemTimers = true };
-    private readonly CopyCache _copies;
+    private readonly LocalCache _copies;
     private readonly CachedReads _reads;
     private readonly List<MultiGetRequest> _requests = [];
     private Func<MultiGetRequest, ReadResult[]> _answer = static query => [.. query.Keys.Select(static key => Found(key))];
 
     public CachedMultiGetTests()
     {
-        _copies = new CopyCache(64 << 20, TimeSpan.FromMinutes(5), _time);
+        _copies = new LocalCache(64 << 20, TimeSpan.FromMinutes(5), _time);
         _copies.Advance(_copies.CurrentState, new InvalidationPage(History, [], Point(10), IsComplete: true, RequiresReset: true, TimeSpan.Zero),
             FreshnessTimestamp.Now(_time));
         _reads = Create(_copies, FetchAsync);
@@ -147,7 +147,7 @@ public sealed class CachedMultiGetTests
             ReadOutcome.Found, new Entry(key, new byte[bytes], null, Point(9), key == "posted" ? DateTimeOffset.MaxValue : null), "n",
             Origin: new Origin(History, Point(10)));
 
-    private CachedReads Create(CopyCache? copies, Func<MultiGetRequest, Task<ReadResult[]>> fetch) =>
+    private CachedReads Create(LocalCache? copies, Func<MultiGetRequest, Task<ReadResult[]>> fetch) =>
         new(copies, "gateway", Bound, _time, static (_, _) => throw new NotSupportedException(), fetch);
 
     private Task<ReadResult[]> FetchAsync(MultiGetRequest query)

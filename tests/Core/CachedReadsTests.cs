@@ -15,7 +15,7 @@ public sealed class CachedReadsTests : IDisposable
     private static readonly TimeSpan Bound = TimeSpan.FromSeconds(1);
 
     private readonly TestTime _time = new();
-    private readonly CopyCache _copies;
+    private readonly LocalCache _copies;
     private readonly CachedReads _reads;
     private readonly Queue<Func<ReadResult>> _answers = new();
     private readonly List<ReadOptions> _requests = [];
@@ -24,7 +24,7 @@ public sealed class CachedReadsTests : IDisposable
 
     public CachedReadsTests()
     {
-        _copies = new CopyCache(1 << 20, TimeSpan.FromMinutes(5), _time);
+        _copies = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _time);
         _copies.Advance(_copies.CurrentState, new InvalidationPage(History, [], Point(10), IsComplete: true, RequiresReset: true, TimeSpan.Zero),
             FreshnessTimestamp.Now(_time));
         _reads = new CachedReads(_copies, "gateway", Bound, _time, FetchAsync, static _ => throw new NotSupportedException());

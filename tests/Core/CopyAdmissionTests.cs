@@ -7,21 +7,21 @@ namespace Diststore.Core.Tests;
 /// <summary>The entries that a node may keep as copies.</summary>
 public sealed class CopyAdmissionTests
 {
-    private static readonly Guid s_history = Guid.NewGuid();
+    private static readonly Guid History = Guid.NewGuid();
 
-    private readonly CopyTable _copies = new(1 << 20, TimeSpan.FromMinutes(5), TimeProvider.System);
+    private readonly CacheTable _copies = new(1 << 20, TimeSpan.FromMinutes(5), TimeProvider.System);
     private readonly CopyAdmission _admission;
 
     public CopyAdmissionTests()
     {
         _admission = new CopyAdmission(_copies);
-        _admission.Advance(new InvalidationPage(s_history, [], new LogPosition(3, 10), IsComplete: true, RequiresReset: true, TimeSpan.Zero));
+        _admission.Advance(new InvalidationPage(History, [], new LogPosition(3, 10), IsComplete: true, RequiresReset: true, TimeSpan.Zero));
     }
 
     [Fact]
     public void An_entry_that_is_current_at_the_known_position_is_kept()
     {
-        Assert.True(_admission.TryAdd(Value(3, 7), s_history, new LogPosition(3, 10), timeToLive: null));
+        Assert.True(_admission.TryAdd(Value(3, 7), History, new LogPosition(3, 10), timeToLive: null));
         Assert.True(_copies.TryGet("key", out _, out _));
     }
 
@@ -40,7 +40,7 @@ public sealed class CopyAdmissionTests
 
         Assert.True(_admission.IsOutdated(Value(3, 11)));
         Assert.False(_admission.IsOutdated(Value(3, 12)));
-        Assert.False(_admission.TryAdd(Value(3, 11), s_history, new LogPosition(3, 11), timeToLive: null));
+        Assert.False(_admission.TryAdd(Value(3, 11), History, new LogPosition(3, 11), timeToLive: null));
     }
 
     [Fact]
@@ -48,7 +48,7 @@ public sealed class CopyAdmissionTests
     {
         var none = new CopyAdmission(_copies);
         Assert.False(none.TryAdd(Value(3, 50), Guid.Empty, new LogPosition(3, 100), timeToLive: null));
-        Assert.False(none.TryAdd(Value(3, 50), s_history, new LogPosition(3, 100), timeToLive: null));
+        Assert.False(none.TryAdd(Value(3, 50), History, new LogPosition(3, 100), timeToLive: null));
     }
 
     private static Entry Value(long epoch, long sequence) => new("key", [1], null, new LogPosition(epoch, sequence));

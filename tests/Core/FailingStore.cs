@@ -15,13 +15,13 @@ internal sealed class FailingStore : IStore
     public TaskCompletionSource BackupEnded { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     // Writes without end, until it is cancelled.
-    public async Task WriteBackupAsync(Stream destination, CancellationToken cancellation)
+    public async Task WriteBackupAsync(Stream destination, CancellationToken cancellationToken)
     {
         try
         {
             while (true)
             {
-                await destination.WriteAsync(new byte[1 << 20], cancellation);
+                await destination.WriteAsync(new byte[1 << 20], cancellationToken);
             }
         }
         finally
@@ -80,11 +80,11 @@ internal sealed class FailingStore : IStore
 
     public StoreState State => _inner.State;
 
-    public IKeptStores KeptStores => _inner.KeptStores;
+    public IQuarantine Quarantine => _inner.Quarantine;
 
     public long? RecentFreeBytes => _inner.RecentFreeBytes;
 
-    public DiskActivity ReadDiskActivity() => _inner.ReadDiskActivity();
+    public DiskStats ReadDiskStats() => _inner.ReadDiskStats();
 
     public ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary) => WriteAsync(() => _inner.AdoptAsync(view, asPrimary));
 

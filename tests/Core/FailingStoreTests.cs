@@ -40,7 +40,7 @@ public sealed class FailingStoreTests : IAsyncLifetime
 
         Assert.Equal(ReadOutcome.Unavailable, result.Outcome);
         Assert.IsType<StoreFailedException>(await _failed.Task.WaitAsync(TimeSpan.FromSeconds(10)));
-        Assert.Equal("the node has failed", _node.NotReadyBecause);
+        Assert.Equal("the node has failed", _node.NotReadyReason);
 
         // The node serves no reads at all, not even of readable entries.
         _store.FailsReads = false;

@@ -13,7 +13,7 @@ public sealed class GatewayInvalidationPollerTests : IAsyncLifetime
     private static readonly TimeSpan Bound = TimeSpan.FromSeconds(1);
 
     private readonly TestTime _time = new() { HasSystemTimers = true };
-    private readonly CopyCache _copies;
+    private readonly LocalCache _copies;
     private readonly CancellationTokenSource _stopping = new();
     private readonly Queue<(GatewayInvalidationRequest Request, TimeSpan Timeout, TaskCompletionSource<GatewayInvalidationReply?> Reply)> _polls = new();
     private readonly SemaphoreSlim _arrived = new(0);
@@ -21,7 +21,7 @@ public sealed class GatewayInvalidationPollerTests : IAsyncLifetime
 
     public GatewayInvalidationPollerTests()
     {
-        _copies = new CopyCache(1 << 20, TimeSpan.FromMinutes(5), _time);
+        _copies = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _time);
         _polling = new GatewayInvalidationPoller(_copies, Bound, _time, PollAsync).RunAsync(_stopping.Token);
     }
 

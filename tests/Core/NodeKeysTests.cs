@@ -110,7 +110,7 @@ public sealed class NodeKeysTests : IAsyncLifetime
     [InlineData(100_000)]
     public async Task Copies_are_listed_page_by_page(int count)
     {
-        var copies = new CopyTable(long.MaxValue, TimeSpan.FromDays(1), TimeProvider.System);
+        var copies = new CacheTable(long.MaxValue, TimeSpan.FromDays(1), TimeProvider.System);
         string[] keys = [.. Enumerable.Range(0, count).Select(static i => $"{(uint)i * 2654435761u:x8}{new string('k', i % 40)}")];
         foreach (string key in keys)
         {

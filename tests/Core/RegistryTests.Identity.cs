@@ -133,7 +133,7 @@ public sealed partial class RegistryTests
     {
         FakeNode a = _nodes.Add("a");
         StoreState damaged = StoreState.Empty with { Applied = new LogPosition(1, 1), Entries = 1 };
-        a.Kept = [KeptStore.Of(KeptReason.Damaged, "a reason", DateTimeOffset.UnixEpoch, Guid.NewGuid(), damaged)];
+        a.Kept = [QuarantinedStore.Of(QuarantineReason.Damaged, "a reason", DateTimeOffset.UnixEpoch, Guid.NewGuid(), damaged)];
         Assert.Null(await ElectAsync(writer: "a"));
 
         _nodes.Add("b", keys: 1); // for instance a restored backup

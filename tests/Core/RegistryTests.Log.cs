@@ -16,7 +16,7 @@ public sealed partial class RegistryTests
         _nodes.Store(_nodes["a"], _nodes["b"], inSync: true);
         foreach (string reason in (string[])["out of memory", "read only"])
         {
-            _nodes.RefusesBecause = reason;
+            _nodes.RefusalReason = reason;
             for (int i = 0; i < 20; i++)
             {
                 _time.Advance(MasterRegistry.TickPeriod);
@@ -24,7 +24,7 @@ public sealed partial class RegistryTests
             }
         }
 
-        _nodes.RefusesBecause = null;
+        _nodes.RefusalReason = null;
         await registry.TickAsync();
         Assert.Equal([103, 103, 105, 100], log.Events.Where(static id => id != 104)); // 104: a node did not answer
     }

@@ -25,7 +25,7 @@ public sealed partial class RegistryTests
 
         public long PagesTaken { get; set; }
 
-        public bool HasBeenWhole { get; set; }
+        public bool HasBeenIntact { get; set; }
 
         public bool SyncsFully { get; set; }
 
@@ -47,7 +47,7 @@ public sealed partial class RegistryTests
 
         public MasterId[]? Reached { get; set; }
 
-        public KeptStore[]? Kept { get; set; }
+        public QuarantinedStore[]? Kept { get; set; }
 
         public long Floor { get; set; }
 
@@ -71,7 +71,7 @@ public sealed partial class RegistryTests
             LogPosition last = Keys > 0 ? new LogPosition(1, Keys) : LogPosition.Zero;
             return Task.FromResult(new PingReply(
                 Id, Remembers, Remembers?.Epoch ?? 0, last, last, Keys, Keys > 0, null, Role, IsLeaving,
-                new LearnerReport(PagesTaken, HasBeenWhole, SyncsFully, IsStreaming), History, SyncsFrom, Floor, HasSteppedDown: HasSteppedDown,
+                new LearnerReport(PagesTaken, HasBeenIntact, SyncsFully, IsStreaming), History, SyncsFrom, Floor, HasSteppedDown: HasSteppedDown,
                 ClusterIdentity: Cluster, Kept: Kept, Committed: Committed, IsEligible: IsEligible, Reached: Reached));
         }
     }
@@ -92,7 +92,7 @@ public sealed partial class RegistryTests
         public Guid Cluster { get; } = Guid.NewGuid();
 
         /// <summary>The reason why the storage refuses views, if it does.</summary>
-        public string? RefusesBecause { get; set; }
+        public string? RefusalReason { get; set; }
 
         public IReadOnlyList<string> Members => [.. _nodes.Keys];
 
@@ -146,9 +146,9 @@ public sealed partial class RegistryTests
 
         public Task<bool> TryReplaceAsync(StoredView read, MasterView next, CommittedLog? committed)
         {
-            if (RefusesBecause is not null)
+            if (RefusalReason is not null)
             {
-                return Task.FromException<bool>(new IOException(RefusesBecause));
+                return Task.FromException<bool>(new IOException(RefusalReason));
             }
 
             bool fits = (int)read.Tag! == _tag;

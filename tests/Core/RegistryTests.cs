@@ -228,7 +228,7 @@ public sealed partial class RegistryTests
     public async Task A_stalled_learner_is_replaced(bool whole)
     {
         FakeNode b = Learning();
-        b.HasBeenWhole = whole;
+        b.HasBeenIntact = whole;
         int rounds = 0;
         while (_nodes.View!.Other == b.Id && rounds++ < 60)
         {
@@ -244,7 +244,7 @@ public sealed partial class RegistryTests
     public async Task An_outage_of_the_registry_does_not_count_as_a_stall()
     {
         FakeNode b = Learning();
-        b.HasBeenWhole = true;
+        b.HasBeenIntact = true;
         for (int i = 0; i < 8; i++)
         {
             _time.Advance(TimeSpan.FromSeconds(30));
@@ -261,7 +261,7 @@ public sealed partial class RegistryTests
         Assert.Equal(new StorageReport(view, IsWritable: true), await _registry.CheckStorageAsync());
         foreach (bool isReadOnly in new[] { true, true, false, true })
         {
-            _nodes.RefusesBecause = isReadOnly ? "read only" : null;
+            _nodes.RefusalReason = isReadOnly ? "read only" : null;
             _time.Advance(TimeSpan.FromSeconds(1));
             Assert.Equal(new StorageReport(view, !isReadOnly), await _registry.CheckStorageAsync());
         }
@@ -291,11 +291,11 @@ public sealed partial class RegistryTests
         _nodes.View = null;
         Assert.True((await _registry.CheckStorageAsync()).IsWritable);
 
-        _nodes.RefusesBecause = "out of memory";
+        _nodes.RefusalReason = "out of memory";
         await RoundAsync();
         Assert.Equal(new StorageReport(null, IsWritable: false), await _registry.CheckStorageAsync());
 
-        _nodes.RefusesBecause = null;
+        _nodes.RefusalReason = null;
         await RoundAsync();
         Assert.Equal(new StorageReport(_nodes.View, IsWritable: true), await _registry.CheckStorageAsync());
         Assert.NotNull(_nodes.View);

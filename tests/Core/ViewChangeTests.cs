@@ -52,7 +52,7 @@ public sealed class ViewChangeTests : IAsyncLifetime
         await second.AnnounceAsync(remembered with { Epoch = remembered.Epoch + 1, History = Guid.NewGuid() });
 
         Assert.Equal(remembered, store.State.View);
-        Assert.NotNull(second.NotReadyBecause);
+        Assert.NotNull(second.NotReadyReason);
         await second.StopAsync();
     }
 

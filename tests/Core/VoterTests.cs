@@ -17,9 +17,9 @@ public sealed class VoterTests
         {
             var world = new World();
             var voter = new Voter(new VoterContext("a", ["a"], world, world, TimeProvider.System, new Random(1), NullLogger.Instance), state: null);
-            RegisterValue value = await voter.GetAsync();
+            MetadataValue value = await voter.GetAsync();
             world.IsFull = true;
-            await Assert.ThrowsAsync<RegisterUnavailableException>(() => voter.ChangeAsync(ChangeOf(value)));
+            await Assert.ThrowsAsync<MetadataUnavailableException>(() => voter.ChangeAsync(ChangeOf(value)));
             world.IsFull = false;
             return (await voter.ChangeAsync(ChangeOf(await voter.GetAsync()))).Outcome;
         });
@@ -61,7 +61,7 @@ public sealed class VoterTests
         var world = new World();
         Voter only = Start(world, a, voters, counts: new() { [b.Id] = 5 }), restored = Start(world, b, voters);
 
-        await Assert.ThrowsAsync<RegisterUnavailableException>(() => only.ChangeAsync(new VotersChange(Guid.NewGuid(), 1, [b])));
+        await Assert.ThrowsAsync<MetadataUnavailableException>(() => only.ChangeAsync(new VotersChange(Guid.NewGuid(), 1, [b])));
         Assert.Equal(voters, (await only.GetAsync()).Voters);
 
         b = b with { Id = (await restored.DescribeAsync(Guid.Empty)).Id };
@@ -89,13 +89,13 @@ public sealed class VoterTests
     private static Voter Start(World world, VoterId own, VoterSet voters, Dictionary<Guid, long>? counts = null)
     {
         var ballot = new Ballot(voters.Number, Guid.Empty);
-        var value = new RegisterValue(Register, voters, RegisterDocument.None, RegisterDocument.None);
+        var value = new MetadataValue(Register, voters, MetadataDocument.None, MetadataDocument.None);
         return world.Voters[own.Address] = new Voter(
             new VoterContext(own.Address, ["a"], world, world, new TestTime(), new Random(), NullLogger.Instance),
             new VoterState(own.Id, Syncs: 1, ballot, ballot, value, new KnownVoters(ballot, voters), Register: Register, Counts: counts));
     }
 
-    private static DocumentChange ChangeOf(RegisterValue value) => new(Guid.NewGuid(), DocumentKind.View, value.View.Tag, [1]);
+    private static DocumentChange ChangeOf(MetadataValue value) => new(Guid.NewGuid(), DocumentKind.View, value.View.Tag, [1]);
 
     // The disks and the network.
     private sealed class World : IVoterStorage, IVoterTransport

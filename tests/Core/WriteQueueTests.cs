@@ -9,7 +9,7 @@ public sealed class WriteQueueTests
 {
     private const int Long = 4 << 20;
 
-    private static readonly NodeInstruments s_instruments = new("a", meters: null);
+    private static readonly NodeInstruments Instruments = new("a", meters: null);
 
     private readonly WriteQueue _queue = new();
 
@@ -103,7 +103,7 @@ public sealed class WriteQueueTests
         Assert.True(Add("again", Long));
     }
 
-    private bool Add(string key, int bytes) => _queue.TryAdd(new WaitingWrite(Transaction.Of(new Write(key, new byte[bytes])), s_instruments));
+    private bool Add(string key, int bytes) => _queue.TryAdd(new WaitingWrite(Transaction.Of(new Write(key, new byte[bytes])), Instruments));
 
     private string Keys() => string.Join(',', _queue.TakeBatch().Select(KeyOf));
 

@@ -14,7 +14,7 @@ namespace Diststore.EndToEnd.Tests;
 [Trait("Category", "long")]
 public sealed class CrashTests(ITestOutputHelper output)
 {
-    private static readonly int s_writers = LongRun.Number("DISTSTORE_CRASH_WRITERS", 64);
+    private static readonly int Writers = LongRun.Number("DISTSTORE_CRASH_WRITERS", 64);
     private const double LossRate = 0.05;
 
     // Long enough to restart both masters from their disks.
@@ -60,7 +60,7 @@ public sealed class CrashTests(ITestOutputHelper output)
 
         using var stop = new CancellationTokenSource();
         var up = new UpNodes([.. cluster.Nodes]);
-        OwnKeysWriter[] writers = [.. Enumerable.Range(0, s_writers).Select(number => new OwnKeysWriter(number, up))];
+        OwnKeysWriter[] writers = [.. Enumerable.Range(0, Writers).Select(number => new OwnKeysWriter(number, up))];
         var watcher = new ChangeFollower(up);
         Task writing = Task.WhenAll(writers.Select(writer => writer.RunAsync(stop.Token)));
         Task watching = watcher.RunAsync(stop.Token);
@@ -135,7 +135,7 @@ public sealed class CrashTests(ITestOutputHelper output)
     {
         int before = writers.Sum(static writer => writer.Acknowledged);
         await Eventually.TrueAsync(
-            () => Task.FromResult(writers.Sum(static writer => writer.Acknowledged) > before + s_writers ? null : $"nothing is acknowledged after {at}"),
+            () => Task.FromResult(writers.Sum(static writer => writer.Acknowledged) > before + Writers ? null : $"nothing is acknowledged after {at}"),
             Recovery,
             cluster.Tails);
         await cluster.WaitForTwoMastersAsync(cluster[1], Recovery);

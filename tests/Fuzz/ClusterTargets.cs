@@ -5,7 +5,7 @@ using System.Security.Cryptography;
 using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Core.Nodes.Discovery;
-using Diststore.Server.Cluster;
+using Diststore.Server.Connections.Cluster;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Serialization;
 using ReadResult = System.IO.Pipelines.ReadResult;

@@ -23,8 +23,8 @@ internal static class HttpTargets
     private static readonly string[] Parameters = ["consistency", "prefix", "after", "limit", "since", "ttl", "expiresAt", "node"];
     private static readonly byte[] Value = new byte[100];
     private static readonly Entry Stored = new("k", Value, null, new LogPosition(1, 2));
-    private static readonly HostCheck Hosts = new([DiststoreHttpOptions.Localhost, "a.example"]);
-    private static readonly DiststoreHttpOptions Options = new() { MaxValueBytes = MaxValueBytes };
+    private static readonly HostCheck Hosts = new([ServerOptions.Localhost, "a.example"]);
+    private static readonly ServerOptions Options = new() { MaxValueBytes = MaxValueBytes };
 
     /// <summary>Memory for bodies, more than any input needs.</summary>
     public static MemoryLimiter Memory { get; } = new(1L << 32, TimeProvider.System);

@@ -19,10 +19,10 @@ namespace Diststore.Integration.Tests;
 /// <summary>The messages between the masters, over pipes.</summary>
 public sealed class MasterConnectionTests : IDisposable
 {
-    private static readonly TimeSpan s_deadline = TimeSpan.FromSeconds(30);
-    private static readonly MasterId s_other = new("b", Guid.NewGuid(), Guid.NewGuid());
-    private static readonly MasterId s_self = new("a", Guid.NewGuid(), Guid.NewGuid());
-    private static readonly ConfirmRequest s_confirm = new(new MasterView(1, Guid.NewGuid(), s_self, s_other, true), s_other);
+    private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(30);
+    private static readonly MasterId Other = new("b", Guid.NewGuid(), Guid.NewGuid());
+    private static readonly MasterId Self = new("a", Guid.NewGuid(), Guid.NewGuid());
+    private static readonly ConfirmRequest Confirm = new(new MasterView(1, Guid.NewGuid(), Self, Other, true), Other);
 
     private readonly ServiceProvider _services = new ServiceCollection().AddSerializer().BuildServiceProvider();
 
@@ -45,13 +45,13 @@ public sealed class MasterConnectionTests : IDisposable
         {
             var request = new ConfirmRequest(view, view.Other!);
             MasterReply[] replies = await Task.WhenAll(
-                Enumerable.Range(0, MasterConnection.MaxCalls).Select(_ => ConfirmAsync(master, request))).WaitAsync(s_deadline);
+                Enumerable.Range(0, MasterConnection.MaxCalls).Select(_ => ConfirmAsync(master, request))).WaitAsync(Deadline);
             Assert.All(replies, static reply => Assert.True(reply.Granted));
             Assert.Null(master.WaitingSince);
         }
 
         master.Abort("the test ends");
-        await Task.WhenAll(serving, reading).WaitAsync(s_deadline);
+        await Task.WhenAll(serving, reading).WaitAsync(Deadline);
     }
 
     [Fact]
@@ -61,11 +61,11 @@ public sealed class MasterConnectionTests : IDisposable
         MasterConnection master = Open(near);
         Task reading = master.ReadRepliesAsync();
         Task<MasterReply>[] calls = [.. Enumerable.Range(0, MasterConnection.MaxCalls).Select(_ => ConfirmAsync(master))];
-        await Assert.ThrowsAsync<IOException>(() => ConfirmAsync(master).WaitAsync(s_deadline));
+        await Assert.ThrowsAsync<IOException>(() => ConfirmAsync(master).WaitAsync(Deadline));
         Assert.True(master.IsOpen);
         Assert.All(calls, static call => Assert.False(call.IsCompleted));
         far.Abort(new ConnectionAbortedException("the test ends"));
-        await reading.WaitAsync(s_deadline);
+        await reading.WaitAsync(Deadline);
     }
 
     [Fact]
@@ -76,9 +76,9 @@ public sealed class MasterConnectionTests : IDisposable
         Task reading = master.ReadRepliesAsync();
         Task<MasterReply> before = ConfirmAsync(master);
         far.Abort(new ConnectionAbortedException("the other end closes"));
-        await reading.WaitAsync(s_deadline);
-        await Assert.ThrowsAsync<IOException>(() => before.WaitAsync(s_deadline));
-        await Assert.ThrowsAsync<IOException>(() => ConfirmAsync(master).WaitAsync(s_deadline));
+        await reading.WaitAsync(Deadline);
+        await Assert.ThrowsAsync<IOException>(() => before.WaitAsync(Deadline));
+        await Assert.ThrowsAsync<IOException>(() => ConfirmAsync(master).WaitAsync(Deadline));
         Assert.False(master.IsOpen);
     }
 
@@ -90,8 +90,8 @@ public sealed class MasterConnectionTests : IDisposable
         Task reading = master.ReadRepliesAsync();
         Task<MasterReply> call = ConfirmAsync(master);
         await far.Transport.Output.WriteAsync(Message(1, (byte)MasterCall.Confirm, [0xff, 0xff, 0xff, 0xff]));
-        await Assert.ThrowsAsync<IOException>(() => call.WaitAsync(s_deadline));
-        await Assert.ThrowsAnyAsync<Exception>(() => reading.WaitAsync(s_deadline));
+        await Assert.ThrowsAsync<IOException>(() => call.WaitAsync(Deadline));
+        await Assert.ThrowsAnyAsync<Exception>(() => reading.WaitAsync(Deadline));
         Assert.False(master.IsOpen);
     }
 
@@ -112,7 +112,7 @@ public sealed class MasterConnectionTests : IDisposable
         (PipeConnection near, PipeConnection far) = PipeConnection.Pair();
         Task serving = Open(far).ServeAsync(() => throw new InvalidOperationException($"{what} reached the node"));
         await near.Transport.Output.WriteAsync(bytes);
-        Exception thrown = await Assert.ThrowsAnyAsync<Exception>(() => serving.WaitAsync(s_deadline));
+        Exception thrown = await Assert.ThrowsAnyAsync<Exception>(() => serving.WaitAsync(Deadline));
         Assert.IsNotType<TimeoutException>(thrown);
     }
 
@@ -124,7 +124,7 @@ public sealed class MasterConnectionTests : IDisposable
         await near.Transport.Output.WriteAsync(Header(100, 1, 1));
         Assert.False(serving.IsCompleted);
         await near.Transport.Output.CompleteAsync();
-        await serving.WaitAsync(s_deadline);
+        await serving.WaitAsync(Deadline);
         Assert.True(far.IsAborted); // a socket would else stay until the other end has read everything
     }
 
@@ -135,12 +135,12 @@ public sealed class MasterConnectionTests : IDisposable
         await nodes.Nodes[0].WriteAsync(new Write("key", [1], null)); // then replies contain a view
         (PipeConnection near, PipeConnection far) = PipeConnection.Pair();
         Task serving = Open(far).ServeAsync(() => nodes.Nodes[0]);
-        byte[] call = Message(1, (byte)MasterCall.Confirm, Serializer.SerializeToArray(s_confirm));
+        byte[] call = Message(1, (byte)MasterCall.Confirm, Serializer.SerializeToArray(Confirm));
         int calls = 0;
         for (; calls < 50_000 && !serving.IsCompleted; calls++)
         {
             await near.Transport.Output.WriteAsync(call);
-            await nodes.Nodes[0].ConfirmEpochAsync(s_confirm); // then the node has answered the call before it
+            await nodes.Nodes[0].ConfirmEpochAsync(Confirm); // then the node has answered the call before it
         }
 
         Assert.True(far.IsAborted, $"after {calls} calls, the connection is open");
@@ -154,7 +154,7 @@ public sealed class MasterConnectionTests : IDisposable
         MasterConnection master = Open(near);
         near.Transport = plainNear.Transport; // as the middleware for TLS does at the end
         _ = ConfirmAsync(master);
-        ReadResult read = await far.Transport.Input.ReadAsync().AsTask().WaitAsync(s_deadline);
+        ReadResult read = await far.Transport.Input.ReadAsync().AsTask().WaitAsync(Deadline);
         Assert.False(read.Buffer.IsEmpty);
         Assert.False(plainFar.Transport.Input.TryRead(out _));
     }
@@ -196,8 +196,8 @@ public sealed class MasterConnectionTests : IDisposable
         await using ConnectionContext near = await provider.GetRequiredService<InlineSockets>().ConnectAsync(listener.EndPoint);
         await using ConnectionContext far = (await accepting)!;
         byte[] message = new byte[Bytes];
-        await Task.WhenAll(SendAsync(near), SendAsync(far)).WaitAsync(s_deadline); // neither waits until the other end reads
-        await Task.WhenAll(ReceiveAsync(near.Transport.Input), ReceiveAsync(far.Transport.Input)).WaitAsync(s_deadline);
+        await Task.WhenAll(SendAsync(near), SendAsync(far)).WaitAsync(Deadline); // neither waits until the other end reads
+        await Task.WhenAll(ReceiveAsync(near.Transport.Input), ReceiveAsync(far.Transport.Input)).WaitAsync(Deadline);
 
         async Task SendAsync(ConnectionContext connection) => await connection.Transport.Output.WriteAsync(message);
 
@@ -225,7 +225,7 @@ public sealed class MasterConnectionTests : IDisposable
     }
 
     private static Task<MasterReply> ConfirmAsync(MasterConnection master, ConfirmRequest? request = null) =>
-        master.CallAsync<ConfirmRequest, MasterReply>(MasterCall.Confirm, request ?? s_confirm);
+        master.CallAsync<ConfirmRequest, MasterReply>(MasterCall.Confirm, request ?? Confirm);
 
     private static byte[] Message(int number, byte kind, byte[] content) => [.. Header(5 + content.Length, number, kind), .. content];
 

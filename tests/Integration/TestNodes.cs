@@ -23,7 +23,7 @@ namespace Diststore.Integration.Tests;
 internal sealed class TestNodes : IAsyncDisposable
 {
     private readonly DatagramBus _bus = new();
-    private readonly RegisterViewStorage _views = new(new LoneVoter(NullLoggerFactory.Instance).Register, TimeProvider.System);
+    private readonly MetadataViewStorage _views = new(new LoneVoter(NullLoggerFactory.Instance).Register, TimeProvider.System);
     private readonly InProcessTestCluster _cluster;
 
     private TestNodes(short count, NodeSettings settings, Action<ISiloBuilder>? configure)
@@ -35,7 +35,7 @@ internal sealed class TestNodes : IAsyncDisposable
             string name = options.SiloName;
             silo.Services.AddSingleton<IStore>(new MemoryStore(Guid.NewGuid(), TimeProvider.System));
             silo.Services.AddSingleton<IDatagrams>(_bus.For(name));
-            silo.Services.AddSingleton<IRequestActivity>(Requests.GetOrAdd(name, static name => new FakeRequests(name)));
+            silo.Services.AddSingleton<IRequestStats>(Requests.GetOrAdd(name, static name => new FakeRequests(name)));
             silo.Services.AddSingleton<IViewStorage>(_views);
             silo.AddDiststoreGrains(settings with { Name = name }, maxValueBytes: 4 << 20);
             silo.Services.AddHostedService(services => new BusNode(services.GetRequiredService<Node>(), _bus));
@@ -68,8 +68,8 @@ internal sealed class TestNodes : IAsyncDisposable
     /// <summary>Returns the activation of a grain in any silo, or <see langword="null"/>.</summary>
     public IGrainContext? ActivationOf(GrainId grain) => _cluster.TryGetGrainContext(grain, out IGrainContext? context) ? context : null;
 
-    public IClusterActivity MonitorOf(string name) =>
-        _cluster.Silos.Single(silo => silo.Name == name).SiloHost.Services.GetRequiredService<IClusterActivity>();
+    public IClusterStats MonitorOf(string name) =>
+        _cluster.Silos.Single(silo => silo.Name == name).SiloHost.Services.GetRequiredService<IClusterStats>();
 
     public Node Named(string name) => Nodes.Single(node => node.Name == name);
 
@@ -117,22 +117,22 @@ internal sealed class TestNodes : IAsyncDisposable
 }
 
 /// <summary>The requests that a node's clients would have made.</summary>
-internal sealed class FakeRequests(string name) : IRequestActivity
+internal sealed class FakeRequests(string name) : IRequestStats
 {
     private int _reads;
 
-    public KeyActivity[] Keys { get; set; } = [];
+    public KeyStats[] Keys { get; set; } = [];
 
     public Exception? Failure { get; set; }
 
     /// <summary>How often the activity was read.</summary>
     public int Reads => Volatile.Read(ref _reads);
 
-    public ProcessActivity Read(bool withKeys)
+    public ProcessStats Read(bool withKeys)
     {
         Interlocked.Increment(ref _reads);
         return Failure is null
-            ? ProcessActivity.None(name) with { Keys = Keys, KeyReads = Keys.Sum(static key => key.Reads) }
+            ? ProcessStats.None(name) with { Keys = Keys, KeyReads = Keys.Sum(static key => key.Reads) }
             : throw Failure;
     }
 }

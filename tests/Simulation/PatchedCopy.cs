@@ -7,7 +7,7 @@ using Diststore.Tests.Common;
 namespace Diststore.Simulation;
 
 /// <summary>
-/// Builds a copy of Core and of the simulation once, with all patches of <c>Planted/</c> applied. A patch that does not
+/// Builds a copy of Core and of the simulation once, with all patches of <c>Mutations/</c> applied. A patch that does not
 /// apply, or a copy that does not build, fails every test of the fixture.
 /// </summary>
 public sealed class PatchedCopy : IAsyncLifetime
@@ -21,7 +21,7 @@ public sealed class PatchedCopy : IAsyncLifetime
     private static readonly TimeSpan BuildTime = TimeSpan.FromMinutes(5);
 
     /// <summary>The file with the seed that last detected each planted bug.</summary>
-    internal static readonly string SeedsFile = Path.Combine(ThisFolder(), "Planted/seeds.txt");
+    internal static readonly string SeedsFile = Path.Combine(ThisFolder(), "Mutations/seeds.txt");
 
     private static readonly string Root = Path.GetFullPath(Path.Combine(ThisFolder(), "../.."));
 
@@ -30,7 +30,7 @@ public sealed class PatchedCopy : IAsyncLifetime
 
     /// <summary>The patch files, one for each planted bug.</summary>
     public static string[] Patches { get; } =
-        [.. Directory.GetFiles(Path.Combine(Root, "tests/Simulation/Planted"), "*.patch").Order(StringComparer.Ordinal)];
+        [.. Directory.GetFiles(Path.Combine(Root, "tests/Simulation/Mutations"), "*.patch").Order(StringComparer.Ordinal)];
 
     /// <summary>
     /// Enables one planted bug and searches for a seed that detects it, <paramref name="knownSeed"/> first.
@@ -56,8 +56,8 @@ public sealed class PatchedCopy : IAsyncLifetime
             "-p:TreatWarningsAsErrors=false", "-p:GenerateDocumentationFile=false"]);
         string built = _folder["tests/Simulation/bin/Release/net10.0/Diststore.Simulation.dll"];
         var context = new CopyContext(built);
-        _search = context.LoadFromAssemblyPath(built).GetType(typeof(Planted).FullName!, throwOnError: true)!
-            .GetMethod(nameof(Planted.Search), BindingFlags.Public | BindingFlags.Static)!;
+        _search = context.LoadFromAssemblyPath(built).GetType(typeof(Mutation).FullName!, throwOnError: true)!
+            .GetMethod(nameof(Mutation.Search), BindingFlags.Public | BindingFlags.Static)!;
     }
 
     /// <inheritdoc/>

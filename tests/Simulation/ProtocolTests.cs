@@ -63,25 +63,25 @@ public sealed class ProtocolTests
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public void An_intact_secondary_is_elected_during_writes(int seed) => FloorScenarios.ElectDuringWrites(seed);
+    public void An_intact_secondary_is_elected_during_writes(int seed) => CommittedPositionScenarios.ElectDuringWrites(seed);
 
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public void An_intact_secondary_is_elected_without_a_pending_write(int seed) => FloorScenarios.ElectWithoutPendingWrite(seed);
+    public void An_intact_secondary_is_elected_without_a_pending_write(int seed) => CommittedPositionScenarios.ElectWithoutPendingWrite(seed);
 
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public void A_longer_log_of_an_earlier_epoch_is_not_elected(int seed) => FloorScenarios.RollBackToLongerLog(seed);
+    public void A_longer_log_of_an_earlier_epoch_is_not_elected(int seed) => CommittedPositionScenarios.RollBackToLongerLog(seed);
 
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public void A_damaged_master_is_repaired_beside_a_rolled_back_one(int seed) => FloorScenarios.RepairBesideOlderStore(seed);
+    public void A_damaged_master_is_repaired_beside_a_rolled_back_one(int seed) => CommittedPositionScenarios.RepairBesideOlderStore(seed);
 
     [Theory]
     [InlineData(1)]

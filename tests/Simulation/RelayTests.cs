@@ -41,7 +41,7 @@ public sealed class RelayTests
         var changes = new ChangesQuery(default, TimeSpan.Zero);
         Assert.NotEqual(ChangesOutcome.Unavailable, _cluster.Call(cut, node => node.ReadChangesAsync(changes)).Outcome);
 
-        Assert.Null(cut.Node!.NotReadyBecause);
+        Assert.Null(cut.Node!.NotReadyReason);
         Assert.True(cut.Node.Availability.IsWritable);
         Assert.Equal(["+PONG"], Send(cut, "PING"));
         Assert.Contains(_cluster.Call(cut, static node => node.GetStatusAsync()).Warnings!, Has(Relays));
@@ -103,7 +103,7 @@ public sealed class RelayTests
 
         Assert.Equal(WriteOutcome.Replaced, Put(near, "key", 2));
         Assert.Equal(WriteOutcome.Unavailable, Put(far, "key", 3));
-        Assert.Null(far.Node!.NotReadyBecause);
+        Assert.Null(far.Node!.NotReadyReason);
     }
 
     [Fact]
@@ -129,11 +129,11 @@ public sealed class RelayTests
         SimNode cut = ElectMasters();
 
         Cut(cut, [.. _cluster.Nodes.Except([cut])]);
-        Assert.Equal("the node reaches no other node", cut.Node!.NotReadyBecause);
+        Assert.Equal("the node reaches no other node", cut.Node!.NotReadyReason);
 
         _cluster.Network.HealLinks();
         _cluster.RunFor(SettlingTime);
-        Assert.Null(cut.Node.NotReadyBecause);
+        Assert.Null(cut.Node.NotReadyReason);
     }
 
     [Fact]
@@ -145,7 +145,7 @@ public sealed class RelayTests
 
         Cut(primary, [.. _cluster.Nodes.Except([primary])]);
 
-        Assert.NotNull(primary.Node!.NotReadyBecause);
+        Assert.NotNull(primary.Node!.NotReadyReason);
         Assert.StartsWith("-LOADING ", Send(primary, "PING")[0], StringComparison.Ordinal);
     }
 
@@ -161,7 +161,7 @@ public sealed class RelayTests
 
         _cluster.RunFor(SettlingTime);
 
-        Assert.Null(primary.Node!.NotReadyBecause);
+        Assert.Null(primary.Node!.NotReadyReason);
         Assert.Equal(["+PONG"], Send(primary, "PING"));
     }
 

@@ -240,7 +240,7 @@ public sealed class ScenarioTests
         newer.DamageDisk(new HashSet<string>());
         _cluster.StartIfDown(newer);
         _cluster.RunFor(TimeSpan.FromMinutes(5));
-        Assert.Equal(KeptReason.LostWrites, Assert.Single(newer.Kept).Reason);
+        Assert.Equal(QuarantineReason.LostWrites, Assert.Single(newer.Kept).Reason);
     }
 
     [Fact]
@@ -276,7 +276,7 @@ public sealed class ScenarioTests
         SimNode newer = LoseWrites(restartsBefore: true);
         _cluster.StartIfDown(newer);
         _cluster.RunFor(3 * SettlingTime);
-        Assert.Contains(_cluster.Nodes, static node => node.Kept.Any(static store => store.Reason == KeptReason.LostWrites));
+        Assert.Contains(_cluster.Nodes, static node => node.Kept.Any(static store => store.Reason == QuarantineReason.LostWrites));
         Assert.All(_cluster.Nodes, node => Assert.Equal(Get("key"), Get("key", node)));
     }
 
@@ -363,7 +363,7 @@ public sealed class ScenarioTests
         Assert.Contains(masters[1].Name, masters[0].Node!.Availability.Reason, StringComparison.Ordinal);
 
         // The node is ready, so that a rolling start continues with the next one.
-        Assert.Null(masters[0].Node!.NotReadyBecause);
+        Assert.Null(masters[0].Node!.NotReadyReason);
 
         _cluster.StartIfDown(masters[1]);
         _cluster.RunFor(SettlingTime);

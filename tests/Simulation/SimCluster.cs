@@ -325,7 +325,7 @@ internal sealed partial class SimCluster
     private void OnFailed(SimNode node, Exception reason)
     {
         _pump.Require(
-            reason is StoreFailedException { Message: SimStore.WriteError } or StoreKeptException, $"{node.Name} failed unexpectedly: {reason}");
+            reason is StoreFailedException { Message: SimStore.WriteError } or StoreQuarantinedException, $"{node.Name} failed unexpectedly: {reason}");
         Node? failed = node.Node;
         _pump.Schedule(TimeSpan.FromMilliseconds(500), () =>
         {
@@ -353,7 +353,7 @@ internal sealed partial class SimCluster
         _pump.Require(lastWrite > faultDuration + Recovery - TimeSpan.FromSeconds(2), $"no write succeeds after the faults; {context}");
         _pump.Require(view.OtherInSync && !view.IsContested, $"the cluster does not have two masters in sync; {context}");
         _pump.Require(
-            Nodes.All(static node => node.Kept.All(static store => store.Reason == KeptReason.Damaged)),
+            Nodes.All(static node => node.Kept.All(static store => store.Reason == QuarantineReason.Damaged)),
             $"a node reports lost writes, but none were lost: {Nodes.SelectMany(static node => node.Kept).FirstOrDefault()}; {context}");
         SimNode[] masters = Masters;
         CheckIdempotencyRecords(masters[0].Disk, masters[1].Disk, static state => state.Idempotency, InternalKeys.IsIdempotencyRecord, context);

@@ -23,7 +23,7 @@ internal sealed class SimDisk(Pump pump, Guid id, AppliedLog applied, SimBackup?
     public MemoryStore Content => _content ??= CreateStore();
 
     /// <summary>Set if the store has to be kept. The next process then starts with an empty disk.</summary>
-    public KeptStore? Marked { get; set; }
+    public QuarantinedStore? Marked { get; set; }
 
     /// <summary>The number of operations in the log.</summary>
     public int Length => _log.Count;

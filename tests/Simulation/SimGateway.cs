@@ -16,7 +16,7 @@ internal sealed class SimGateway : SimHost
 
     private readonly SimNetwork _network;
     private SimClock _clock = null!;
-    private CopyCache? _copies;
+    private LocalCache? _copies;
     private CachedReads? _reads;
     private string? _source;
 
@@ -66,7 +66,7 @@ internal sealed class SimGateway : SimHost
     public void Start()
     {
         _clock = SimClock.Drifting(Pump, Scheduler);
-        _copies = new CopyCache(1 << 20, TimeSpan.FromMinutes(5), _clock);
+        _copies = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _clock);
         _reads = new CachedReads(_copies, Name, SimCluster.MaxStaleness, _clock, async (key, options) => await CallAnyNodeAsync(
             node => node.GetAsync(key, options).AsTask(), new ReadResult(ReadOutcome.Unavailable, null, Name)), static _ => throw new NotSupportedException());
         var poller = new GatewayInvalidationPoller(_copies, SimCluster.MaxStaleness, _clock, PollAsync);

@@ -18,7 +18,7 @@ internal sealed class SimNode(
     private SimDisk? _disk;
     private SimStore? _store;
     private SimClock? _clock;
-    private readonly SimKeptStores _kept = new(pump, applied);
+    private readonly SimQuarantine _kept = new(pump, applied);
 
     public Node? Node => Service as Node;
 
@@ -31,7 +31,7 @@ internal sealed class SimNode(
     public int StoreGeneration { get; private set; }
 
     /// <summary>The stores that this node has set aside.</summary>
-    public IReadOnlyList<KeptStore> Kept => _kept.All;
+    public IReadOnlyList<QuarantinedStore> Kept => _kept.All;
 
     /// <summary>The virtual time since which the node has been a member, or <see cref="long.MaxValue"/>.</summary>
     public long MemberSince { get; set; }

@@ -12,7 +12,7 @@ namespace Diststore.Simulation;
 /// The store of one process, on its disk. Writes are delayed and run one after the other. A write that is still queued
 /// when the process is killed never takes effect. After a failed write the store accepts no more until it is reopened.
 /// </summary>
-internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : IStore, IKeptStores
+internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : IStore, IQuarantine
 {
     /// <summary>The message of an injected write error. Any other error ends the simulation.</summary>
     public const string WriteError = "simulated write error";
@@ -28,9 +28,9 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     public Action<Guid, MemoryStore>? HistoryStarted { get; init; }
 
     /// <summary>The stores that the node has set aside.</summary>
-    public required SimKeptStores Kept { get; init; }
+    public required SimQuarantine Kept { get; init; }
 
-    public IReadOnlyList<KeptStore> All => Kept.All;
+    public IReadOnlyList<QuarantinedStore> All => Kept.All;
 
     /// <summary>True after a failed write.</summary>
     public bool HasFailed => _failure is not null;
@@ -42,14 +42,14 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
 
     public StoreState State => disk.Content.State;
 
-    public IKeptStores KeptStores => this;
+    public IQuarantine Quarantine => this;
 
     public long? RecentFreeBytes => disk.Content.RecentFreeBytes;
 
-    public DiskActivity ReadDiskActivity() => disk.Content.ReadDiskActivity();
+    public DiskStats ReadDiskStats() => disk.Content.ReadDiskStats();
 
-    public Task WriteBackupAsync(Stream destination, CancellationToken cancellation) =>
-        disk.Content.WriteBackupAsync(destination, cancellation);
+    public Task WriteBackupAsync(Stream destination, CancellationToken cancellationToken) =>
+        disk.Content.WriteBackupAsync(destination, cancellationToken);
 
     public ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary) => EnqueueAsync(store =>
     {
@@ -138,18 +138,18 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     public ValueTask<LocalKeysPage> ScanLocalOnlyAsync(string? after, string? through, int maxBytes) =>
         disk.Content.ScanLocalOnlyAsync(after, through, maxBytes);
 
-    public void Keep(KeptReason reason, string text) => disk.Marked ??= KeptStore.Of(reason, text, time.GetUtcNow(), Id, State);
+    public void Keep(QuarantineReason reason, string text) => disk.Marked ??= QuarantinedStore.Of(reason, text, time.GetUtcNow(), Id, State);
 
     public ValueTask<Entry?> ReadVersionAsync(KeyVersion wanted) => new(Kept.Read(wanted));
 
     public ValueTask<KeyVersion[]> ReadIndexAsync(long after) => new([]); // the simulated disks have no holes
 
-    public Task<(RepairAttempt Attempt, bool IsUsed)> RepairAsync(KeptStore damaged, IRepairSource source, CancellationToken cancellation) =>
+    public Task<(RepairAttempt Attempt, bool IsUsed)> RepairAsync(QuarantinedStore damaged, IRepairSource source, CancellationToken cancellationToken) =>
         Kept.RepairAsync(damaged, source);
 
-    public void Describe(KeptStore store) => Kept.Describe(store);
+    public void Describe(QuarantinedStore store) => Kept.Describe(store);
 
-    public void Delete(KeptStore store) => Kept.All.Remove(store);
+    public void Delete(QuarantinedStore store) => Kept.All.Remove(store);
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 

@@ -60,8 +60,8 @@ internal sealed class SimRegistryProxy(SimNetwork network, SimHost self, string 
 
 internal sealed class SimPeer(SimNetwork network, SimHost self, string node, string? relay = null) : IPeer
 {
-    public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellation) =>
-        CallAsync(p => p.WriteOnPrimaryAsync(request, cancellation));
+    public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellationToken) =>
+        CallAsync(p => p.WriteOnPrimaryAsync(request, cancellationToken));
 
     public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) => CallAsync(p => p.DeletePrefixPageAsync(request));
 
@@ -81,7 +81,7 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
 
     public Task<Entry?[]> ReadVersionsAsync(KeyVersion[] wanted) => CallAsync(p => p.ReadVersionsAsync(wanted));
 
-    public Task<KeyVersion[]> ReadKeptIndexAsync(long after) => CallAsync(p => p.ReadKeptIndexAsync(after));
+    public Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after) => CallAsync(p => p.ReadQuarantinedIndexAsync(after));
 
     public Task<LogReply> FindInLogAsync(LogRequest request) => CallAsync(p => p.FindInLogAsync(request));
 

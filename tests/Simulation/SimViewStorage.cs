@@ -131,7 +131,7 @@ internal sealed class SimStorageServer(Pump pump) : SimViewStorage(pump)
 /// </summary>
 internal sealed class SimVoters : SimViewStorage
 {
-    private static readonly string[] s_names = ["voter-0", "voter-1", "voter-2"];
+    private static readonly string[] Names = ["voter-0", "voter-1", "voter-2"];
 
     private readonly SimNetwork _network;
     private readonly SimVoter[] _voters;
@@ -144,7 +144,7 @@ internal sealed class SimVoters : SimViewStorage
         : base(pump)
     {
         _network = network;
-        _voters = [.. s_names.Select((name, i) => new SimVoter(pump, name, 400 + i, network, s_names, logs) { Saved = Observe })];
+        _voters = [.. Names.Select((name, i) => new SimVoter(pump, name, 400 + i, network, Names, logs) { Saved = Observe })];
         foreach (SimVoter voter in _voters)
         {
             network.Add(voter);
@@ -174,7 +174,7 @@ internal sealed class SimVoters : SimViewStorage
     }
 
     public override IViewStorage For(SimHost registry, TimeProvider clock) =>
-        new Client(this, new RegisterClient(new VoterTransport(_network, registry), static () => s_names, clock));
+        new Client(this, new MetadataClient(new VoterTransport(_network, registry), static () => Names, clock));
 
     /// <summary>All voters lose their disks at once, and an operator begins anew.</summary>
     public override void Wipe()
@@ -249,13 +249,13 @@ internal sealed class SimVoters : SimViewStorage
     // Called after each write to a disk. What a majority has accepted is chosen.
     private void Observe()
     {
-        RegisterValue? chosen = _voters
+        MetadataValue? chosen = _voters
             .Where(static voter => !voter.IsBack)
             .Select(static voter => voter.Disk)
             .OfType<VoterState>()
             .Where(static disk => disk.Value is not null)
             .GroupBy(static disk => disk.Accepted)
-            .FirstOrDefault(static same => same.Count() * 2 > s_names.Length)?.First().Value;
+            .FirstOrDefault(static same => same.Count() * 2 > Names.Length)?.First().Value;
         if (chosen is null || chosen.View.Tag == _tag)
         {
             return;
@@ -269,15 +269,15 @@ internal sealed class SimVoters : SimViewStorage
         }
     }
 
-    private (MasterView? View, CommittedLog? Committed) ContentOf(RegisterDocument document) => document.Content.Length == 0
+    private (MasterView? View, CommittedLog? Committed) ContentOf(MetadataDocument document) => document.Content.Length == 0
         ? default
         : _proposed[int.Parse(Encoding.ASCII.GetString(document.Content), CultureInfo.InvariantCulture)];
 
-    private sealed class Client(SimVoters storage, RegisterClient register) : IViewStorage
+    private sealed class Client(SimVoters storage, MetadataClient register) : IViewStorage
     {
         public async Task<StoredView> ReadAsync()
         {
-            RegisterDocument stored = await TryAsync(async () => (await register.GetAsync()).View);
+            MetadataDocument stored = await TryAsync(async () => (await register.GetAsync()).View);
             (MasterView? view, CommittedLog? committed) = storage.ContentOf(stored);
             return new StoredView(view, stored.Tag, committed);
         }
@@ -297,7 +297,7 @@ internal sealed class SimVoters : SimViewStorage
             {
                 return await call();
             }
-            catch (RegisterUnavailableException)
+            catch (MetadataUnavailableException)
             {
                 throw new StorageDownException();
             }

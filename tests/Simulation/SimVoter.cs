@@ -10,7 +10,7 @@ internal sealed class SimVoter(Pump pump, string name, int number, SimNetwork ne
     /// <summary>The time for the restore of a disk. It is longer than any message takes.</summary>
     public static readonly TimeSpan RestoreTime = TimeSpan.FromSeconds(2);
 
-    private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(500);
 
     private SimClock _clock = null!; // set when it starts
     private Guid? _restored; // the voter whose older state was restored last
@@ -94,12 +94,12 @@ internal sealed class SimVoter(Pump pump, string name, int number, SimNetwork ne
                     return;
                 }
             }
-            catch (RegisterUnavailableException)
+            catch (MetadataUnavailableException)
             {
                 // The next attempt may find a majority.
             }
 
-            await Task.Delay(s_pause, _clock);
+            await Task.Delay(Pause, _clock);
         }
     }
 }
@@ -118,7 +118,7 @@ internal sealed class VoterTransport(SimNetwork network, SimHost self) : IVoterT
 
         public Task<VoterReply> PrepareAsync(Guid voter, Ballot ballot) => CallAsync(v => v.PrepareAsync(voter, ballot));
 
-        public Task<VoterReply> AcceptAsync(Guid voter, Ballot ballot, RegisterValue value, IReadOnlyDictionary<Guid, long> counts) =>
+        public Task<VoterReply> AcceptAsync(Guid voter, Ballot ballot, MetadataValue value, IReadOnlyDictionary<Guid, long> counts) =>
             CallAsync(v => v.AcceptAsync(voter, ballot, value, counts));
 
         public Task<VoterReply> KeepCountsAsync(Guid voter, IReadOnlyDictionary<Guid, long> counts) => CallAsync(async v =>
@@ -135,13 +135,13 @@ internal sealed class VoterTransport(SimNetwork network, SimHost self) : IVoterT
             return reply;
         });
 
-        public Task<RegisterValue> GetAsync() => CallAsync(v => v.GetAsync());
+        public Task<MetadataValue> GetAsync() => CallAsync(v => v.GetAsync());
 
-        public Task<ChangeReply> ChangeAsync(RegisterChange change) => CallAsync(v => v.ChangeAsync(change));
+        public Task<ChangeReply> ChangeAsync(MetadataChange change) => CallAsync(v => v.ChangeAsync(change));
 
         public Task<SignsOfLife> ReportAliveAsync(SignOfLife? own) => CallAsync(v => v.ReportAliveAsync(own));
 
-        public Task<VoterInfo> BeginAnewAsync(long generation) => CallAsync(v => v.BeginAnewAsync(generation));
+        public Task<VoterInfo> StartNewClusterAsync(long generation) => CallAsync(v => v.StartNewClusterAsync(generation));
 
         private Task<T> CallAsync<T>(Func<IVoter, Task<T>> call) => network.CallAsync(self, address, call);
     }

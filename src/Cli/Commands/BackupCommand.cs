@@ -37,14 +37,14 @@ internal sealed class BackupCommand : ClusterCommand
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellation)
+    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
     {
         string given = parsed.GetRequiredValue(_file);
         int? keep = parsed.GetValue(_keep);
         if (parsed.GetValue(_verify))
         {
             return keep is null && !parsed.GetValue(_overwrite)
-                ? await VerifyAsync(given, OutputOf(parsed), cancellation)
+                ? await VerifyAsync(given, OutputOf(parsed), cancellationToken)
                 : throw new UsageException("--verify cannot be combined with --keep or --overwrite");
         }
 
@@ -56,10 +56,10 @@ internal sealed class BackupCommand : ClusterCommand
 
         string file = isFolder ? BackupFolder.FileAt(given, TimeProvider.System.GetUtcNow()) : given;
         long bytes;
-        if (await FileNames.OpenOutputAsync(Terminal, file, cancellation) is { } stream)
+        if (await FileNames.OpenOutputAsync(Terminal, file, cancellationToken) is { } stream)
         {
             await using Stream? opened = stream == Terminal.Output ? null : stream;
-            bytes = await DownloadAsync(client, stream, cancellation);
+            bytes = await DownloadAsync(client, stream, cancellationToken);
             if (opened is null)
             {
                 return ExitCode.Success;
@@ -75,7 +75,7 @@ internal sealed class BackupCommand : ClusterCommand
             }
 
             await using var target = new AtomicFile(file);
-            bytes = await DownloadAsync(client, target.Content, cancellation);
+            bytes = await DownloadAsync(client, target.Content, cancellationToken);
             target.Complete(overwrites);
         }
 
@@ -94,16 +94,16 @@ internal sealed class BackupCommand : ClusterCommand
         return ExitCode.Success;
     }
 
-    private async Task<int> VerifyAsync(string file, OutputKind output, CancellationToken cancellation)
+    private async Task<int> VerifyAsync(string file, OutputKind output, CancellationToken cancellationToken)
     {
-        BackupContent content = await new Daemon(Terminal).VerifyAsync(file, cancellation);
+        BackupContent content = await new Daemon(Terminal).VerifyAsync(file, cancellationToken);
         await Terminal.Text.WriteLineAsync(output == OutputKind.Json ? content.Json : $"{file} is {content.Description}.");
         return ExitCode.Success;
     }
 
-    private async Task<long> DownloadAsync(DiststoreClient client, Stream to, CancellationToken cancellation)
+    private async Task<long> DownloadAsync(DiststoreClient client, Stream to, CancellationToken cancellationToken)
     {
         using var progress = new ProgressLine(Terminal);
-        return await new BackupDownload(client, progress.ReportBytes).RunAsync(to, cancellation);
+        return await new BackupDownload(client, progress.ReportBytes).RunAsync(to, cancellationToken);
     }
 }

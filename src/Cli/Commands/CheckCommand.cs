@@ -11,7 +11,7 @@ namespace Diststore.Cli.Commands;
 internal sealed class CheckCommand : ExampleCommand
 {
     private const double CallSeconds = 8; // monitoring usually gives up after 10
-    private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan Pause = TimeSpan.FromSeconds(1);
 
     private readonly SharedOptions _shared;
     private readonly Option<int> _masters = new("--masters")
@@ -47,7 +47,7 @@ internal sealed class CheckCommand : ExampleCommand
     protected override int MapExitCode(int code) => (int)HealthLevel.Critical;
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellation)
+    protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken)
     {
         Health health;
         try
@@ -67,7 +67,7 @@ internal sealed class CheckCommand : ExampleCommand
             health = await CheckAsync();
             while (health.Level != HealthLevel.Ok && Stopwatch.GetElapsedTime(began) < wait)
             {
-                await Task.Delay(s_pause, TimeProvider.System, cancellation);
+                await Task.Delay(Pause, TimeProvider.System, cancellationToken);
                 health = await CheckAsync();
             }
 
@@ -75,7 +75,7 @@ internal sealed class CheckCommand : ExampleCommand
             {
                 try
                 {
-                    return Health.Of(await client.Cluster.GetAsync(cancellation), masters, nodes, names);
+                    return Health.Of(await client.Cluster.GetAsync(cancellationToken), masters, nodes, names);
                 }
                 catch (DiststoreException exception)
                 {

@@ -52,7 +52,7 @@ internal sealed class CompletionCommand : ExampleCommand
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellation)
+    protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken)
     {
         await Terminal.Text.WriteAsync(parsed.GetRequiredValue(_shell) switch
         {

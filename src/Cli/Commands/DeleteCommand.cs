@@ -22,7 +22,7 @@ internal sealed class DeleteCommand : ClusterCommand
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellation)
+    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
     {
         string? key = parsed.GetValue(_key);
         string? prefix = parsed.GetValue(_prefix);
@@ -35,7 +35,7 @@ internal sealed class DeleteCommand : ClusterCommand
         if (key is not null)
         {
             var options = new WriteOptions { Condition = WriteConditions.Of(ifAbsent: false, parsed.GetValue(_ifVersion)) };
-            return await Results.PrintAsync(Terminal, OutputOf(parsed), key, await client.DeleteAsync(key, options, cancellation));
+            return await Results.PrintAsync(Terminal, OutputOf(parsed), key, await client.DeleteAsync(key, options, cancellationToken));
         }
 
         if (parsed.GetValue(_ifVersion) is not null)
@@ -45,15 +45,15 @@ internal sealed class DeleteCommand : ClusterCommand
 
         if (!parsed.GetValue(_yes))
         {
-            KeyCount count = await client.CountAsync(prefix ?? "", null, cancellation);
+            KeyCount count = await client.CountAsync(prefix ?? "", null, cancellationToken);
             string which = all ? "of the cluster" : $"with the prefix '{prefix}'";
-            if (!await Prompts.ConfirmAsync(Terminal, $"Delete all {count.Keys:N0} keys {which}?", "--yes", cancellation))
+            if (!await Prompts.ConfirmAsync(Terminal, $"Delete all {count.Keys:N0} keys {which}?", "--yes", cancellationToken))
             {
                 return ExitCode.Negative;
             }
         }
 
-        long deleted = all ? await client.DeleteAllAsync(cancellation) : await client.DeletePrefixAsync(prefix!, cancellation);
+        long deleted = all ? await client.DeleteAllAsync(cancellationToken) : await client.DeletePrefixAsync(prefix!, cancellationToken);
         await Terminal.Text.WriteLineAsync(OutputOf(parsed) switch
         {
             OutputKind.Json => CliJson.Line(new DeleteOutput(deleted)),

@@ -31,7 +31,7 @@ internal sealed class EventsCommand : ClusterCommand
     protected override double? DefaultTimeoutSeconds(ParseResult parsed) => parsed.GetValue(_follow) ? FollowedCallSeconds : null;
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellation)
+    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
     {
         int limit = parsed.GetValue(_limit);
         if (limit is < 1 or > MaxLimit)
@@ -41,7 +41,7 @@ internal sealed class EventsCommand : ClusterCommand
 
         OutputKind output = OutputOf(parsed);
         bool isFollowing = parsed.GetValue(_follow);
-        ClusterEvent[] latest = await client.Cluster.GetEventsAsync(isFollowing ? MaxLimit : limit, cancellation);
+        ClusterEvent[] latest = await client.Cluster.GetEventsAsync(isFollowing ? MaxLimit : limit, cancellationToken);
         await WriteAsync(output, latest.Take(limit));
         if (isFollowing)
         {
@@ -50,14 +50,14 @@ internal sealed class EventsCommand : ClusterCommand
             await RepeatAsync(
                 async () =>
                 {
-                    latest = await client.Cluster.GetEventsAsync(MaxLimit, cancellation);
+                    latest = await client.Cluster.GetEventsAsync(MaxLimit, cancellationToken);
                     await WriteAsync(output, latest.Where(one => known.Add(one.Id)));
                     if (known.Count > MaxKnown)
                     {
                         known.IntersectWith(latest.Select(static one => one.Id));
                     }
                 },
-                cancellation);
+                cancellationToken);
         }
 
         return ExitCode.Success;

@@ -31,28 +31,28 @@ internal sealed class ExportCommand : ClusterCommand
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellation)
+    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
     {
         string? name = parsed.GetValue(_file);
         string prefix = parsed.GetValue(_prefix) ?? "";
-        string id = await client.GetPositionAsync(cancellation);
+        string id = await client.GetPositionAsync(cancellationToken);
         long keys;
-        if (await FileNames.OpenOutputAsync(Terminal, name, cancellation) is not { } stream)
+        if (await FileNames.OpenOutputAsync(Terminal, name, cancellationToken) is not { } stream)
         {
             await using var file = new AtomicFile(name!);
-            keys = await WriteAsync(client, prefix, file.Content, cancellation);
+            keys = await WriteAsync(client, prefix, file.Content, cancellationToken);
             file.Complete(overwrite: true);
         }
         else if (stream == Terminal.Output)
         {
-            await WriteAsync(client, prefix, stream, cancellation);
+            await WriteAsync(client, prefix, stream, cancellationToken);
             return ExitCode.Success;
         }
         else
         {
             await using (stream)
             {
-                keys = await WriteAsync(client, prefix, stream, cancellation);
+                keys = await WriteAsync(client, prefix, stream, cancellationToken);
             }
         }
 
@@ -65,26 +65,26 @@ internal sealed class ExportCommand : ClusterCommand
         return ExitCode.Success;
     }
 
-    private async Task<long> WriteAsync(DiststoreClient client, string prefix, Stream to, CancellationToken cancellation)
+    private async Task<long> WriteAsync(DiststoreClient client, string prefix, Stream to, CancellationToken cancellationToken)
     {
         long keys = 0;
         using var progress = new ProgressLine(Terminal);
         var buffer = new ArrayBufferWriter<byte>(BufferBytes);
         await using Utf8JsonWriter json = EntryJson.Writer(buffer);
         var options = new ListOptions { Consistency = Consistency.Strong };
-        await foreach (DiststoreEntry entry in client.ListEntriesAsync(prefix, options, cancellation))
+        await foreach (DiststoreEntry entry in client.ListEntriesAsync(prefix, options, cancellationToken))
         {
             FileEntry.Write(json, buffer, entry);
             keys++;
             if (buffer.WrittenCount >= BufferBytes)
             {
-                await to.WriteAsync(buffer.WrittenMemory, cancellation);
+                await to.WriteAsync(buffer.WrittenMemory, cancellationToken);
                 buffer.ResetWrittenCount();
                 progress.ReportKeys(keys);
             }
         }
 
-        await to.WriteAsync(buffer.WrittenMemory, cancellation);
+        await to.WriteAsync(buffer.WrittenMemory, cancellationToken);
         return keys;
     }
 }

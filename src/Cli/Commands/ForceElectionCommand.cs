@@ -23,38 +23,38 @@ internal sealed class ForceElectionCommand : ClusterCommand
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellation)
+    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
     {
         string node = parsed.GetRequiredValue(_node);
-        ClusterState before = await client.Cluster.GetAsync(cancellation);
+        ClusterState before = await client.Cluster.GetAsync(cancellationToken);
 
         // Uses standard error, because standard output is only for the result.
         await Terminal.Error.WriteLineAsync(ClusterText.Table(before));
         await Terminal.Error.WriteLineAsync(DescribeLoss(node, before));
         if (!parsed.GetValue(_accept))
         {
-            if (await RefusalAsync(client, node, cancellation) is { } refusal)
+            if (await RefusalAsync(client, node, cancellationToken) is { } refusal)
             {
                 await Terminal.Error.WriteLineAsync($"The cluster reports: {refusal}.");
             }
 
-            if (!await Prompts.ConfirmByTypingAsync(Terminal, node, AcceptName, cancellation))
+            if (!await Prompts.ConfirmByTypingAsync(Terminal, node, AcceptName, cancellationToken))
             {
                 return ExitCode.Negative;
             }
         }
 
-        ClusterState state = await client.Cluster.ForceElectionAsync(node, acceptDataLoss: true, cancellation);
+        ClusterState state = await client.Cluster.ForceElectionAsync(node, acceptDataLoss: true, cancellationToken);
         return await ClusterText.PrintAsync(
             Terminal, OutputOf(parsed), $"{node} begins a new history with its data: {ClusterText.Masters(state)}.", state);
     }
 
     // If the loss is not accepted, the cluster only describes the data of each node.
-    private static async Task<string?> RefusalAsync(DiststoreClient client, string node, CancellationToken cancellation)
+    private static async Task<string?> RefusalAsync(DiststoreClient client, string node, CancellationToken cancellationToken)
     {
         try
         {
-            await client.Cluster.ForceElectionAsync(node, acceptDataLoss: false, cancellation);
+            await client.Cluster.ForceElectionAsync(node, acceptDataLoss: false, cancellationToken);
             return null;
         }
         catch (DiststoreRequestException exception) when (exception.Problem == DiststoreProblem.Conflict)

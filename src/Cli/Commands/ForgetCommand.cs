@@ -19,9 +19,9 @@ internal sealed class ForgetCommand : ExampleCommand
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellation)
+    protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken)
     {
-        string done = await new Daemon(Terminal).AskAsync(["--forget", parsed.GetValue(_node)!, .. Daemon.SettingsOf(parsed.GetValue(_config))], cancellation);
+        string done = await new Daemon(Terminal).AskAsync(["--forget", parsed.GetValue(_node)!, .. Daemon.SettingsOf(parsed.GetValue(_config))], cancellationToken);
         await _shared.WriteDoneAsync(parsed, Terminal, done);
         return ExitCode.Success;
     }

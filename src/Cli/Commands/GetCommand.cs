@@ -21,13 +21,13 @@ internal sealed class GetCommand : ClusterCommand
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellation)
+    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
     {
         string key = parsed.GetRequiredValue(_key);
         ReadOptions? options = parsed.GetValue(_strong) ? ReadOptions.Strong : null;
         if (OutputOf(parsed) == OutputKind.Json)
         {
-            if (await client.GetAsync(key, options, cancellation) is not { } entry)
+            if (await client.GetAsync(key, options, cancellationToken) is not { } entry)
             {
                 return NotFound(key);
             }
@@ -36,16 +36,16 @@ internal sealed class GetCommand : ClusterCommand
             return ExitCode.Success;
         }
 
-        await using OpenedEntry? opened = await client.OpenReadAsync(key, null, options, cancellation);
+        await using OpenedEntry? opened = await client.OpenReadAsync(key, null, options, cancellationToken);
         if (opened is null)
         {
             return NotFound(key);
         }
 
         byte[] buffer = new byte[BufferBytes];
-        while (await ServerContent.ReadAsync(opened.Content, buffer, "the value is incomplete", cancellation) is > 0 and var count)
+        while (await ServerContent.ReadAsync(opened.Content, buffer, "the value is incomplete", cancellationToken) is > 0 and var count)
         {
-            await Terminal.Output.WriteAsync(buffer.AsMemory(0, count), cancellation);
+            await Terminal.Output.WriteAsync(buffer.AsMemory(0, count), cancellationToken);
         }
 
         if (Terminal.IsOutputTerminal)

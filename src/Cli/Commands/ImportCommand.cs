@@ -36,7 +36,7 @@ internal sealed class ImportCommand : ClusterCommand
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellation)
+    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
     {
         string? name = parsed.GetValue(_file);
         int connections = parsed.GetValue(_connections);
@@ -45,17 +45,17 @@ internal sealed class ImportCommand : ClusterCommand
             throw new UsageException($"--connections must be 1 to {MaxConnections}");
         }
 
-        await using Stream stream = await FileNames.OpenInputAsync(Terminal, name, "the entries", cancellation);
+        await using Stream stream = await FileNames.OpenInputAsync(Terminal, name, "the entries", cancellationToken);
         if (parsed.GetValue(_dryRun))
         {
-            return await CheckAsync(stream, OutputOf(parsed), cancellation);
+            return await CheckAsync(stream, OutputOf(parsed), cancellationToken);
         }
 
         var import = new Import(client, new FileLines(stream), connections);
         try
         {
             using var progress = new ProgressLine(Terminal);
-            await import.RunAsync(progress, cancellation);
+            await import.RunAsync(progress, cancellationToken);
         }
         catch (Exception e) when (Failures.Of(e) is { } failure)
         {
@@ -67,11 +67,11 @@ internal sealed class ImportCommand : ClusterCommand
         return ExitCode.Success;
     }
 
-    private async Task<int> CheckAsync(Stream stream, OutputKind output, CancellationToken cancellation)
+    private async Task<int> CheckAsync(Stream stream, OutputKind output, CancellationToken cancellationToken)
     {
         var lines = new FileLines(stream);
         long valid = 0, expired = 0, invalid = 0;
-        while (await lines.ReadAsync(cancellation) is { } line)
+        while (await lines.ReadAsync(cancellationToken) is { } line)
         {
             try
             {

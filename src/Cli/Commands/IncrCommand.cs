@@ -28,14 +28,14 @@ internal sealed class IncrCommand : ClusterCommand
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellation)
+    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
     {
         string key = parsed.GetRequiredValue(_key);
         var options = new IncrementOptions { ExpiryIfCreated = parsed.GetValue(_ttl) is { } ttl ? Durations.Parse(ttl) : null };
-        IncrementResult result = await client.IncrementAsync(key, parsed.GetValue(_by), options, cancellation);
+        IncrementResult result = await client.IncrementAsync(key, parsed.GetValue(_by), options, cancellationToken);
         if (result.Status != IncrementStatus.Incremented)
         {
-            Terminal.Report(HasLineEnd(await client.GetAsync(key, null, cancellation))
+            Terminal.Report(HasLineEnd(await client.GetAsync(key, null, cancellationToken))
                 ? $"{EscapedText.Of(key)} is not an integer: it ends with a line feed, as written by echo. Nothing was changed"
                 : $"{EscapedText.Of(key)} is not an integer, or the sum exceeds 64 bits. Nothing was changed");
             return ExitCode.Refused;

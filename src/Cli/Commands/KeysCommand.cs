@@ -32,7 +32,7 @@ internal sealed class KeysCommand : ClusterCommand
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellation)
+    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
     {
         string prefix = parsed.GetValue(_prefix) ?? "";
         bool endsWithNull = parsed.GetValue(_null);
@@ -49,7 +49,7 @@ internal sealed class KeysCommand : ClusterCommand
 
         if (parsed.GetValue(_count))
         {
-            await Terminal.Text.WriteLineAsync(Line(await client.CountAsync(prefix, null, cancellation), output));
+            await Terminal.Text.WriteLineAsync(Line(await client.CountAsync(prefix, null, cancellationToken), output));
             return ExitCode.Success;
         }
 
@@ -60,7 +60,7 @@ internal sealed class KeysCommand : ClusterCommand
 
         if (parsed.GetValue(_values))
         {
-            await foreach (DiststoreEntry entry in client.ListEntriesAsync(prefix, null, cancellation))
+            await foreach (DiststoreEntry entry in client.ListEntriesAsync(prefix, null, cancellationToken))
             {
                 await Terminal.Text.WriteLineAsync(Line(entry, output));
             }
@@ -68,7 +68,7 @@ internal sealed class KeysCommand : ClusterCommand
             return ExitCode.Success;
         }
 
-        await foreach (EntryInfo info in client.ListAsync(prefix, null, cancellation))
+        await foreach (EntryInfo info in client.ListAsync(prefix, null, cancellationToken))
         {
             await (endsWithNull
                 ? Terminal.Text.WriteAsync($"{info.Key}\0")

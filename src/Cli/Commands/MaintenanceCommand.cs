@@ -29,7 +29,7 @@ internal sealed class MaintenanceCommand : ClusterCommand
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellation)
+    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
     {
         string node = parsed.GetRequiredValue(_node);
         bool ends = parsed.GetValue(_end);
@@ -44,7 +44,7 @@ internal sealed class MaintenanceCommand : ClusterCommand
             throw new UsageException("--for must be one second to one day");
         }
 
-        ClusterState state = await client.Cluster.SetMaintenanceAsync(node, time, cancellation);
+        ClusterState state = await client.Cluster.SetMaintenanceAsync(node, time, cancellationToken);
         string seconds = Math.Floor(time.TotalSeconds).ToString("N0", CultureInfo.InvariantCulture);
         string sentence = ends
             ? $"The maintenance of {node} has ended. Its role is no longer reserved."

@@ -46,7 +46,7 @@ internal sealed class PutCommand : ClusterCommand
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellation)
+    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
     {
         string key = parsed.GetRequiredValue(_key);
         string? value = parsed.GetValue(_value);
@@ -64,20 +64,20 @@ internal sealed class PutCommand : ClusterCommand
         };
         if (value is not null)
         {
-            return await Results.PrintAsync(Terminal, OutputOf(parsed), key, await client.PutAsync(key, value, options, cancellation));
+            return await Results.PrintAsync(Terminal, OutputOf(parsed), key, await client.PutAsync(key, value, options, cancellationToken));
         }
 
         // Reads the whole value first. A slow input then does not use up the timeout, and the write can be retried.
-        await using Stream stream = await FileNames.OpenInputAsync(Terminal, file, "the value", cancellation);
-        ReadOnlyMemory<byte> bytes = await ReadAllAsync(stream, cancellation);
-        return await Results.PrintAsync(Terminal, OutputOf(parsed), key, await client.PutAsync(key, bytes, options, cancellation));
+        await using Stream stream = await FileNames.OpenInputAsync(Terminal, file, "the value", cancellationToken);
+        ReadOnlyMemory<byte> bytes = await ReadAllAsync(stream, cancellationToken);
+        return await Results.PrintAsync(Terminal, OutputOf(parsed), key, await client.PutAsync(key, bytes, options, cancellationToken));
     }
 
-    private static async Task<ReadOnlyMemory<byte>> ReadAllAsync(Stream from, CancellationToken cancellation)
+    private static async Task<ReadOnlyMemory<byte>> ReadAllAsync(Stream from, CancellationToken cancellationToken)
     {
         const int BufferBytes = 64 * 1024;
         var read = new ArrayBufferWriter<byte>();
-        while (await from.ReadAsync(read.GetMemory(BufferBytes), cancellation) is > 0 and var count)
+        while (await from.ReadAsync(read.GetMemory(BufferBytes), cancellationToken) is > 0 and var count)
         {
             read.Advance(count);
             if (read.WrittenCount > MaxBytes)

@@ -33,7 +33,7 @@ internal sealed class RestoreCommand : ExampleCommand
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellation)
+    protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken)
     {
         string[] operation = (parsed.GetValue(_file), parsed.GetValue(_source), parsed.GetValue(_empty)) switch
         {
@@ -46,14 +46,14 @@ internal sealed class RestoreCommand : ExampleCommand
         var daemon = new Daemon(Terminal);
         if (!parsed.GetValue(_yes))
         {
-            await Terminal.Error.WriteLineAsync(await daemon.AskAsync([.. arguments, "--dry-run"], cancellation));
-            if (!await Prompts.ConfirmByTypingAsync(Terminal, "yes", "--yes", cancellation))
+            await Terminal.Error.WriteLineAsync(await daemon.AskAsync([.. arguments, "--dry-run"], cancellationToken));
+            if (!await Prompts.ConfirmByTypingAsync(Terminal, "yes", "--yes", cancellationToken))
             {
                 return ExitCode.Negative;
             }
         }
 
-        string done = await daemon.AskAsync(arguments, cancellation);
+        string done = await daemon.AskAsync(arguments, cancellationToken);
         await _shared.WriteDoneAsync(parsed, Terminal, done);
         return ExitCode.Success;
     }

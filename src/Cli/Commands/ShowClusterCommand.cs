@@ -22,22 +22,22 @@ internal sealed class ShowClusterCommand : ClusterCommand
     protected override double? DefaultTimeoutSeconds(ParseResult parsed) => parsed.GetValue(_watch) ? WatchedCallSeconds : null;
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellation)
+    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
     {
         OutputKind output = OutputOf(parsed);
         if (!parsed.GetValue(_watch))
         {
-            await ShowAsync(output, await client.Cluster.GetAsync(cancellation));
+            await ShowAsync(output, await client.Cluster.GetAsync(cancellationToken));
             return ExitCode.Success;
         }
 
         bool clearsScreen = output == OutputKind.Table && Terminal.IsOutputTerminal;
-        await RepeatAsync(UpdateAsync, cancellation);
+        await RepeatAsync(UpdateAsync, cancellationToken);
         return ExitCode.Success;
 
         async Task UpdateAsync()
         {
-            ClusterState state = await client.Cluster.GetAsync(cancellation);
+            ClusterState state = await client.Cluster.GetAsync(cancellationToken);
             if (clearsScreen)
             {
                 await Terminal.Text.WriteAsync(ClearScreen);

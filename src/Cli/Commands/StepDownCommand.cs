@@ -21,17 +21,17 @@ internal sealed class StepDownCommand : ClusterCommand
             "diststore step-down a", "diststore step-down --url http://10.0.0.11:8181") => AddParameters(_node);
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellation)
+    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
     {
         string? node = parsed.GetValue(_node);
         if (node is null && AddressesOf(parsed).Length > 1)
         {
             // Any of the addresses may respond.
-            string masters = ClusterText.Masters(await client.Cluster.GetAsync(cancellation));
+            string masters = ClusterText.Masters(await client.Cluster.GetAsync(cancellationToken));
             throw new UsageException($"with several addresses, the name of the master is required: {masters}");
         }
 
-        ClusterState state = await client.Cluster.StepDownAsync(node, cancellation);
+        ClusterState state = await client.Cluster.StepDownAsync(node, cancellationToken);
         return await ClusterText.PrintAsync(
             Terminal, OutputOf(parsed), $"{node ?? "The node"} has stepped down: {ClusterText.Masters(state)}.", state);
     }

@@ -26,12 +26,12 @@ internal sealed class TouchCommand : ClusterCommand
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellation)
+    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
     {
         string key = parsed.GetRequiredValue(_key);
         string ttl = parsed.GetRequiredValue(_ttl);
         Expiry expiry = ttl == "none" ? Expiry.Never : Expiry.After(Durations.Parse(ttl));
         var options = new WriteOptions { Condition = WriteConditions.Of(ifAbsent: false, parsed.GetValue(_ifVersion)) };
-        return await Results.PrintAsync(Terminal, OutputOf(parsed), key, await client.TouchAsync(key, expiry, options, cancellation));
+        return await Results.PrintAsync(Terminal, OutputOf(parsed), key, await client.TouchAsync(key, expiry, options, cancellationToken));
     }
 }

@@ -32,21 +32,21 @@ internal sealed class VotersCommand : ExampleCommand
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellation)
+    protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken)
     {
         string[] request = parsed.GetValue(_request) is { Length: > 0 } given ? given : ["show"];
         if (request is ["new"] && !parsed.GetValue(_yes))
         {
             await Terminal.Error.WriteLineAsync(
                 "This begins a new register on the nodes of Cluster:Join. If the former voters still run elsewhere, there are two clusters then.");
-            if (!await Prompts.ConfirmByTypingAsync(Terminal, "new", "--yes", cancellation))
+            if (!await Prompts.ConfirmByTypingAsync(Terminal, "new", "--yes", cancellationToken))
             {
                 return ExitCode.Negative;
             }
         }
 
         string[] settings = Daemon.SettingsOf(parsed.GetValue(_config));
-        string output = await new Daemon(Terminal).AskAsync(["--voters", string.Join(' ', request), .. settings], cancellation);
+        string output = await new Daemon(Terminal).AskAsync(["--voters", string.Join(' ', request), .. settings], cancellationToken);
         await Terminal.Text.WriteLineAsync(_shared.OutputOf(parsed, Terminal) == OutputKind.Json ? output : Text(output));
         return ExitCode.Success;
     }

@@ -31,7 +31,7 @@ internal sealed class WatchCommand : ClusterCommand
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellation)
+    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
     {
         string? since = parsed.GetValue(_since);
         bool isOnce = parsed.GetValue(_once);
@@ -49,18 +49,18 @@ internal sealed class WatchCommand : ClusterCommand
         };
         try
         {
-            for (since ??= await client.GetPositionAsync(cancellation); ; since = null)
+            for (since ??= await client.GetPositionAsync(cancellationToken); ; since = null)
             {
-                if (await ShowAsync(client, watch with { Since = since }, OutputOf(parsed), cancellation))
+                if (await ShowAsync(client, watch with { Since = since }, OutputOf(parsed), cancellationToken))
                 {
                     return ExitCode.Success;
                 }
 
                 Terminal.Report("the next changes are no longer available; starting over with the latest change of each key");
-                await Task.Delay(RestartDelay, cancellation);
+                await Task.Delay(RestartDelay, cancellationToken);
             }
         }
-        catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
+        catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
         {
             // Ctrl-C is the normal end of a watch.
             return ExitCode.Success;
@@ -69,14 +69,14 @@ internal sealed class WatchCommand : ClusterCommand
 
     /// <summary>Returns true at the end of the changes, or false if the next ones are no longer available.</summary>
     private async Task<bool> ShowAsync(
-        DiststoreClient client, WatchOptions watch, OutputKind output, CancellationToken cancellation)
+        DiststoreClient client, WatchOptions watch, OutputKind output, CancellationToken cancellationToken)
     {
         try
         {
-            await foreach (Change change in client.WatchAsync(watch, cancellation))
+            await foreach (Change change in client.WatchAsync(watch, cancellationToken))
             {
                 await Terminal.Text.WriteLineAsync(ChangeLines.Of(change, output));
-                await Terminal.Text.FlushAsync(cancellation);
+                await Terminal.Text.FlushAsync(cancellationToken);
             }
 
             return true;

@@ -27,7 +27,7 @@ internal abstract class ClusterCommand : ExampleCommand
     /// <summary>
     /// Shows something every second until Ctrl-C, which is not a failure. Reports an unavailable cluster and goes on.
     /// </summary>
-    protected async Task RepeatAsync(Func<Task> show, CancellationToken cancellation)
+    protected async Task RepeatAsync(Func<Task> show, CancellationToken cancellationToken)
     {
         using var timer = new PeriodicTimer(Interval);
         try
@@ -43,18 +43,18 @@ internal abstract class ClusterCommand : ExampleCommand
                     Terminal.Report($"No node responds: {Failures.MessageOf(exception)}");
                 }
             }
-            while (await timer.WaitForNextTickAsync(cancellation));
+            while (await timer.WaitForNextTickAsync(cancellationToken));
         }
-        catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
+        catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
         {
         }
     }
 
     /// <summary>Runs the command and returns its exit code.</summary>
-    protected abstract Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellation);
+    protected abstract Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken);
 
     /// <inheritdoc/>
     [SuppressMessage("Reliability", "CA2000:Dispose objects before losing scope", Justification = "The process ends with it.")]
-    protected sealed override Task<int> RunAsync(ParseResult parsed, CancellationToken cancellation) =>
-        RunAsync(_shared.ClientOf(parsed, Terminal, DefaultTimeoutSeconds(parsed)), parsed, cancellation);
+    protected sealed override Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken) =>
+        RunAsync(_shared.ClientOf(parsed, Terminal, DefaultTimeoutSeconds(parsed)), parsed, cancellationToken);
 }

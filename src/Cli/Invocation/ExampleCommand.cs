@@ -42,16 +42,16 @@ internal abstract class ExampleCommand : Command
     }
 
     /// <summary>Runs the command and returns its exit code.</summary>
-    protected abstract Task<int> RunAsync(ParseResult parsed, CancellationToken cancellation);
+    protected abstract Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken);
 
     /// <summary>Converts the exit code of a failure.</summary>
     protected virtual int MapExitCode(int code) => code;
 
-    private async Task<int> RunSafelyAsync(ParseResult parsed, CancellationToken cancellation)
+    private async Task<int> RunSafelyAsync(ParseResult parsed, CancellationToken cancellationToken)
     {
         try
         {
-            int code = await RunAsync(parsed, cancellation);
+            int code = await RunAsync(parsed, cancellationToken);
             await Terminal.Text.FlushAsync(CancellationToken.None);
             return code;
         }

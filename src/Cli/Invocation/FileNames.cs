@@ -16,12 +16,12 @@ internal static class FileNames
     /// <param name="terminal">Provides standard input.</param>
     /// <param name="name">The file name, or null for standard input.</param>
     /// <param name="what">The name of the content, with its article, for a prompt.</param>
-    /// <param name="cancellation">Cancels the wait for the writer of a pipe.</param>
-    public static async Task<Stream> OpenInputAsync(Terminal terminal, string? name, string what, CancellationToken cancellation) =>
+    /// <param name="cancellationToken">Cancels the wait for the writer of a pipe.</param>
+    public static async Task<Stream> OpenInputAsync(Terminal terminal, string? name, string what, CancellationToken cancellationToken) =>
         name is null || IsStandard(name, InputDescriptor) ? terminal.InputFor(what)
         : Directory.Exists(name) ? throw IsFolder(name)
         : IsRegular(name) ? File.OpenRead(name)
-        : new StandardInput(await OpenAsync(name, FileAccess.Read, cancellation));
+        : new StandardInput(await OpenAsync(name, FileAccess.Read, cancellationToken));
 
     /// <summary>Returns the path by which a child process can open the file.</summary>
     public static string InputPath(string name) =>
@@ -31,7 +31,7 @@ internal static class FileNames
     /// Opens the output of a command. Returns null for a regular or new file, which needs an <see cref="AtomicFile"/>.
     /// </summary>
     /// <exception cref="UsageException">The name is that of a folder.</exception>
-    public static async Task<Stream?> OpenOutputAsync(Terminal terminal, string? name, CancellationToken cancellation)
+    public static async Task<Stream?> OpenOutputAsync(Terminal terminal, string? name, CancellationToken cancellationToken)
     {
         if (name is null || IsStandard(name, OutputDescriptor))
         {
@@ -48,7 +48,7 @@ internal static class FileNames
             throw IsFolder(name);
         }
 
-        FileStream stream = await OpenAsync(name, FileAccess.Write, cancellation);
+        FileStream stream = await OpenAsync(name, FileAccess.Write, cancellationToken);
         if (OperatingSystem.IsLinux() && FileType.IsRegular(stream))
         {
             // Reached through /dev/fd. Appends, to keep the output of other programs.
@@ -79,8 +79,8 @@ internal static class FileNames
     }
 
     // Blocks until another process opens the other end of a pipe.
-    private static Task<FileStream> OpenAsync(string name, FileAccess access, CancellationToken cancellation) => Task.Run(
-        () => new FileStream(name, FileMode.Open, access, FileShare.ReadWrite, bufferSize: 0), CancellationToken.None).WaitAsync(cancellation);
+    private static Task<FileStream> OpenAsync(string name, FileAccess access, CancellationToken cancellationToken) => Task.Run(
+        () => new FileStream(name, FileMode.Open, access, FileShare.ReadWrite, bufferSize: 0), CancellationToken.None).WaitAsync(cancellationToken);
 
     private static UsageException IsFolder(string name) => new($"{name} is a folder; name a file in it");
 

@@ -7,27 +7,27 @@ internal static class Prompts
     /// <param name="terminal">The terminal.</param>
     /// <param name="question">The question, with its question mark.</param>
     /// <param name="option">The option that confirms without a prompt.</param>
-    /// <param name="cancellation">Cancels the prompt.</param>
+    /// <param name="cancellationToken">Cancels the prompt.</param>
     /// <exception cref="UsageException">The input is not a terminal.</exception>
-    public static async Task<bool> ConfirmAsync(Terminal terminal, string question, string option, CancellationToken cancellation) =>
+    public static async Task<bool> ConfirmAsync(Terminal terminal, string question, string option, CancellationToken cancellationToken) =>
         terminal.CanPrompt
-            ? (await terminal.PromptAsync($"{question} [y/N]", cancellation))?.Trim().ToUpperInvariant() is "Y" or "YES"
+            ? (await terminal.PromptAsync($"{question} [y/N]", cancellationToken))?.Trim().ToUpperInvariant() is "Y" or "YES"
             : throw new UsageException($"{question} Standard input is not a terminal; use {option} to confirm");
 
     /// <summary>Asks the user to type a word, as a stronger confirmation.</summary>
     /// <param name="terminal">The terminal.</param>
     /// <param name="word">The word to type.</param>
     /// <param name="option">The option that confirms without a prompt.</param>
-    /// <param name="cancellation">Cancels the prompt.</param>
+    /// <param name="cancellationToken">Cancels the prompt.</param>
     /// <exception cref="UsageException">The input is not a terminal.</exception>
-    public static async Task<bool> ConfirmByTypingAsync(Terminal terminal, string word, string option, CancellationToken cancellation)
+    public static async Task<bool> ConfirmByTypingAsync(Terminal terminal, string word, string option, CancellationToken cancellationToken)
     {
         if (!terminal.CanPrompt)
         {
             throw new UsageException($"standard input is not a terminal; use {option} to confirm");
         }
 
-        if ((await terminal.PromptAsync($"Type {word} to continue:", cancellation))?.Trim() == word)
+        if ((await terminal.PromptAsync($"Type {word} to continue:", cancellationToken))?.Trim() == word)
         {
             return true;
         }

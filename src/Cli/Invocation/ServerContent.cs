@@ -7,13 +7,13 @@ internal static class ServerContent
     /// <param name="from">The body.</param>
     /// <param name="buffer">The target.</param>
     /// <param name="error">The message for an incomplete body, without the reason.</param>
-    /// <param name="cancellation">Cancels the read.</param>
+    /// <param name="cancellationToken">Cancels the read.</param>
     /// <exception cref="CommandFailedException">The body is incomplete.</exception>
-    public static async Task<int> ReadAsync(Stream from, byte[] buffer, string error, CancellationToken cancellation)
+    public static async Task<int> ReadAsync(Stream from, byte[] buffer, string error, CancellationToken cancellationToken)
     {
         try
         {
-            return await from.ReadAsync(buffer, cancellation);
+            return await from.ReadAsync(buffer, cancellationToken);
         }
         catch (IOException exception)
         {

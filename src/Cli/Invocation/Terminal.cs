@@ -70,11 +70,11 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
     }
 
     /// <summary>Asks on standard error and returns the answer, or null at the end of the input.</summary>
-    public async Task<string?> PromptAsync(string question, CancellationToken cancellation)
+    public async Task<string?> PromptAsync(string question, CancellationToken cancellationToken)
     {
         await Error.WriteAsync($"{question} ");
         using var reader = new StreamReader(Input, leaveOpen: true);
-        return await reader.ReadLineAsync(cancellation);
+        return await reader.ReadLineAsync(cancellationToken);
     }
 
     /// <inheritdoc/>

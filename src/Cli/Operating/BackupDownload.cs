@@ -13,16 +13,16 @@ internal sealed class BackupDownload(DiststoreClient client, Action<long> progre
 
     /// <summary>Writes the backup to a stream and returns its size.</summary>
     /// <exception cref="CommandFailedException">The backup is incomplete.</exception>
-    public async Task<long> RunAsync(Stream to, CancellationToken cancellation)
+    public async Task<long> RunAsync(Stream to, CancellationToken cancellationToken)
     {
-        await using Stream from = await client.Cluster.OpenBackupAsync(cancellation);
+        await using Stream from = await client.Cluster.OpenBackupAsync(cancellationToken);
         using var checksum = new BackupChecksum();
         byte[] buffer = new byte[BufferBytes];
         long bytes = 0;
-        while (await ServerContent.ReadAsync(from, buffer, Incomplete, cancellation) is > 0 and var count)
+        while (await ServerContent.ReadAsync(from, buffer, Incomplete, cancellationToken) is > 0 and var count)
         {
             checksum.Append(buffer.AsSpan(0, count));
-            await to.WriteAsync(buffer.AsMemory(0, count), cancellation);
+            await to.WriteAsync(buffer.AsMemory(0, count), cancellationToken);
             progress(bytes += count);
         }
 

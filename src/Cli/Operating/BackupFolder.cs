@@ -8,7 +8,7 @@ namespace Diststore.Cli.Operating;
 internal static partial class BackupFolder
 {
     // A backup in progress is written to all the time.
-    private static readonly TimeSpan s_abandonedAfter = TimeSpan.FromDays(1);
+    private static readonly TimeSpan AbandonedAfter = TimeSpan.FromDays(1);
 
     /// <summary>Returns the path of a backup that begins now.</summary>
     public static string FileAt(string folder, DateTimeOffset now) =>
@@ -30,7 +30,7 @@ internal static partial class BackupFolder
             .ToLookup(path => string.CompareOrdinal(path, latest) > 0);
         string[] old = [.. backups[false].OrderDescending(StringComparer.Ordinal).Skip(keep).Where(path => path != file)];
         IEnumerable<string> abandoned = Directory.EnumerateFiles(folder, $"diststore-*.backup.*{AtomicFile.PartialEnding}")
-            .Where(path => File.GetLastWriteTimeUtc(path) < now.UtcDateTime - s_abandonedAfter);
+            .Where(path => File.GetLastWriteTimeUtc(path) < now.UtcDateTime - AbandonedAfter);
         Array.ForEach([.. old, .. abandoned], File.Delete);
         return (old, backups[true].Count());
     }

@@ -36,7 +36,7 @@ internal sealed class Daemon(Terminal terminal)
 
     /// <summary>Reads and verifies a whole backup.</summary>
     /// <exception cref="CommandFailedException">The backup is damaged.</exception>
-    public async Task<BackupContent> VerifyAsync(string file, CancellationToken cancellation)
+    public async Task<BackupContent> VerifyAsync(string file, CancellationToken cancellationToken)
     {
         if (FileNames.IsRegular(file))
         {
@@ -44,21 +44,21 @@ internal sealed class Daemon(Terminal terminal)
             using FileStream readable = File.OpenRead(file);
         }
 
-        (int code, string output, string error) = await RunAsync(["--verify", FileNames.InputPath(file)], cancellation);
+        (int code, string output, string error) = await RunAsync(["--verify", FileNames.InputPath(file)], cancellationToken);
         return code == 0 ? Read(output) : throw new CommandFailedException(ExitCode.Negative, LastLine(error, $"{file} is not a complete backup"));
     }
 
     /// <summary>Runs the program and returns its output.</summary>
     /// <exception cref="CommandFailedException">It failed. The message is its last line.</exception>
-    public async Task<string> AskAsync(IEnumerable<string> arguments, CancellationToken cancellation)
+    public async Task<string> AskAsync(IEnumerable<string> arguments, CancellationToken cancellationToken)
     {
-        (int code, string output, string error) = await RunAsync(arguments, cancellation);
+        (int code, string output, string error) = await RunAsync(arguments, cancellationToken);
         return code == 0
             ? output.Trim()
             : throw new CommandFailedException(ExitCode.Refused, LastLine(error, $"{Name} exited with code {code}").TrimEnd('.'));
     }
 
-    private async Task<(int Code, string Output, string Error)> RunAsync(IEnumerable<string> arguments, CancellationToken cancellation)
+    private async Task<(int Code, string Output, string Error)> RunAsync(IEnumerable<string> arguments, CancellationToken cancellationToken)
     {
         string program = Find();
         using var process = new Process();
@@ -76,7 +76,7 @@ internal sealed class Daemon(Terminal terminal)
         Task<string> error = ReadAsync(process.StandardError);
         try
         {
-            await process.WaitForExitAsync(cancellation);
+            await process.WaitForExitAsync(cancellationToken);
         }
         catch (OperationCanceledException)
         {

@@ -19,7 +19,7 @@ internal sealed class FileLines(Stream stream)
 
     /// <summary>Returns the next line, or null at the end. It is valid until the next call.</summary>
     /// <exception cref="UsageException">The line is too long.</exception>
-    public async ValueTask<ReadOnlyMemory<byte>?> ReadAsync(CancellationToken cancellation)
+    public async ValueTask<ReadOnlyMemory<byte>?> ReadAsync(CancellationToken cancellationToken)
     {
         for (int seen = _start; ;)
         {
@@ -36,7 +36,7 @@ internal sealed class FileLines(Stream stream)
 
             EnsureSpace();
             seen = _end;
-            int read = await stream.ReadAsync(_buffer.AsMemory(_end), cancellation);
+            int read = await stream.ReadAsync(_buffer.AsMemory(_end), cancellationToken);
             if (read == 0)
             {
                 // Without the cast, null would become an empty line.

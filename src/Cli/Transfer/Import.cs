@@ -36,17 +36,17 @@ internal sealed class Import(DiststoreClient client, FileLines lines, int connec
     /// <exception cref="UsageException">A line is invalid. Only the lines before it are stored.</exception>
     /// <exception cref="RefusedLineException">The server rejected a line.</exception>
     /// <exception cref="DiststoreException">The import was interrupted.</exception>
-    public async Task RunAsync(ProgressLine progress, CancellationToken cancellation)
+    public async Task RunAsync(ProgressLine progress, CancellationToken cancellationToken)
     {
         await using var pipeline = new ImportPipeline(client, connections);
         try
         {
-            await ReadAsync(pipeline, progress, cancellation);
-            await pipeline.FlushAsync(cancellation);
+            await ReadAsync(pipeline, progress, cancellationToken);
+            await pipeline.FlushAsync(cancellationToken);
         }
         catch (UsageException)
         {
-            await pipeline.FlushAsync(cancellation);
+            await pipeline.FlushAsync(cancellationToken);
             throw;
         }
         finally
@@ -55,9 +55,9 @@ internal sealed class Import(DiststoreClient client, FileLines lines, int connec
         }
     }
 
-    private async Task ReadAsync(ImportPipeline pipeline, ProgressLine progress, CancellationToken cancellation)
+    private async Task ReadAsync(ImportPipeline pipeline, ProgressLine progress, CancellationToken cancellationToken)
     {
-        while (await lines.ReadAsync(cancellation) is { } line)
+        while (await lines.ReadAsync(cancellationToken) is { } line)
         {
             FileEntry? entry = Parse(line, lines.Count);
             if (HasExpired(entry))
@@ -66,7 +66,7 @@ internal sealed class Import(DiststoreClient client, FileLines lines, int connec
             }
             else if (entry is not null)
             {
-                await pipeline.AddAsync(new ImportLine(lines.Count, entry), cancellation);
+                await pipeline.AddAsync(new ImportLine(lines.Count, entry), cancellationToken);
                 progress.ReportKeys(pipeline.Count);
             }
         }

@@ -43,27 +43,27 @@ internal sealed class ImportPipeline(DiststoreClient client, int connections) : 
 
     /// <summary>Adds an entry. Waits while too many are pending.</summary>
     /// <param name="line">The entry.</param>
-    /// <param name="cancellation">Cancels the wait.</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
     /// <exception cref="RefusedLineException">The server rejected this or an earlier line.</exception>
     /// <exception cref="DiststoreException">An earlier entry could not be stored.</exception>
-    public async Task AddAsync(ImportLine line, CancellationToken cancellation)
+    public async Task AddAsync(ImportLine line, CancellationToken cancellationToken)
     {
         bool isFull = _next.Lines.Count == DiststoreTransaction.MaxOperations
             || _next.Bytes + line.Bytes > Interlocked.Read(ref _batchBytes);
         if (isFull && _next.Lines.Count > 0)
         {
-            await SendAsync(cancellation);
+            await SendAsync(cancellationToken);
         }
 
         if (!_keys.Add(line.Entry.Key))
         {
-            await FlushAsync(cancellation);
+            await FlushAsync(cancellationToken);
             _keys.Add(line.Entry.Key);
         }
 
         while (_pending.Count > 0 && _bytes + line.Bytes > MaxBytes)
         {
-            await AwaitOldestAsync(cancellation);
+            await AwaitOldestAsync(cancellationToken);
         }
 
         _next.Lines.Add(line);
@@ -73,16 +73,16 @@ internal sealed class ImportPipeline(DiststoreClient client, int connections) : 
 
     /// <summary>Waits until all added entries are stored.</summary>
     /// <inheritdoc cref="AddAsync" path="/exception"/>
-    public async Task FlushAsync(CancellationToken cancellation)
+    public async Task FlushAsync(CancellationToken cancellationToken)
     {
         if (_next.Lines.Count > 0)
         {
-            await SendAsync(cancellation);
+            await SendAsync(cancellationToken);
         }
 
         while (_pending.Count > 0)
         {
-            await AwaitOldestAsync(cancellation);
+            await AwaitOldestAsync(cancellationToken);
         }
     }
 
@@ -99,11 +99,11 @@ internal sealed class ImportPipeline(DiststoreClient client, int connections) : 
         _stop.Dispose();
     }
 
-    private async Task SendAsync(CancellationToken cancellation)
+    private async Task SendAsync(CancellationToken cancellationToken)
     {
         while (_pending.Count >= connections)
         {
-            await AwaitOldestAsync(cancellation);
+            await AwaitOldestAsync(cancellationToken);
         }
 
         Batch batch = _next;
@@ -112,10 +112,10 @@ internal sealed class ImportPipeline(DiststoreClient client, int connections) : 
         _pending.Enqueue((batch, Task.Run(() => StoreAsync(batch.Lines), CancellationToken.None)));
     }
 
-    private async Task AwaitOldestAsync(CancellationToken cancellation)
+    private async Task AwaitOldestAsync(CancellationToken cancellationToken)
     {
         (Batch batch, Task stored) = _pending.Peek();
-        await stored.WaitAsync(cancellation);
+        await stored.WaitAsync(cancellationToken);
         _pending.Dequeue();
         Count += batch.Lines.Count;
         _bytes -= batch.Bytes;

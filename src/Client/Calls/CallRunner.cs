@@ -63,10 +63,10 @@ internal sealed partial class CallRunner : IDisposable
     /// <summary>Runs a call, with retries.</summary>
     /// <param name="call">The request.</param>
     /// <param name="parse">Parses a response. Returns no result if the response is a failure.</param>
-    /// <param name="cancellation">Cancels the call.</param>
+    /// <param name="cancellationToken">Cancels the call.</param>
     /// <exception cref="DiststoreException">The call failed.</exception>
     public async Task<T> RunAsync<T>(
-        Call call, Func<ServerResponse, Problem?, CancellationToken, ValueTask<ParsedResponse<T>>> parse, CancellationToken cancellation)
+        Call call, Func<ServerResponse, Problem?, CancellationToken, ValueTask<ParsedResponse<T>>> parse, CancellationToken cancellationToken)
     {
         TimeSpan timeout = call.Timeout ?? _options.Timeout;
         DiststoreClientOptions.CheckTimeout(timeout);
@@ -86,7 +86,7 @@ internal sealed partial class CallRunner : IDisposable
                 int current = address;
                 TimeSpan limit = remaining < attemptTime ? remaining : attemptTime;
                 (ParsedResponse<T> result, Failure? failure, int status) =
-                    await TryAsync(call, token, current, limit, parse, cancellation, remaining - limit).ConfigureAwait(false);
+                    await TryAsync(call, token, current, limit, parse, cancellationToken, remaining - limit).ConfigureAwait(false);
                 if (failure is null)
                 {
                     _endpoints.Succeeded(current);
@@ -110,7 +110,7 @@ internal sealed partial class CallRunner : IDisposable
                     long elapsed = (long)clock.Elapsed.TotalMilliseconds;
                     LogRetry(call.Operation, (long)delay.TotalMilliseconds, attempt, _endpoints[current], elapsed, failure.Text);
                     _options.OnRetry?.Invoke(new RetryInfo { Elapsed = clock.Elapsed, Reason = failure.Text });
-                    await Task.Delay(delay, Time, CancellationToken.None).WaitAsync(cancellation).ConfigureAwait(false); // ends on the canceling thread
+                    await Task.Delay(delay, Time, CancellationToken.None).WaitAsync(cancellationToken).ConfigureAwait(false); // ends on the canceling thread
                     remaining = timeout - clock.Elapsed;
 
                     // The request may be slow at every address.
@@ -146,14 +146,14 @@ internal sealed partial class CallRunner : IDisposable
         int address,
         TimeSpan limit,
         Func<ServerResponse, Problem?, CancellationToken, ValueTask<ParsedResponse<T>>> parse,
-        CancellationToken cancellation,
+        CancellationToken cancellationToken,
         TimeSpan bodyTime = default)
     {
         ObjectDisposedException.ThrowIf(_isDisposed, typeof(DiststoreClient));
-        cancellation.ThrowIfCancellationRequested();
+        cancellationToken.ThrowIfCancellationRequested();
         long began = Time.GetTimestamp();
         using var deadline = new CancellationTokenSource(limit, Time);
-        using var linked = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellation);
+        using var linked = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
         bool isSent = false;
         SendTrackingContent? body = null;
         try
@@ -190,9 +190,9 @@ internal sealed partial class CallRunner : IDisposable
         catch (Exception e) when (e is not (DiststoreException or ArgumentException))
         {
             // A canceled request can fail with any exception.
-            if (cancellation.IsCancellationRequested)
+            if (cancellationToken.IsCancellationRequested)
             {
-                throw new OperationCanceledException("The operation was canceled.", e, cancellation);
+                throw new OperationCanceledException("The operation was canceled.", e, cancellationToken);
             }
 
             return new Attempt<T>(ParsedResponse<T>.None, Failure.Of(e, isSent && body?.IsBegun != false, deadline.IsCancellationRequested), 0);
@@ -247,7 +247,7 @@ internal sealed partial class CallRunner : IDisposable
     }
 
     [SuppressMessage("Reliability", "CA2000:Dispose objects before losing scope", Justification = "The request disposes of its content.")]
-    private async ValueTask<HttpRequestMessage> CreateRequestAsync(Call call, CallToken token, int address, CancellationToken cancellation)
+    private async ValueTask<HttpRequestMessage> CreateRequestAsync(Call call, CallToken token, int address, CancellationToken cancellationToken)
     {
         // SocketsHttpHandler resends a request without a body when a pooled connection breaks, whatever the method. An
         // empty body prevents that for writes.
@@ -280,7 +280,7 @@ internal sealed partial class CallRunner : IDisposable
             request.Headers.TryAddWithoutValidation("Idempotency-Lifetime", seconds.ToString(CultureInfo.InvariantCulture));
         }
 
-        if (await token.GetAsync(_options, cancellation).ConfigureAwait(false) is { } bearer)
+        if (await token.GetAsync(_options, cancellationToken).ConfigureAwait(false) is { } bearer)
         {
             request.Headers.TryAddWithoutValidation("Authorization", $"Bearer {bearer}");
         }

@@ -6,11 +6,11 @@ internal sealed class CallToken
     private string? _token;
     private bool _isKnown;
 
-    public async ValueTask<string?> GetAsync(DiststoreClientOptions options, CancellationToken cancellation)
+    public async ValueTask<string?> GetAsync(DiststoreClientOptions options, CancellationToken cancellationToken)
     {
         if (!_isKnown)
         {
-            _token = options.TokenProvider is { } provider ? await provider(cancellation).ConfigureAwait(false) : options.Token;
+            _token = options.TokenProvider is { } provider ? await provider(cancellationToken).ConfigureAwait(false) : options.Token;
             _isKnown = true;
         }
 

@@ -55,20 +55,20 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
 
     /// <summary>Reads the whole body.</summary>
     /// <exception cref="ResponseTooLargeException">The body is larger than the client accepts.</exception>
-    public async ValueTask<byte[]> ReadAsync(CancellationToken cancellation)
+    public async ValueTask<byte[]> ReadAsync(CancellationToken cancellationToken)
     {
-        (byte[] body, bool isComplete) = await ReadAsync(maxBytes, cancellation).ConfigureAwait(false);
+        (byte[] body, bool isComplete) = await ReadAsync(maxBytes, cancellationToken).ConfigureAwait(false);
         return isComplete ? body : throw new ResponseTooLargeException(
             $"The response exceeds {nameof(DiststoreClientOptions.MaxResponseBytes)} ({maxBytes} bytes). Read a large value as a stream.");
     }
 
     /// <summary>Reads the body as JSON.</summary>
     /// <exception cref="JsonException">The body does not match the type.</exception>
-    public async ValueTask<T> ReadJsonAsync<T>(JsonTypeInfo<T> type, CancellationToken cancellation) =>
-        ApiJson.Parse(await ReadAsync(cancellation).ConfigureAwait(false), type);
+    public async ValueTask<T> ReadJsonAsync<T>(JsonTypeInfo<T> type, CancellationToken cancellationToken) =>
+        ApiJson.Parse(await ReadAsync(cancellationToken).ConfigureAwait(false), type);
 
     /// <summary>Reads the problem from the body or, on plain routes, from a header, or returns null.</summary>
-    public async ValueTask<Problem?> ReadProblemAsync(CancellationToken cancellation)
+    public async ValueTask<Problem?> ReadProblemAsync(CancellationToken cancellationToken)
     {
         string? code = Header("Diststore-Problem");
         bool isJson = ContentType?.StartsWith(MediaTypes.Problem, StringComparison.OrdinalIgnoreCase) is true;
@@ -77,7 +77,7 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
             return null;
         }
 
-        (byte[] body, bool isComplete) = await ReadAsync(MaxProblemBytes, cancellation).ConfigureAwait(false);
+        (byte[] body, bool isComplete) = await ReadAsync(MaxProblemBytes, cancellationToken).ConfigureAwait(false);
         if (code is not null)
         {
             return new Problem(code, Encoding.UTF8.GetString(body).TrimEnd(), []);
@@ -87,9 +87,9 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
     }
 
     /// <summary>Returns the body as a stream. The caller must then dispose this response.</summary>
-    public async ValueTask<Stream> OpenAsync(CancellationToken cancellation)
+    public async ValueTask<Stream> OpenAsync(CancellationToken cancellationToken)
     {
-        Stream stream = await response.Content.ReadAsStreamAsync(cancellation).ConfigureAwait(false);
+        Stream stream = await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false);
         _isBodyOpened = true;
         return stream;
     }
@@ -113,20 +113,20 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
             : null;
     }
 
-    private async ValueTask<(byte[] Body, bool IsComplete)> ReadAsync(int max, CancellationToken cancellation)
+    private async ValueTask<(byte[] Body, bool IsComplete)> ReadAsync(int max, CancellationToken cancellationToken)
     {
         if (Length > max)
         {
             return ([], false);
         }
 
-        Stream stream = await response.Content.ReadAsStreamAsync(cancellation).ConfigureAwait(false);
+        Stream stream = await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false);
         await using var _ = stream.ConfigureAwait(false);
         // One extra byte, to see the end of the stream without another buffer.
         byte[] body = new byte[Length is { } length ? length + 1 : InitialBufferBytes];
         for (int filled = 0; ;)
         {
-            int read = await stream.ReadAsync(body.AsMemory(filled), cancellation).ConfigureAwait(false);
+            int read = await stream.ReadAsync(body.AsMemory(filled), cancellationToken).ConfigureAwait(false);
             filled += read;
             if (read == 0)
             {

@@ -83,10 +83,10 @@ public sealed class ClusterOperations
         },
         cancellationToken);
 
-    private Task<ClusterState> ChangeAsync(string operation, string target, CancellationToken cancellation) =>
-        RunAsync(new Call(operation, HttpMethod.Post, target, RetryCondition.IfNothingDone) { IsLongRunning = true }, cancellation);
+    private Task<ClusterState> ChangeAsync(string operation, string target, CancellationToken cancellationToken) =>
+        RunAsync(new Call(operation, HttpMethod.Post, target, RetryCondition.IfNothingDone) { IsLongRunning = true }, cancellationToken);
 
-    private Task<ClusterState> RunAsync(Call call, CancellationToken cancellation) =>
+    private Task<ClusterState> RunAsync(Call call, CancellationToken cancellationToken) =>
         _runner.RunAsync<ClusterState>(call, async (response, _, token) =>
         {
             if (response.Status != 200)
@@ -99,5 +99,5 @@ public sealed class ClusterOperations
             ApiJson.WithoutNull(state.Nodes);
             ApiJson.WithoutNull(state.Masters?.Missing ?? []);
             return new(state);
-        }, cancellation);
+        }, cancellationToken);
 }

@@ -81,12 +81,12 @@ public sealed class NodeOperations
         }
     }
 
-    private static async ValueTask<string?> NextAsync(LineReader lines, CancellationToken cancellation)
+    private static async ValueTask<string?> NextAsync(LineReader lines, CancellationToken cancellationToken)
     {
         try
         {
             // Only line feeds, carriage returns and percent signs are encoded.
-            return await lines.ReadAsync(cancellation).ConfigureAwait(false) is { } line
+            return await lines.ReadAsync(cancellationToken).ConfigureAwait(false) is { } line
                 ? Uri.UnescapeDataString(Encoding.UTF8.GetString(line.Span))
                 : null;
         }

@@ -11,7 +11,7 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
     public const int MaxKeysPerRequest = 1_000;
 
     public Task<DiststoreEntry?> GetAsync(
-        string path, string key, ReadOptions? options, CancellationToken cancellation, string operation = "get", string query = "")
+        string path, string key, ReadOptions? options, CancellationToken cancellationToken, string operation = "get", string query = "")
     {
         Call call = new Call(operation, HttpMethod.Get, path + Keys.ToSegment(key) + query, RetryCondition.Always) { Timeout = options?.Timeout }
             .WithConsistency(options, session);
@@ -20,10 +20,10 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
             200 => new(await ReadAsync(response, key, token).ConfigureAwait(false)),
             404 when problem?.Code == DiststoreProblem.NoSuchKey => new(null),
             _ => ParsedResponse<DiststoreEntry?>.None,
-        }, cancellation);
+        }, cancellationToken);
     }
 
-    public Task<ConditionalReadResult> GetIfChangedAsync(string key, EntryVersion knownVersion, ReadOptions? options, CancellationToken cancellation)
+    public Task<ConditionalReadResult> GetIfChangedAsync(string key, EntryVersion knownVersion, ReadOptions? options, CancellationToken cancellationToken)
     {
         Call call = new Call("get", HttpMethod.Get, KeyPath + Keys.ToSegment(key), RetryCondition.Always) { Timeout = options?.Timeout }
             .WithConsistency(options, session).WithHeader("If-None-Match", knownVersion.ToEntityTag());
@@ -33,10 +33,10 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
             304 => new(new ConditionalReadResult(ConditionalReadStatus.Unchanged, null)),
             404 when problem?.Code == DiststoreProblem.NoSuchKey => new(new ConditionalReadResult(ConditionalReadStatus.NotFound, null)),
             _ => ParsedResponse<ConditionalReadResult>.None,
-        }, cancellation);
+        }, cancellationToken);
     }
 
-    public Task<EntryInfo?> GetInfoAsync(string key, ReadOptions? options, CancellationToken cancellation)
+    public Task<EntryInfo?> GetInfoAsync(string key, ReadOptions? options, CancellationToken cancellationToken)
     {
         Call call = new Call("head", HttpMethod.Head, KeyPath + Keys.ToSegment(key), RetryCondition.Always) { Timeout = options?.Timeout }
             .WithConsistency(options, session);
@@ -46,10 +46,10 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
             // A response to HEAD has no problem body. On this route a node sends 404 only for a missing key.
             404 when response.Node is not null => new ParsedResponse<EntryInfo?>(null),
             _ => ParsedResponse<EntryInfo?>.None,
-        }), cancellation);
+        }), cancellationToken);
     }
 
-    public Task<OpenedEntry?> OpenAsync(string key, ValueRange? range, ReadOptions? options, CancellationToken cancellation)
+    public Task<OpenedEntry?> OpenAsync(string key, ValueRange? range, ReadOptions? options, CancellationToken cancellationToken)
     {
         Call call = new Call("get", HttpMethod.Get, KeyPath + Keys.ToSegment(key), RetryCondition.Always) { Timeout = options?.Timeout }
             .WithConsistency(options, session).WithHeader("Range", range?.ToHeader()).WithHeader("If-Range", range?.IfVersion?.ToEntityTag());
@@ -67,18 +67,18 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
                 response.Status == 206 ? response.Range?.From ?? throw new FormatException("206 without Content-Range") : 0,
                 response.Status == 206 ? response.Range?.Length : response.Length,
                 response));
-        }, cancellation);
+        }, cancellationToken);
     }
 
     /// <summary>Reads any number of keys, in requests of the maximum size.</summary>
     public async IAsyncEnumerable<KeyValuePair<string, DiststoreEntry?>> GetManyAsync(
-        IEnumerable<string> keys, ReadOptions? options, [EnumeratorCancellation] CancellationToken cancellation)
+        IEnumerable<string> keys, ReadOptions? options, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         foreach (string[] chunk in keys.Chunk(MaxKeysPerRequest))
         {
             for (int done = 0; done < chunk.Length;)
             {
-                MultiGetPage page = await ReadManyAsync(chunk[done..], options, cancellation).ConfigureAwait(false);
+                MultiGetPage page = await ReadManyAsync(chunk[done..], options, cancellationToken).ConfigureAwait(false);
                 foreach (DiststoreEntry? entry in page.Entries)
                 {
                     yield return new(chunk[done++], entry);
@@ -89,7 +89,7 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
 
     /// <summary>Reads keys from one snapshot.</summary>
     public async Task<IReadOnlyList<DiststoreEntry?>> GetSnapshotAsync(
-        IReadOnlyList<string> keys, ReadOptions? options, CancellationToken cancellation)
+        IReadOnlyList<string> keys, ReadOptions? options, CancellationToken cancellationToken)
     {
         if (keys.Count > MaxKeysPerRequest)
         {
@@ -102,12 +102,12 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
         }
 
         options = (options ?? new ReadOptions()) with { Consistency = Consistency.Strong };
-        MultiGetPage page = await ReadManyAsync([.. keys], options, cancellation).ConfigureAwait(false);
+        MultiGetPage page = await ReadManyAsync([.. keys], options, cancellationToken).ConfigureAwait(false);
         return page.Entries.Count == keys.Count ? page.Entries : throw new DiststoreResponseException(
             $"The values of the {keys.Count} keys are too large for one snapshot. Only {page.Entries.Count} of them fit.");
     }
 
-    private Task<MultiGetPage> ReadManyAsync(string[] keys, ReadOptions? options, CancellationToken cancellation)
+    private Task<MultiGetPage> ReadManyAsync(string[] keys, ReadOptions? options, CancellationToken cancellationToken)
     {
         Array.ForEach(keys, Keys.Check);
         byte[] body = JsonSerializer.SerializeToUtf8Bytes(new ReadRequest(keys), ApiJson.Default.ReadRequest);
@@ -130,12 +130,12 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
             return entries.Length == next && entries.Length is > 0 && entries.Length <= keys.Length
                 ? new(new MultiGetPage(entries))
                 : throw new FormatException($"The server sent {entries.Length} entries for {keys.Length} keys, with {next} as the next.");
-        }, cancellation);
+        }, cancellationToken);
     }
 
-    private static async ValueTask<DiststoreEntry?> ReadAsync(ServerResponse response, string key, CancellationToken cancellation)
+    private static async ValueTask<DiststoreEntry?> ReadAsync(ServerResponse response, string key, CancellationToken cancellationToken)
     {
-        byte[] value = await response.ReadAsync(cancellation).ConfigureAwait(false);
+        byte[] value = await response.ReadAsync(cancellationToken).ConfigureAwait(false);
         return new DiststoreEntry(Info(response, key, value.Length), value);
     }
 

@@ -11,31 +11,31 @@ internal sealed record ListPage<T>(IReadOnlyList<T> Entries, string? Next, strin
 /// <summary>Lists the keys of the masters.</summary>
 internal sealed class Listings(CallRunner runner, Session? session)
 {
-    public IAsyncEnumerable<EntryInfo> ListAsync(string prefix, ListOptions? options, CancellationToken cancellation) =>
-        ListPagesAsync(prefix, options, "", static (entry, node) => entry.ToInfo(node), cancellation);
+    public IAsyncEnumerable<EntryInfo> ListAsync(string prefix, ListOptions? options, CancellationToken cancellationToken) =>
+        ListPagesAsync(prefix, options, "", static (entry, node) => entry.ToInfo(node), cancellationToken);
 
-    public IAsyncEnumerable<DiststoreEntry> ListEntriesAsync(string prefix, ListOptions? options, CancellationToken cancellation) =>
-        ListPagesAsync(prefix, options, "&values=true", static (entry, node) => entry.ToEntry(node), cancellation);
+    public IAsyncEnumerable<DiststoreEntry> ListEntriesAsync(string prefix, ListOptions? options, CancellationToken cancellationToken) =>
+        ListPagesAsync(prefix, options, "&values=true", static (entry, node) => entry.ToEntry(node), cancellationToken);
 
     /// <summary>Reads one page of the entries that a watch selects, as puts.</summary>
-    public async Task<ListPage<Change>> PageAsync(WatchOptions watch, string? after, TimeSpan timeout, CancellationToken cancellation)
+    public async Task<ListPage<Change>> PageAsync(WatchOptions watch, string? after, TimeSpan timeout, CancellationToken cancellationToken)
     {
         // In the order of a listing, a key comes before all longer keys that begin with it.
         var options = new ListOptions { PageSize = watch.Key is null ? ListOptions.MaxPageSize : 1, Timeout = timeout };
         ListPage<Change> page = await PageAsync(
             watch.Key ?? watch.Prefix ?? "", after, options, watch.IncludeValues ? "&values=true" : "",
-            static (entry, node) => entry.ToPut(node), cancellation).ConfigureAwait(false);
+            static (entry, node) => entry.ToPut(node), cancellationToken).ConfigureAwait(false);
         return watch.Key is null ? page : page with { Entries = [.. page.Entries.Where(entry => entry.Key == watch.Key)], Next = null };
     }
 
     /// <summary>Returns the id of the latest change.</summary>
-    public async Task<string> PositionAsync(CancellationToken cancellation)
+    public async Task<string> PositionAsync(CancellationToken cancellationToken)
     {
         var options = new ListOptions { PageSize = 1, Consistency = Consistency.Strong };
-        return (await PageAsync("", null, options, "", static (entry, node) => entry.ToInfo(node), cancellation).ConfigureAwait(false)).Id;
+        return (await PageAsync("", null, options, "", static (entry, node) => entry.ToInfo(node), cancellationToken).ConfigureAwait(false)).Id;
     }
 
-    public async Task<KeyCount> CountAsync(string prefix, ReadOptions? options, CancellationToken cancellation)
+    public async Task<KeyCount> CountAsync(string prefix, ReadOptions? options, CancellationToken cancellationToken)
     {
         Keys.CheckPrefix(prefix);
         var total = new KeyCount(0, 0);
@@ -54,7 +54,7 @@ internal sealed class Listings(CallRunner runner, Session? session)
                 CountResponse body = await response.ReadJsonAsync(ApiJson.Default.CountResponse, token)
                     .ConfigureAwait(false);
                 return new((new KeyCount(body.Count, body.Bytes), Next(body.Next, after)));
-            }, cancellation).ConfigureAwait(false);
+            }, cancellationToken).ConfigureAwait(false);
             total = new KeyCount(total.Keys + page.Keys, total.Bytes + page.Bytes);
             if (next is null)
             {
@@ -78,12 +78,12 @@ internal sealed class Listings(CallRunner runner, Session? session)
         ListOptions? options,
         string query,
         Func<EntryBody, string?, T> read,
-        [EnumeratorCancellation] CancellationToken cancellation)
+        [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         string? after = options?.After;
         do
         {
-            ListPage<T> page = await PageAsync(prefix, after, options, query, read, cancellation).ConfigureAwait(false);
+            ListPage<T> page = await PageAsync(prefix, after, options, query, read, cancellationToken).ConfigureAwait(false);
             foreach (T entry in page.Entries)
             {
                 yield return entry;
@@ -95,7 +95,7 @@ internal sealed class Listings(CallRunner runner, Session? session)
     }
 
     private Task<ListPage<T>> PageAsync<T>(
-        string prefix, string? after, ListOptions? options, string query, Func<EntryBody, string?, T> read, CancellationToken cancellation)
+        string prefix, string? after, ListOptions? options, string query, Func<EntryBody, string?, T> read, CancellationToken cancellationToken)
     {
         Keys.CheckPrefix(prefix);
         int limit = options?.PageSize ?? ListOptions.MaxPageSize;
@@ -119,6 +119,6 @@ internal sealed class Listings(CallRunner runner, Session? session)
                 .ConfigureAwait(false);
             T[] entries = [.. ApiJson.WithoutNull(body.Keys).Select(entry => read(entry, response.Node))];
             return new(new ListPage<T>(entries, Next(body.Next, after), body.Id));
-        }, cancellation);
+        }, cancellationToken);
     }
 }

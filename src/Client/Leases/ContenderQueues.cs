@@ -6,7 +6,7 @@ internal sealed class ContenderQueues
     private readonly Dictionary<string, Queue> _queues = new(StringComparer.Ordinal); // Guarded by itself.
 
     /// <summary>Waits until no other contender of this client asks for the key. The caller disposes of the result.</summary>
-    public async Task<IDisposable> EnterAsync(string key, CancellationToken cancellation)
+    public async Task<IDisposable> EnterAsync(string key, CancellationToken cancellationToken)
     {
         Queue? queue;
         lock (_queues)
@@ -21,7 +21,7 @@ internal sealed class ContenderQueues
 
         try
         {
-            await queue.First.WaitAsync(cancellation).ConfigureAwait(false);
+            await queue.First.WaitAsync(cancellationToken).ConfigureAwait(false);
             return queue;
         }
         catch

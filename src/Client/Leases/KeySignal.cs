@@ -30,18 +30,18 @@ internal sealed class KeySignal : IAsyncDisposable
     }
 
     /// <summary>Waits until the key has changed, at most for the given time.</summary>
-    public async Task WaitAsync(TimeSpan max, CancellationToken cancellation)
+    public async Task WaitAsync(TimeSpan max, CancellationToken cancellationToken)
     {
         if (_next is { IsFaulted: false })
         {
-            await ((Task)_next).WaitAsync(max, _time, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            cancellation.ThrowIfCancellationRequested();
+            await ((Task)_next).WaitAsync(max, _time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            cancellationToken.ThrowIfCancellationRequested();
             _next = _next.IsCompletedSuccessfully ? _changes!.MoveNextAsync().AsTask() : _next;
         }
         else
         {
             // There is no watch, or it failed, for example because the server has too many. Reads report lasting failures.
-            await Task.Delay(max < PollInterval ? max : PollInterval, _time, cancellation).ConfigureAwait(false);
+            await Task.Delay(max < PollInterval ? max : PollInterval, _time, cancellationToken).ConfigureAwait(false);
         }
     }
 

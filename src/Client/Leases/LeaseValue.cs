@@ -56,10 +56,10 @@ internal sealed class LeaseValue
     }
 
     /// <summary>Returns the version of this value, or null if the key has none or that of another contender.</summary>
-    public async Task<EntryVersion?> ReadVersionAsync(DiststoreClient client, CancellationToken cancellation)
+    public async Task<EntryVersion?> ReadVersionAsync(DiststoreClient client, CancellationToken cancellationToken)
     {
         ReadOptions options = ReadOptions.Strong with { Timeout = WriteTimeout };
-        DiststoreEntry? entry = await client.GetAsync(Key, options, cancellation).ConfigureAwait(false);
+        DiststoreEntry? entry = await client.GetAsync(Key, options, cancellationToken).ConfigureAwait(false);
         return entry is not null && IsIn(entry) ? entry.Version : null;
     }
 

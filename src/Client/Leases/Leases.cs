@@ -18,56 +18,56 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
     private int _signals;
 
     /// <summary>Acquires a lease if no other holder has it.</summary>
-    public async Task<DiststoreLease?> TryAcquireAsync(string key, TimeSpan term, CancellationToken cancellation)
+    public async Task<DiststoreLease?> TryAcquireAsync(string key, TimeSpan term, CancellationToken cancellationToken)
     {
         var value = new LeaseValue(key, term);
-        (WriteCondition? condition, _) = await ReadAsync(value, cancellation).ConfigureAwait(false);
-        return condition is null ? null : await WriteAsync(value, condition, cancellation).ConfigureAwait(false);
+        (WriteCondition? condition, _) = await ReadAsync(value, cancellationToken).ConfigureAwait(false);
+        return condition is null ? null : await WriteAsync(value, condition, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Waits until the lease is acquired, also while the cluster does not respond.</summary>
-    public async Task<DiststoreLease> AcquireAsync(string key, TimeSpan term, CancellationToken cancellation)
+    public async Task<DiststoreLease> AcquireAsync(string key, TimeSpan term, CancellationToken cancellationToken)
     {
         var value = new LeaseValue(key, term);
-        using IDisposable _ = await _queues.EnterAsync(key, cancellation).ConfigureAwait(false);
+        using IDisposable _ = await _queues.EnterAsync(key, cancellationToken).ConfigureAwait(false);
         for (int attempt = 1; ; attempt++)
         {
             try
             {
-                return await ContendAsync(value, cancellation).ConfigureAwait(false);
+                return await ContendAsync(value, cancellationToken).ConfigureAwait(false);
             }
             catch (DiststoreException e) when (e is DiststoreOutcomeUnknownException or DiststoreUnavailableException)
             {
                 // The next read shows the outcome of a write.
-                await Task.Delay(backoff.GetDelay(attempt, addresses: 1, retryAfter: null), time, cancellation).ConfigureAwait(false);
+                await Task.Delay(backoff.GetDelay(attempt, addresses: 1, retryAfter: null), time, cancellationToken).ConfigureAwait(false);
             }
         }
     }
 
-    private async Task<DiststoreLease> ContendAsync(LeaseValue value, CancellationToken cancellation)
+    private async Task<DiststoreLease> ContendAsync(LeaseValue value, CancellationToken cancellationToken)
     {
         KeySignal? signal = null;
         try
         {
             for (; ; )
             {
-                (WriteCondition? condition, TimeSpan wait) = await ReadAsync(value, cancellation).ConfigureAwait(false);
+                (WriteCondition? condition, TimeSpan wait) = await ReadAsync(value, cancellationToken).ConfigureAwait(false);
                 if (condition is not null)
                 {
-                    if (await WriteAsync(value, condition, cancellation).ConfigureAwait(false) is { } lease)
+                    if (await WriteAsync(value, condition, cancellationToken).ConfigureAwait(false) is { } lease)
                     {
                         return lease;
                     }
                 }
                 else if (signal is null)
                 {
-                    string position = await client.GetPositionAsync(cancellation).ConfigureAwait(false);
+                    string position = await client.GetPositionAsync(cancellationToken).ConfigureAwait(false);
                     // The next read shows what changed before this position.
                     signal = new KeySignal(client, value.Key, position, time, isWatched: Interlocked.Increment(ref _signals) <= MaxWatches);
                 }
                 else
                 {
-                    await signal.WaitAsync(wait < MinWait ? MinWait : wait, cancellation).ConfigureAwait(false);
+                    await signal.WaitAsync(wait < MinWait ? MinWait : wait, cancellationToken).ConfigureAwait(false);
                 }
             }
         }
@@ -82,9 +82,9 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
     }
 
     /// <summary>Returns the condition under which the lease can be written now, or the time to wait.</summary>
-    private async Task<(WriteCondition? Condition, TimeSpan Wait)> ReadAsync(LeaseValue value, CancellationToken cancellation)
+    private async Task<(WriteCondition? Condition, TimeSpan Wait)> ReadAsync(LeaseValue value, CancellationToken cancellationToken)
     {
-        DiststoreEntry? entry = await client.GetAsync(value.Key, ReadOptions.Strong, cancellation).ConfigureAwait(false);
+        DiststoreEntry? entry = await client.GetAsync(value.Key, ReadOptions.Strong, cancellationToken).ConfigureAwait(false);
         if (entry is null)
         {
             return (WriteCondition.IfAbsent, default);
@@ -96,14 +96,14 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
         return wait > TimeSpan.Zero ? (null, wait) : (WriteCondition.IfVersion(entry.Version!.Value), default);
     }
 
-    private async Task<DiststoreLease?> WriteAsync(LeaseValue value, WriteCondition condition, CancellationToken cancellation)
+    private async Task<DiststoreLease?> WriteAsync(LeaseValue value, WriteCondition condition, CancellationToken cancellationToken)
     {
         long sent = time.GetTimestamp();
         var options = new PutOptions { Condition = condition, ContentType = MediaTypes.Json, Timeout = value.WriteTimeout };
         WriteResult result;
         try
         {
-            result = await client.PutAsync(value.Key, value.Bytes, options, cancellation).ConfigureAwait(false);
+            result = await client.PutAsync(value.Key, value.Bytes, options, cancellationToken).ConfigureAwait(false);
         }
         catch (OperationCanceledException)
         {

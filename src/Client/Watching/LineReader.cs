@@ -15,7 +15,7 @@ internal sealed class LineReader(Stream stream, int maxBytes)
     /// <summary>Returns the next line without its line feed, or null at the end of the stream.</summary>
     /// <exception cref="EndOfStreamException">The stream ends within a line.</exception>
     /// <exception cref="LineTooLongException">The line exceeds the maximum length.</exception>
-    public async ValueTask<ReadOnlyMemory<byte>?> ReadAsync(CancellationToken cancellation)
+    public async ValueTask<ReadOnlyMemory<byte>?> ReadAsync(CancellationToken cancellationToken)
     {
         for (int seen = _start; ;)
         {
@@ -34,7 +34,7 @@ internal sealed class LineReader(Stream stream, int maxBytes)
 
             EnsureSpace();
             seen = _end;
-            int read = await stream.ReadAsync(_buffer.AsMemory(_end), cancellation).ConfigureAwait(false);
+            int read = await stream.ReadAsync(_buffer.AsMemory(_end), cancellationToken).ConfigureAwait(false);
             if (read == 0)
             {
                 return _start == _end ? null : throw new EndOfStreamException("The response ends within a line.");

@@ -20,7 +20,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
 
     private TimeSpan WatchTimeout => options.WatchTimeout == Timeout.InfiniteTimeSpan ? TimeSpan.MaxValue : options.WatchTimeout;
 
-    public async IAsyncEnumerable<Change> WatchAsync(WatchOptions watch, [EnumeratorCancellation] CancellationToken cancellation)
+    public async IAsyncEnumerable<Change> WatchAsync(WatchOptions watch, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         string query = Query(watch);
         string? since = watch.Since;
@@ -28,13 +28,13 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         long lastReceived = runner.Time.GetTimestamp();
         for (int attempt = 1; ; attempt++)
         {
-            (Connection? opened, Failure? failure) = await ConnectAsync(query, since, address, attempt, cancellation).ConfigureAwait(false);
+            (Connection? opened, Failure? failure) = await ConnectAsync(query, since, address, attempt, cancellationToken).ConfigureAwait(false);
             if (opened is { } connection)
             {
                 await using var _ = connection.ConfigureAwait(false);
                 for (LineKind kind = default; kind is not (LineKind.End or LineKind.Broken);)
                 {
-                    (kind, Change? change, failure) = await connection.NextAsync(since, cancellation).ConfigureAwait(false);
+                    (kind, Change? change, failure) = await connection.NextAsync(since, cancellationToken).ConfigureAwait(false);
                     if (kind is LineKind.End && !watch.Live)
                     {
                         yield break;
@@ -70,12 +70,12 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
                 throw Silent(silence, failure, runner.Endpoints[address], attempt);
             }
 
-            await Task.Delay(delay, runner.Time, cancellation).ConfigureAwait(false);
+            await Task.Delay(delay, runner.Time, cancellationToken).ConfigureAwait(false);
         }
     }
 
     /// <summary>Streams the current entries, then changes. Starts over if the position is lost.</summary>
-    public async IAsyncEnumerable<Change> FollowAsync(WatchOptions watch, [EnumeratorCancellation] CancellationToken cancellation)
+    public async IAsyncEnumerable<Change> FollowAsync(WatchOptions watch, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         Check(watch);
         if (!watch.Live)
@@ -92,7 +92,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
                 string? after = null;
                 do
                 {
-                    ListPage<Change> page = await ListAsync(watch, after, cancellation).ConfigureAwait(false);
+                    ListPage<Change> page = await ListAsync(watch, after, cancellationToken).ConfigureAwait(false);
                     // The changes after the first page's id include all changes made while later pages are read.
                     since ??= page.Id;
                     foreach (Change put in page.Entries)
@@ -106,7 +106,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
                 yield return new Change { Kind = ChangeKind.Ready, Id = since };
             }
 
-            IAsyncEnumerator<Change> changes = WatchAsync(watch with { Since = since }, cancellation).GetAsyncEnumerator(cancellation);
+            IAsyncEnumerator<Change> changes = WatchAsync(watch with { Since = since }, cancellationToken).GetAsyncEnumerator(cancellationToken);
             await using var _ = changes.ConfigureAwait(false);
             while (await HasNextAsync(changes).ConfigureAwait(false))
             {
@@ -116,17 +116,17 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
 
             since = null;
             TimeSpan delay = runner.Backoff.GetDelay(Math.Max(attempt, 1), addresses: 1, retryAfter: null);
-            await Task.Delay(delay, runner.Time, cancellation).ConfigureAwait(false);
+            await Task.Delay(delay, runner.Time, cancellationToken).ConfigureAwait(false);
         }
     }
 
-    public Task<bool> CanResumeAsync(string id, CancellationToken cancellation) => runner.RunAsync<bool>(
+    public Task<bool> CanResumeAsync(string id, CancellationToken cancellationToken) => runner.RunAsync<bool>(
         new Call("head_changes", HttpMethod.Head, $"{Path}?since={Keys.Escape(id)}", RetryCondition.Always),
         // A response to HEAD has no body with a problem, only a status.
         static (response, _, _) => new(response is { Status: 200 or 410, Node: not null }
             ? new ParsedResponse<bool>(response.Status == 200)
             : ParsedResponse<bool>.None),
-        cancellation);
+        cancellationToken);
 
     private static string Query(WatchOptions watch)
     {
@@ -173,7 +173,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         { Failure = failure, Address = address, Attempts = attempts };
 
     /// <summary>Reads a page of the current entries. Tries for as long as a watch does, which can be longer than a call may take.</summary>
-    private async Task<ListPage<Change>> ListAsync(WatchOptions watch, string? after, CancellationToken cancellation)
+    private async Task<ListPage<Change>> ListAsync(WatchOptions watch, string? after, CancellationToken cancellationToken)
     {
         long started = runner.Time.GetTimestamp();
         TimeSpan remaining = WatchTimeout;
@@ -182,7 +182,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
             try
             {
                 TimeSpan timeout = remaining < options.Timeout ? remaining : options.Timeout;
-                return await listings.PageAsync(watch, after, timeout, cancellation).ConfigureAwait(false);
+                return await listings.PageAsync(watch, after, timeout, cancellationToken).ConfigureAwait(false);
             }
             catch (DiststoreUnavailableException e)
             {
@@ -195,13 +195,13 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
                     throw Silent(silence, e.Failure, e.Address, attempts);
                 }
 
-                await Task.Delay(delay, runner.Time, cancellation).ConfigureAwait(false);
+                await Task.Delay(delay, runner.Time, cancellationToken).ConfigureAwait(false);
             }
         }
     }
 
     private async Task<(Connection? Connection, Failure? Failure)> ConnectAsync(
-        string query, string? since, int address, int attempt, CancellationToken cancellation)
+        string query, string? since, int address, int attempt, CancellationToken cancellationToken)
     {
         // The server may be slow for a reason that all addresses share.
         TimeSpan limit = TimeSpan.FromTicks(Math.Min(options.Timeout.Ticks, options.AttemptTimeout.Ticks * Math.Clamp(attempt, 1, 1000)));
@@ -210,7 +210,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
             .WithHeader("Accept", MediaTypes.JsonLines);
         ClientInstruments.Operation operation = runner.Start(call);
         (ParsedResponse<Connection> result, Failure? failure, int status) = await runner
-            .TryAsync<Connection>(call, new CallToken(), address, limit, ParseAsync, cancellation).ConfigureAwait(false);
+            .TryAsync<Connection>(call, new CallToken(), address, limit, ParseAsync, cancellationToken).ConfigureAwait(false);
         operation.Ended(runner.Endpoints[address], status == 0 ? null : status, failure?.ErrorType, failure?.Text);
         return failure?.Kind is FailureKind.NotEvaluated or FailureKind.RejectedByPrimary
             ? throw new DiststoreRequestException($"The watch at {runner.Endpoints[address]} was rejected: {failure.Text}", failure.Cause)
@@ -237,24 +237,24 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
     /// <summary>A response that is read line by line.</summary>
     private sealed class Connection(Stream stream, LineReader lines, ServerResponse response) : IAsyncDisposable
     {
-        public async ValueTask<(LineKind Kind, Change? Change, Failure? Failure)> NextAsync(string? since, CancellationToken cancellation)
+        public async ValueTask<(LineKind Kind, Change? Change, Failure? Failure)> NextAsync(string? since, CancellationToken cancellationToken)
         {
             try
             {
-                return await lines.ReadAsync(cancellation).ConfigureAwait(false) is { } line ? Read(line) : (LineKind.End, null, null);
+                return await lines.ReadAsync(cancellationToken).ConfigureAwait(false) is { } line ? Read(line) : (LineKind.End, null, null);
             }
             catch (Exception e) when (e is LineTooLongException or JsonException or FormatException)
             {
                 // Every address would send the same.
                 throw new DiststoreResponseException($"The change after '{since}' cannot be read: {e.Message}", e);
             }
-            catch (Exception e) when (!cancellation.IsCancellationRequested)
+            catch (Exception e) when (!cancellationToken.IsCancellationRequested)
             {
                 return (LineKind.Broken, null, Failure.Of(e, isSent: true, isLate: false));
             }
             catch (Exception e) when (e is not OperationCanceledException)
             {
-                throw new OperationCanceledException("The operation was canceled.", e, cancellation);
+                throw new OperationCanceledException("The operation was canceled.", e, cancellationToken);
             }
         }
 

@@ -7,7 +7,7 @@ namespace Diststore.Client;
 internal sealed class EntryWrites(CallRunner runner, Session? session)
 {
     public Task<WriteResult> PutAsync(
-        string key, Func<HttpContent> content, bool hasSingleUseBody, bool isLongRunning, PutOptions? options, CancellationToken cancellation)
+        string key, Func<HttpContent> content, bool hasSingleUseBody, bool isLongRunning, PutOptions? options, CancellationToken cancellationToken)
     {
         Expiry expiry = options?.Expiry ?? Expiry.Never;
         string query = expiry.Seconds is { } seconds ? $"?ttl={seconds}" : expiry.Timestamp is { } time ? $"?expiresAt={Keys.Escape(time)}" : "";
@@ -19,25 +19,25 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
             201 => WriteStatus.Created,
             204 => WriteStatus.Replaced,
             _ => null,
-        }, cancellation);
+        }, cancellationToken);
     }
 
-    public Task<WriteResult> DeleteAsync(string key, WriteOptions? options, CancellationToken cancellation)
+    public Task<WriteResult> DeleteAsync(string key, WriteOptions? options, CancellationToken cancellationToken)
     {
         Call call = CreateCall("delete", HttpMethod.Delete, EntryReads.KeyPath + Keys.ToSegment(key), options)
             .WithCondition(options?.Condition);
-        return RunAsync(call, static response => response.Status == 204 ? WriteStatus.Deleted : null, cancellation);
+        return RunAsync(call, static response => response.Status == 204 ? WriteStatus.Deleted : null, cancellationToken);
     }
 
-    public Task<WriteResult> TouchAsync(string key, Expiry expiry, WriteOptions? options, CancellationToken cancellation)
+    public Task<WriteResult> TouchAsync(string key, Expiry expiry, WriteOptions? options, CancellationToken cancellationToken)
     {
         string query = expiry.Timestamp is { } time ? $"?expiresAt={Keys.Escape(time)}" : $"?ttl={expiry.Seconds ?? "none"}";
         Call call = CreateCall("touch", HttpMethod.Patch, EntryReads.KeyPath + Keys.ToSegment(key) + query, options)
             .WithCondition(options?.Condition);
-        return RunAsync(call, static response => response.Status == 204 ? WriteStatus.Touched : null, cancellation);
+        return RunAsync(call, static response => response.Status == 204 ? WriteStatus.Touched : null, cancellationToken);
     }
 
-    public Task<IncrementResult> IncrementAsync(string key, long by, IncrementOptions? options, CancellationToken cancellation)
+    public Task<IncrementResult> IncrementAsync(string key, long by, IncrementOptions? options, CancellationToken cancellationToken)
     {
         string timeToLive = options?.ExpiryIfCreated is { } given ? $"&ttl={Expiry.After(given).Seconds}" : "";
         string target = string.Create(CultureInfo.InvariantCulture, $"{EntryReads.KeyPath}{Keys.ToSegment(key)}?add={by}{timeToLive}");
@@ -65,10 +65,10 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
                 default:
                     return ParsedResponse<IncrementResult>.None;
             }
-        }, cancellation);
+        }, cancellationToken);
     }
 
-    public Task<TransactionResult> TransactAsync(DiststoreTransaction transaction, TransactionOptions? options, CancellationToken cancellation)
+    public Task<TransactionResult> TransactAsync(DiststoreTransaction transaction, TransactionOptions? options, CancellationToken cancellationToken)
     {
         byte[] body = transaction.ToJson();
         Call call = CreateCall("transaction", HttpMethod.Post, "/v1/transaction", options, () => ApiJson.Content(body));
@@ -100,11 +100,11 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
                 default:
                     return ParsedResponse<TransactionResult>.None;
             }
-        }, cancellation);
+        }, cancellationToken);
     }
 
     /// <summary>Deletes all keys with a prefix, or all keys. Servers take no idempotency key.</summary>
-    public async Task<long> DeletePrefixAsync(string? prefix, CancellationToken cancellation)
+    public async Task<long> DeletePrefixAsync(string? prefix, CancellationToken cancellationToken)
     {
         string target = prefix is null ? "/v1/kv?all=yes" : $"/v1/kv?prefix={Keys.Escape(prefix)}";
         var call = new Call("delete_prefix", HttpMethod.Delete, target, RetryCondition.IfNothingDone);
@@ -121,7 +121,7 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
                     .ConfigureAwait(false);
                 session?.RecordWrite(response.Sequence);
                 return new((page.Deleted, page.More));
-            }, cancellation).ConfigureAwait(false);
+            }, cancellationToken).ConfigureAwait(false);
             deleted += count;
             if (!more)
             {
@@ -156,7 +156,7 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
     private static OperationResult ToResult(ResultBody result) =>
         new(result.Key, EntryVersion.OfText(result.Version), result.Number);
 
-    private Task<WriteResult> RunAsync(Call call, Func<ServerResponse, WriteStatus?> parse, CancellationToken cancellation) =>
+    private Task<WriteResult> RunAsync(Call call, Func<ServerResponse, WriteStatus?> parse, CancellationToken cancellationToken) =>
         runner.RunAsync<WriteResult>(call, (response, problem, _) =>
         {
             // A proxy may have responded. Only a node knows the outcome.
@@ -175,5 +175,5 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
                 IsReplayed = response.IsReplayed,
                 Node = response.Node,
             }));
-        }, cancellation);
+        }, cancellationToken);
 }

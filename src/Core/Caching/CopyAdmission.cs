@@ -10,7 +10,7 @@ namespace Diststore.Core.Caching;
 /// An entry that was current earlier may be kept only if the remembered changes reach back to it and none of them
 /// changed its key. Callers must serialize all calls.
 /// </summary>
-internal sealed class CopyAdmission(CopyTable copies)
+internal sealed class CopyAdmission(CacheTable copies)
 {
     /// <summary>The number of remembered changes.</summary>
     private const int MaxChanges = 8192;

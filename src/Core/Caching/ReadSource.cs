@@ -26,7 +26,7 @@ internal enum ReadSourceKind
 /// <param name="Kind">The source.</param>
 /// <param name="History">The history id of a master's store.</param>
 /// <param name="CurrentAsOf">
-/// When a master's store was surely current; always if no other node can be promoted. <see cref="CopyCache"/> has the
+/// When a master's store was surely current; always if no other node can be promoted. <see cref="LocalCache"/> has the
 /// freshness of copies.
 /// </param>
 /// <param name="Clock">An estimate of the primary's clock, for a secondary.</param>

@@ -8,8 +8,8 @@ public interface IClusterEvents
 
     /// <summary>Returns the latest events.</summary>
     /// <param name="limit">The maximum number of events, 1 to <see cref="MaxEvents"/>.</param>
-    /// <param name="cancellation">Ends the wait for other nodes.</param>
-    ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellation = default);
+    /// <param name="cancellationToken">Ends the wait for other nodes.</param>
+    ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellationToken = default);
 
     /// <summary>Records a request of an operator that was done.</summary>
     ValueTask ReportAsync(OperatorRequest request);

@@ -13,47 +13,47 @@ public interface IDiststore
     bool HasLostPrimary { get; }
 
     /// <summary>Reads a key from this node if its entry is fresh enough, otherwise from another node.</summary>
-    ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellation = default);
+    ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellationToken = default);
 
     /// <summary>Reads many keys, each like <see cref="GetAsync"/>. A strong read returns all from one state.</summary>
-    ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellation = default);
+    ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellationToken = default);
 
     /// <summary>
     /// Does all writes of a transaction or none. Returns when every in-sync master has them. After a cancellation,
     /// the primary drops the transaction unless it has evaluated it. The result still tells the outcome.
     /// </summary>
-    ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellation = default);
+    ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default);
 
     /// <summary>
     /// Deletes keys by prefix, in limited batches. Keys that are written meanwhile may be deleted or stay. The
     /// result says whether keys remain.
     /// </summary>
-    ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete asked, CancellationToken cancellation = default);
+    ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete asked, CancellationToken cancellationToken = default);
 
     /// <summary>Lists the primary's keys, in the order of their UTF-8 bytes.</summary>
-    ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellation = default);
+    ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default);
 
     /// <summary>
     /// Returns each key's latest applied change after a position, ascending. Without any, waits up to
     /// <see cref="ChangesQuery.Wait"/>.
     /// </summary>
-    ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellation = default);
+    ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken = default);
 
     /// <summary>
     /// Returns changed keys to a gateway or to <c>CLIENT TRACKING</c>. Waits a while for the first change. Returns
     /// <see langword="null"/> if no node serves data now.
     /// </summary>
-    ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellation = default);
+    ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellationToken = default);
 }
 
 /// <summary>Extensions of <see cref="IDiststore"/>.</summary>
 public static class DiststoreExtensions
 {
     /// <summary>Writes one key. Returns when every in-sync master has persisted it.</summary>
-    public static ValueTask<WriteResult> WriteAsync(this IDiststore diststore, Write write, CancellationToken cancellation = default)
+    public static ValueTask<WriteResult> WriteAsync(this IDiststore diststore, Write write, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(diststore);
-        return diststore.WriteAsync(Transaction.Of(write), cancellation);
+        return diststore.WriteAsync(Transaction.Of(write), cancellationToken);
     }
 }
 
@@ -61,52 +61,52 @@ public static class DiststoreExtensions
 public interface INodeAccess
 {
     /// <summary>Reads a key from what the node holds: as a master, as a copy, or local-only.</summary>
-    ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellation = default);
+    ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellationToken = default);
 
     /// <summary>Writes an entry on the node only. Returns when reads on all nodes find it.</summary>
-    ValueTask<WriteResult> PutLocalAsync(string? node, string key, byte[] value, string? contentType, CancellationToken cancellation = default);
+    ValueTask<WriteResult> PutLocalAsync(string? node, string key, byte[] value, string? contentType, CancellationToken cancellationToken = default);
 
     /// <summary>Deletes a local-only entry of the node.</summary>
-    ValueTask<WriteResult> DeleteLocalAsync(string? node, string key, CancellationToken cancellation = default);
+    ValueTask<WriteResult> DeleteLocalAsync(string? node, string key, CancellationToken cancellationToken = default);
 
     /// <summary>
     /// Returns a page of the keys that the node holds, in order, after <paramref name="after"/>. Request the next pages
     /// from the node that the first result names.
     /// </summary>
-    ValueTask<KeysResult> GetKeysAsync(string? node, string? after, CancellationToken cancellation = default);
+    ValueTask<KeysResult> GetKeysAsync(string? node, string? after, CancellationToken cancellationToken = default);
 
     /// <summary>Starts a backup of a master. Read its parts from the node that the result names.</summary>
-    ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellation = default);
+    ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellationToken = default);
 
     /// <summary>Returns the next part of a backup that <paramref name="node"/> has started.</summary>
-    ValueTask<BackupPart> ReadBackupAsync(string node, Guid id, CancellationToken cancellation = default);
+    ValueTask<BackupPart> ReadBackupAsync(string node, Guid id, CancellationToken cancellationToken = default);
 
     /// <summary>Ends a backup that <paramref name="node"/> has started. It would otherwise block others.</summary>
     ValueTask EndBackupAsync(string node, Guid id);
 
     /// <summary>Returns the view, the live nodes and their state.</summary>
-    ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellation = default);
+    ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellationToken = default);
 
     /// <summary>Makes a master hand its role to another node.</summary>
-    ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellation = default);
+    ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken = default);
 
     /// <summary>
     /// Makes the named node the primary of a new history, which begins with its data. Only allowed if no master that
     /// was in sync is left. Acknowledged writes may be lost, which <paramref name="acceptsDataLoss"/> must permit.
     /// </summary>
-    ValueTask<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss, CancellationToken cancellation = default);
+    ValueTask<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss, CancellationToken cancellationToken = default);
 
     /// <summary>
     /// Reserves the place of a master that stops within <paramref name="time"/>, at most a day,
     /// and returns soon. Zero ends this.
     /// </summary>
-    ValueTask<RoleResult> StartMaintenanceAsync(string node, TimeSpan time, CancellationToken cancellation = default);
+    ValueTask<RoleResult> StartMaintenanceAsync(string node, TimeSpan time, CancellationToken cancellationToken = default);
 
     /// <summary>Whether writes can be acknowledged, as far as this node knows.</summary>
     Availability Availability { get; }
 
     /// <summary>Why the node cannot serve requests now; <see langword="null"/> if it can.</summary>
-    string? NotReadyBecause { get; }
+    string? NotReadyReason { get; }
 }
 
 /// <summary>The outcome of a write.</summary>

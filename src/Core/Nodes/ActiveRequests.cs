@@ -17,12 +17,12 @@ internal sealed class ActiveRequests(NodeContext context)
     /// Runs a request on the node's scheduler. If the node ends or its store fails while the request still looks for a
     /// node to call, nothing was done, and the result is <paramref name="whenStopped"/>.
     /// </summary>
-    public async Task<T> ServeAsync<T>(Func<Task<T>> request, T whenStopped, CancellationToken cancellation)
+    public async Task<T> ServeAsync<T>(Func<Task<T>> request, T whenStopped, CancellationToken cancellationToken)
     {
         Begin();
         try
         {
-            return await context.OnSchedulerAsync(request).WaitAsync(cancellation);
+            return await context.OnSchedulerAsync(request).WaitAsync(cancellationToken);
         }
         catch (Exception e) when (e is StoreFailedException || (e is OperationCanceledException && context.Stopping.IsCancellationRequested))
         {

@@ -9,7 +9,7 @@ namespace Diststore.Core.Nodes;
 /// Passes each published message to all processes that have subscribers, in one order. It works only while its node is the primary. A process
 /// has a *link*, which it polls. It gets every message once, or learns that its link is gone. Node scheduler only.
 /// </summary>
-internal sealed class MessageHub(NodeContext context, Partition partition, PrimaryLocator locator)
+internal sealed class MessageHub(NodeContext context, RoleManager roleManager, PrimaryLocator locator)
 {
     /// <summary>The bytes of the messages that some link has not confirmed. Further ones are refused.</summary>
     public const int MaxBytes = 16 << 20;
@@ -37,7 +37,7 @@ internal sealed class MessageHub(NodeContext context, Partition partition, Prima
     /// <summary>Closes all links if this node is not the primary. Another one may have passed messages on meanwhile.</summary>
     public void OnViewEntered()
     {
-        if (partition.Primary is null)
+        if (roleManager.Primary is null)
         {
             Array.ForEach([.. _links.Keys], Close);
         }
@@ -46,7 +46,7 @@ internal sealed class MessageHub(NodeContext context, Partition partition, Prima
     /// <summary>Sends a request of this process to the primary.</summary>
     public async Task<MessageReply> SendAsync(MessageRequest request) => await locator.CallPrimaryAsync<MessageReply>(async view =>
     {
-        MessageReply? reply = partition.Primary is not null
+        MessageReply? reply = roleManager.Primary is not null
             ? await HandleAsync(request)
             : await context.CallAsync(view.Primary.Name, peer => peer.ExchangeOnPrimaryAsync(request), PublishWait + context.Settings.ReplyTimeout);
         if (reply is null && !request.IsRepeatable)
@@ -66,9 +66,9 @@ internal sealed class MessageHub(NodeContext context, Partition partition, Prima
         try
         {
             // Otherwise a primary that is cut off would keep its own subscribers, while they miss the messages of all others.
-            if (partition.Primary is not { } primary || !await primary.Verifier.IsCurrentAsync(MaxSilence))
+            if (roleManager.Primary is not { } primary || !await primary.Verifier.IsCurrentAsync(MaxSilence))
             {
-                return new MessageReply(MessageOutcome.Unavailable, View: partition.Views.Newest);
+                return new MessageReply(MessageOutcome.Unavailable, View: roleManager.Views.Newest);
             }
 
             switch (request.Kind)

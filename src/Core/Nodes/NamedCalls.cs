@@ -13,11 +13,11 @@ internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answe
     private readonly ConcurrencyLimiter _slots = new(MaxRunning, MaxWaiting, answerTimeout / 2, context.Time); // node scheduler only
 
     /// <summary>Runs a request on the named node, or with null on this one. A failure has an unknown outcome.</summary>
-    public async Task<(CallOutcome Outcome, T? Result)> CallAsync<T>(string? node, Func<IPeer, Task<T>> request, CancellationToken cancellation)
+    public async Task<(CallOutcome Outcome, T? Result)> CallAsync<T>(string? node, Func<IPeer, Task<T>> request, CancellationToken cancellationToken)
     {
         if (node is null || node == context.Settings.Name)
         {
-            return (CallOutcome.Answered, await request(self).WaitAsync(cancellation));
+            return (CallOutcome.Answered, await request(self).WaitAsync(cancellationToken));
         }
 
         Task<T> answer = CallLimitedAsync(() => request(context.Peer(node)));
@@ -27,13 +27,13 @@ internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answe
             static ended => ended.Exception, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
         try
         {
-            return (CallOutcome.Answered, await answer.WaitAsync(cancellation));
+            return (CallOutcome.Answered, await answer.WaitAsync(cancellationToken));
         }
         catch (NodeNotFoundException)
         {
             return (CallOutcome.NoSuchNode, default);
         }
-        catch (Exception e) when (e is not OperationCanceledException || !cancellation.IsCancellationRequested)
+        catch (Exception e) when (e is not OperationCanceledException || !cancellationToken.IsCancellationRequested)
         {
             context.Log.CallLost(node, e.Message);
             return (CallOutcome.NoAnswer, default);

@@ -36,7 +36,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     private readonly NodeContext _context;
     private readonly ActiveRequests _requests; // thread-safe
     private readonly DatagramReceiver _datagrams; // thread-safe
-    private readonly Partition _partition;
+    private readonly RoleManager _roleManager;
     private readonly LocalLookup _localLookup; // thread-safe
     private readonly NodeKeys _keys; // thread-safe
     private readonly InvalidationPoller _poller;
@@ -102,42 +102,42 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         };
         _requests = new ActiveRequests(_context);
         var channel = new DatagramChannel(settings.Name, settings.ClusterKeys, transport);
-        var copies = new CopyCache(settings.CopiesMaxBytes, NodeSettings.CopiesTimeToLive, time);
+        var copies = new LocalCache(settings.CopiesMaxBytes, NodeSettings.CopiesTimeToLive, time);
 
         // The parts call each other in cycles. These callbacks close them, and run only after this constructor.
         _locals = new LocalOnlyEntries(_context) { OnReportNeeded = RefreshNow };
-        _partition = new Partition(_context, copies, _locals, channel.SendInvalidation) { OnViewEntered = OnViewEntered, OnDataChanged = OnDataChanged };
-        _localLookup = new LocalLookup(_context, _partition, copies);
-        _keys = new NodeKeys(_context, _partition, copies);
-        var locator = new PrimaryLocator(_context, _partition.Views);
-        _observer = new ClusterObserver(_context, _partition.Views, locator, PingAsync);
-        _poller = new InvalidationPoller(_context, _partition, locator);
-        _gatewayFeed = new GatewayInvalidationFeed(_context, _partition, _poller);
-        _messages = new MessageHub(_context, _partition, locator);
+        _roleManager = new RoleManager(_context, copies, _locals, channel.SendInvalidation) { OnViewEntered = OnViewEntered, OnDataChanged = OnDataChanged };
+        _localLookup = new LocalLookup(_context, _roleManager, copies);
+        _keys = new NodeKeys(_context, _roleManager, copies);
+        var locator = new PrimaryLocator(_context, _roleManager.Views);
+        _observer = new ClusterObserver(_context, _roleManager.Views, locator, PingAsync);
+        _poller = new InvalidationPoller(_context, _roleManager, locator);
+        _gatewayFeed = new GatewayInvalidationFeed(_context, _roleManager, _poller);
+        _messages = new MessageHub(_context, _roleManager, locator);
         var queries = new PendingQueries(_context, channel);
-        var responder = new WhoHasResponder(channel, _partition, _localLookup, _context);
-        _datagrams = new DatagramReceiver(_context, channel, _partition, responder, queries, _gatewayFeed);
-        _fetchHandler = new FetchHandler(_partition, _localLookup);
+        var responder = new WhoHasResponder(channel, _roleManager, _localLookup, _context);
+        _datagrams = new DatagramReceiver(_context, channel, _roleManager, responder, queries, _gatewayFeed);
+        _fetchHandler = new FetchHandler(_roleManager, _localLookup);
         var fetcher = new PeerFetcher(_context, _fetchHandler);
-        _reads = new ReadPath(_context, _partition, locator, _observer, queries, fetcher);
-        _verification = new SharedVerification(_context, _partition);
+        _reads = new ReadPath(_context, _roleManager, locator, _observer, queries, fetcher);
+        _verification = new SharedVerification(_context, _roleManager);
         _scans = new ScanPath(_context, locator, _observer);
-        _snapshots = new SnapshotSessions(_context, _partition);
+        _snapshots = new SnapshotSessions(_context, _roleManager);
         var multiGets = new ConcurrencyLimiter(MaxMultiGets, MultiGet.MaxWaiting, settings.ReplyTimeout, time);
         _snapshotReads = new SnapshotPath(_context, locator, _observer, _snapshots, multiGets);
         _multiGet = new MultiGet(Name, multiGets);
         _backups = new BackupSessions(_context);
-        _cleanup = new PeriodicCleanup(_context, _partition, copies);
+        _cleanup = new PeriodicCleanup(_context, _roleManager, copies);
         _versions = new VersionReader(_context, copies);
-        _repair = new MutualRepair(_context, _partition.Views, _observer, _versions);
-        _writes = new WritePath(_context, _partition, locator, _observer);
-        _deletes = new PrefixDeletes(_context, _partition, locator, _observer, _poller, _writes.AnswerTimeout);
+        _repair = new MutualRepair(_context, _roleManager.Views, _observer, _versions);
+        _writes = new WritePath(_context, _roleManager, locator, _observer);
+        _deletes = new PrefixDeletes(_context, _roleManager, locator, _observer, _poller, _writes.AnswerTimeout);
         _named = new NamedCalls(_context, this, _writes.AnswerTimeout);
-        _roles = new RoleChanges(_context, _partition, _writes.AnswerTimeout);
-        _status = new StatusReporter(_context, _partition, copies, _observer, _roles);
+        _roles = new RoleChanges(_context, _roleManager, _writes.AnswerTimeout);
+        _status = new StatusReporter(_context, _roleManager, copies, _observer, _roles);
         if (_context.Instruments.Meter is { } meter)
         {
-            new NodeGauges(meter, settings.Name).Observe(this, store, settings.DataMaxBytes, copies, _partition, settings.Voters);
+            new NodeGauges(meter, settings.Name).Observe(this, store, settings.DataMaxBytes, copies, _roleManager, settings.Voters);
         }
 
     }
@@ -152,9 +152,9 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public string Name => _context.Settings.Name;
 
     /// <inheritdoc/>
-    public string? NotReadyBecause => _notReadyReason
+    public string? NotReadyReason => _notReadyReason
         ?? (_observer.IsIsolated ? "the node reaches no other node" : null)
-        ?? (_partition.Views.ConflictingView is null ? null
+        ?? (_roleManager.Views.ConflictingView is null ? null
             : "its data has another history than the masters' view; an operator must force an election");
 
     /// <inheritdoc/>
@@ -164,22 +164,22 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public bool HasLostPrimary => Availability.HasLostPrimary;
 
     /// <summary>The newest view that this node knows. Any thread.</summary>
-    public MasterView? KnownView => _partition.Views.Newest;
+    public MasterView? KnownView => _roleManager.Views.Newest;
 
     /// <summary>The node's role. Any thread.</summary>
-    public NodeRole Role => _partition.Role;
+    public NodeRole Role => _roleManager.Role;
 
     /// <summary>Whether the node is stopping. Gateways then call another one. Any thread.</summary>
     public bool IsStopping => _roles.IsStopping;
 
     /// <summary>The reasons to doubt that the store is whole. Thread-safe.</summary>
-    internal IEnumerable<string> StoreWarnings => _partition.Scrubber.Warnings;
+    internal IEnumerable<string> StoreWarnings => _roleManager.Scrubber.Warnings;
 
     /// <summary>
     /// The progress of a learner's sync; <see langword="null"/> in any other role, or if the primary does not answer.
     /// Thread-safe.
     /// </summary>
-    public SyncEstimate? Sync => _partition.Learner is { } learner && _observer.Primary is { } primary
+    public SyncEstimate? Sync => _roleManager.Learner is { } learner && _observer.Primary is { } primary
         ? learner.Progress.Estimate(primary.Keys, primary.Applied.Sequence)
         : null;
 
@@ -202,7 +202,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
             _status.HasStarted = true;
             if (_context.Store.State.View is { } stored)
             {
-                _partition.Views.Adopt(stored);
+                _roleManager.Views.Adopt(stored);
             }
 
             _context.RunInBackground(_observer.RunAsync());
@@ -210,7 +210,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
             _context.RunInBackground(_cleanup.RunAsync());
             _context.RunInBackground(_cleanup.RunPurgeAsync());
             _context.RunInBackground(_repair.RunAsync());
-            _context.RunInBackground(_partition.Scrubber.RunAsync());
+            _context.RunInBackground(_roleManager.Scrubber.RunAsync());
             return Task.FromResult(true);
         });
 
@@ -226,7 +226,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         {
             await _roles.TryLeaveMastersAsync();
             await _requests.DrainAsync(_writes.AnswerTimeout);
-            _partition.Primary?.End();
+            _roleManager.Primary?.End();
             _context.Stop();
             return true;
         });
@@ -238,63 +238,63 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     // Requests of users and gateways: keys.
 
     /// <inheritdoc/>
-    public ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellation = default)
+    public ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellationToken = default)
     {
         if (options.IsStrong)
         {
-            return GetStrongAsync(key, options, cancellation);
+            return GetStrongAsync(key, options, cancellationToken);
         }
 
         ValueTask<LookupResult> lookup = _localLookup.FindAsync(key);
         if (!lookup.IsCompletedSuccessfully)
         {
-            return new ValueTask<ReadResult>(AwaitLookupAsync(lookup, key, options, cancellation));
+            return new ValueTask<ReadResult>(AwaitLookupAsync(lookup, key, options, cancellationToken));
         }
 
         LookupResult found = lookup.Result;
         return Hit(found, options) is { } hit
             ? new ValueTask<ReadResult>(hit)
-            : new ValueTask<ReadResult>(ForwardReadAsync(key, options, ForwardingReason(found), cancellation));
+            : new ValueTask<ReadResult>(ForwardReadAsync(key, options, ForwardingReason(found), cancellationToken));
     }
 
     /// <inheritdoc/>
-    public ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellation = default) =>
+    public ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default) =>
         new(_requests.ServeAsync(
-            () => _writes.WriteAsync(transaction, cancellation), new WriteResult(WriteOutcome.Unavailable, default, Name, Stopped), CancellationToken.None));
+            () => _writes.WriteAsync(transaction, cancellationToken), new WriteResult(WriteOutcome.Unavailable, default, Name, Stopped), CancellationToken.None));
 
     /// <inheritdoc/>
-    public ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete asked, CancellationToken cancellation = default) =>
-        new(_requests.ServeAsync(() => _deletes.DeleteAsync(asked), new PrefixDeleteResult(WriteOutcome.Unavailable, 0, true, Name, Stopped), cancellation));
+    public ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete asked, CancellationToken cancellationToken = default) =>
+        new(_requests.ServeAsync(() => _deletes.DeleteAsync(asked), new PrefixDeleteResult(WriteOutcome.Unavailable, 0, true, Name, Stopped), cancellationToken));
 
     /// <inheritdoc/>
-    public ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellation = default) =>
-        new(_requests.ServeAsync(() => _scans.ListAsync(query, cancellation), new ListResult(false, [], null, default, Name, Stopped), cancellation));
+    public ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default) =>
+        new(_requests.ServeAsync(() => _scans.ListAsync(query, cancellationToken), new ListResult(false, [], null, default, Name, Stopped), cancellationToken));
 
     /// <inheritdoc/>
-    public ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellation = default) =>
+    public ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken = default) =>
         new(_requests.ServeAsync(
-            () => _scans.ReadChangesAsync(query, cancellation), new ChangesResult(ChangesOutcome.Unavailable, [], Name, Stopped), cancellation));
+            () => _scans.ReadChangesAsync(query, cancellationToken), new ChangesResult(ChangesOutcome.Unavailable, [], Name, Stopped), cancellationToken));
 
     /// <inheritdoc/>
     public ValueTask<MessageReply> ExchangeAsync(MessageRequest request) =>
         new(_requests.ServeAsync(() => _messages.SendAsync(request), new MessageReply(MessageOutcome.Unknown), CancellationToken.None));
 
     /// <inheritdoc/>
-    public ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellation = default) =>
-        new(_requests.ServeAsync(_scans.StartBackupAsync, new BackupStart(BackupOutcome.Unavailable, Name, default), cancellation));
+    public ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellationToken = default) =>
+        new(_requests.ServeAsync(_scans.StartBackupAsync, new BackupStart(BackupOutcome.Unavailable, Name, default), cancellationToken));
 
     /// <inheritdoc/>
-    public ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellation = default) =>
-        new(_requests.ServeAsync(_status.CollectAsync, new ClusterStatus(null, [], Name, Availability), cancellation));
+    public ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellationToken = default) =>
+        new(_requests.ServeAsync(_status.CollectAsync, new ClusterStatus(null, [], Name, Availability), cancellationToken));
 
     /// <inheritdoc/>
-    public async ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellation = default)
+    public async ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(query);
         return query.Options.IsStrong && query.Keys.Length > 0
-            ? await _requests.ServeAsync(() => _snapshotReads.ReadAsync(query), MultiGetResult.Failed(StoppedResult), cancellation)
+            ? await _requests.ServeAsync(() => _snapshotReads.ReadAsync(query), MultiGetResult.Failed(StoppedResult), cancellationToken)
             : MultiGetResult.Of(
-                await GetManyAsync(query, MultiGetRequest.MaxValueBytes, cancellation), Name, query.Keys.Length);
+                await GetManyAsync(query, MultiGetRequest.MaxValueBytes, cancellationToken), Name, query.Keys.Length);
     }
 
     /// <summary>
@@ -327,7 +327,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     // Returns the first results that fill the answer. All are known, except perhaps the last. If this node holds all
     // keys, the read completes on the caller's thread.
-    private async ValueTask<ReadResult[]> GetManyAsync(MultiGetRequest query, long maxValueBytes, CancellationToken cancellation)
+    private async ValueTask<ReadResult[]> GetManyAsync(MultiGetRequest query, long maxValueBytes, CancellationToken cancellationToken)
     {
         ReadResult[] results;
         try
@@ -351,22 +351,22 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         }
 
         return missing < 0 ? results : await _requests.ServeAsync(
-            () => _multiGet.FillAsync(query, maxValueBytes, () => results, keys => _reads.GetManyAsync(keys, query.Options)), [StoppedResult], cancellation);
+            () => _multiGet.FillAsync(query, maxValueBytes, () => results, keys => _reads.GetManyAsync(keys, query.Options)), [StoppedResult], cancellationToken);
     }
 
     // The primary reads from memory without the node's scheduler. What is not in memory,
     // has expired or may not exist takes the general way.
-    private async ValueTask<ReadResult> GetStrongAsync(string key, ReadOptions options, CancellationToken cancellation)
+    private async ValueTask<ReadResult> GetStrongAsync(string key, ReadOptions options, CancellationToken cancellationToken)
     {
         _requests.Begin();
         try
         {
             // The view must be the same before and after the look-up. Otherwise the value could be a copy or a secondary's.
-            MasterView? view = _partition.Views.Active;
-            return !options.OnlyIfCached && IsReadyPrimaryIn(view) && await _verification.VerifyPrimaryAsync().WaitAsync(cancellation)
+            MasterView? view = _roleManager.Views.Active;
+            return !options.OnlyIfCached && IsReadyPrimaryIn(view) && await _verification.VerifyPrimaryAsync().WaitAsync(cancellationToken)
                 && _localLookup.Find(key) is { RemainingTimeToLive: null } found && IsReadyPrimaryIn(view) && Hit(found, options) is { } hit
                 ? hit with { Forwarding = Forwarding.Request }
-                : await ForwardReadAsync(key, options, Forwarding.Request, cancellation);
+                : await ForwardReadAsync(key, options, Forwarding.Request, cancellationToken);
         }
         finally
         {
@@ -375,7 +375,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     }
 
     private bool IsReadyPrimaryIn(MasterView? view) =>
-        _partition.ReadSource.Kind == ReadSourceKind.StoreAsPrimary && ReferenceEquals(_partition.Views.Active, view);
+        _roleManager.ReadSource.Kind == ReadSourceKind.StoreAsPrimary && ReferenceEquals(_roleManager.Views.Active, view);
 
     private Forwarding ForwardingReason(in LookupResult found) =>
         found.Entry is null ? Forwarding.Miss
@@ -384,12 +384,12 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     private ReadResult? Hit(in LookupResult found, in ReadOptions options) => found.ToResult(options, _context.Settings.MaxStaleness, Name);
 
-    private async Task<ReadResult> AwaitLookupAsync(ValueTask<LookupResult> lookup, string key, ReadOptions options, CancellationToken cancellation)
+    private async Task<ReadResult> AwaitLookupAsync(ValueTask<LookupResult> lookup, string key, ReadOptions options, CancellationToken cancellationToken)
     {
         try
         {
             LookupResult found = await lookup;
-            return Hit(found, options) ?? await ForwardReadAsync(key, options, ForwardingReason(found), cancellation);
+            return Hit(found, options) ?? await ForwardReadAsync(key, options, ForwardingReason(found), cancellationToken);
         }
         catch (StoreFailedException)
         {
@@ -397,8 +397,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         }
     }
 
-    private Task<ReadResult> ForwardReadAsync(string key, ReadOptions options, Forwarding reason, CancellationToken cancellation) =>
-        _requests.ServeAsync(() => _reads.GetAsync(key, options, reason), new ReadResult(ReadOutcome.Unavailable, null, Name, Stopped), cancellation);
+    private Task<ReadResult> ForwardReadAsync(string key, ReadOptions options, Forwarding reason, CancellationToken cancellationToken) =>
+        _requests.ServeAsync(() => _reads.GetAsync(key, options, reason), new ReadResult(ReadOutcome.Unavailable, null, Name, Stopped), cancellationToken);
 
     // Requests of operators, and those for a named node.
 
@@ -408,33 +408,33 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public ValueTask<bool[]> HoldsAsync(IReadOnlyList<string> keys) => _localLookup.HoldsAsync(keys);
 
     /// <summary>Returns the state of the disk. Thread-safe.</summary>
-    public DiskActivity ReadDiskActivity() => _context.Store.ReadDiskActivity();
+    public DiskStats ReadDiskStats() => _context.Store.ReadDiskStats();
 
     /// <inheritdoc/>
-    public async ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellation = default)
+    public async ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken = default)
     {
-        (CallOutcome outcome, RoleResult? result) = await _named.CallAsync(node, static peer => peer.StepDownAsync(), cancellation);
+        (CallOutcome outcome, RoleResult? result) = await _named.CallAsync(node, static peer => peer.StepDownAsync(), cancellationToken);
         return result ?? (outcome == CallOutcome.NoSuchNode
             ? new RoleResult(RoleOutcome.UnknownNode, Name, $"no live node has the name {node}")
             : new RoleResult(RoleOutcome.Unavailable, Name, $"{node} did not answer; check the cluster status"));
     }
 
     /// <inheritdoc/>
-    public ValueTask<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss, CancellationToken cancellation = default) =>
-        new(_requests.ServeAsync(() => _roles.CallRegistryAsync(r => r.ForceElectionAsync(node, acceptsDataLoss)), StoppedRoleResult, cancellation));
+    public ValueTask<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss, CancellationToken cancellationToken = default) =>
+        new(_requests.ServeAsync(() => _roles.CallRegistryAsync(r => r.ForceElectionAsync(node, acceptsDataLoss)), StoppedRoleResult, cancellationToken));
 
     /// <inheritdoc/>
-    public ValueTask<RoleResult> StartMaintenanceAsync(string node, TimeSpan time, CancellationToken cancellation = default) =>
-        new(_requests.ServeAsync(() => _roles.CallRegistryAsync(r => r.StartMaintenanceAsync(node, time)), StoppedRoleResult, cancellation));
+    public ValueTask<RoleResult> StartMaintenanceAsync(string node, TimeSpan time, CancellationToken cancellationToken = default) =>
+        new(_requests.ServeAsync(() => _roles.CallRegistryAsync(r => r.StartMaintenanceAsync(node, time)), StoppedRoleResult, cancellationToken));
 
     /// <inheritdoc/>
     public Task<RoleResult> StepDownAsync() =>
         _requests.ServeAsync(_roles.StepDownAsync, StoppedRoleResult, CancellationToken.None);
 
     /// <inheritdoc/>
-    public async ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellation = default)
+    public async ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellationToken = default)
     {
-        (CallOutcome outcome, ReadResult result) = await _named.CallAsync(node, peer => peer.GetLocalAsync(key), cancellation);
+        (CallOutcome outcome, ReadResult result) = await _named.CallAsync(node, peer => peer.GetLocalAsync(key), cancellationToken);
         return outcome switch
         {
             CallOutcome.Answered => result,
@@ -445,35 +445,35 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     /// <inheritdoc/>
     public ValueTask<WriteResult> PutLocalAsync(
-        string? node, string key, byte[] value, string? contentType, CancellationToken cancellation = default) =>
-        WriteToNodeAsync(node, peer => peer.PutLocalAsync(key, value, contentType), cancellation);
+        string? node, string key, byte[] value, string? contentType, CancellationToken cancellationToken = default) =>
+        WriteToNodeAsync(node, peer => peer.PutLocalAsync(key, value, contentType), cancellationToken);
 
     /// <inheritdoc/>
-    public ValueTask<WriteResult> DeleteLocalAsync(string? node, string key, CancellationToken cancellation = default) =>
-        WriteToNodeAsync(node, peer => peer.DeleteLocalAsync(key), cancellation);
+    public ValueTask<WriteResult> DeleteLocalAsync(string? node, string key, CancellationToken cancellationToken = default) =>
+        WriteToNodeAsync(node, peer => peer.DeleteLocalAsync(key), cancellationToken);
 
     /// <inheritdoc/>
-    public async ValueTask<KeysResult> GetKeysAsync(string? node, string? after, CancellationToken cancellation = default)
+    public async ValueTask<KeysResult> GetKeysAsync(string? node, string? after, CancellationToken cancellationToken = default)
     {
-        (CallOutcome outcome, KeysResult? result) = await _named.CallAsync(node, peer => peer.GetKeysAsync(after), cancellation);
+        (CallOutcome outcome, KeysResult? result) = await _named.CallAsync(node, peer => peer.GetKeysAsync(after), cancellationToken);
         return result ?? (outcome == CallOutcome.NoSuchNode
             ? new KeysResult(KeysOutcome.UnknownNode, [], null, Name, $"no live node has the name {node}")
             : new KeysResult(KeysOutcome.Unavailable, [], null, Name, $"{node} does not answer"));
     }
 
     /// <inheritdoc/>
-    public async ValueTask<BackupPart> ReadBackupAsync(string node, Guid id, CancellationToken cancellation = default)
+    public async ValueTask<BackupPart> ReadBackupAsync(string node, Guid id, CancellationToken cancellationToken = default)
     {
-        (_, BackupPart? part) = await _named.CallAsync(node, peer => peer.ReadBackupAsync(id), cancellation);
+        (_, BackupPart? part) = await _named.CallAsync(node, peer => peer.ReadBackupAsync(id), cancellationToken);
         return part ?? new BackupPart(null);
     }
 
     /// <inheritdoc/>
     public async ValueTask EndBackupAsync(string node, Guid id) => await _named.CallAsync(node, peer => peer.EndBackupAsync(id), CancellationToken.None);
 
-    private async ValueTask<WriteResult> WriteToNodeAsync(string? node, Func<IPeer, Task<WriteResult>> write, CancellationToken cancellation)
+    private async ValueTask<WriteResult> WriteToNodeAsync(string? node, Func<IPeer, Task<WriteResult>> write, CancellationToken cancellationToken)
     {
-        (CallOutcome outcome, WriteResult result) = await _named.CallAsync(node, write, cancellation);
+        (CallOutcome outcome, WriteResult result) = await _named.CallAsync(node, write, cancellationToken);
         return outcome switch
         {
             CallOutcome.Answered => result,
@@ -488,10 +488,10 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public void ReceiveDatagram(string sender, ReadOnlySpan<byte> datagram) => _datagrams.Receive(sender, datagram);
 
     /// <inheritdoc/>
-    public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellation = default) =>
-        _context.OnSchedulerAsync(() => _partition.Primary is { } primary
-            ? primary.Writes.WriteAsync(request, cancellation)
-            : Task.FromResult(new WriteReply(WriteOutcome.NotPrimary, default, _partition.Views.Newest)));
+    public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellationToken = default) =>
+        _context.OnSchedulerAsync(() => _roleManager.Primary is { } primary
+            ? primary.Writes.WriteAsync(request, cancellationToken)
+            : Task.FromResult(new WriteReply(WriteOutcome.NotPrimary, default, _roleManager.Views.Newest)));
 
     /// <inheritdoc/>
     public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) =>
@@ -499,7 +499,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
             primary => primary.Deletes.DeleteAsync(request), newest => new PrefixDeleteReply(WriteOutcome.NotPrimary, 0, request.After, newest));
 
     /// <inheritdoc/>
-    public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) => _context.OnSchedulerAsync(() => _partition.Replication.ReplicateAsync(request));
+    public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) => _context.OnSchedulerAsync(() => _roleManager.Replication.ReplicateAsync(request));
 
     /// <summary>
     /// Handles a batch of the primary, and calls <paramref name="reply"/> on the node's scheduler. That saves a change of threads.
@@ -507,7 +507,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public Task ReplicateAsync(ReplicateRequest request, Action<ReplicateReply> reply) =>
         _context.OnSchedulerAsync(async () =>
         {
-            reply(await _partition.Replication.ReplicateAsync(request));
+            reply(await _roleManager.Replication.ReplicateAsync(request));
             return true;
         });
 
@@ -515,21 +515,21 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public Task ConfirmEpochAsync(ConfirmRequest request, Action<MasterReply> reply) =>
         _context.OnSchedulerAsync(async () =>
         {
-            reply(await _partition.Replication.ConfirmAsync(request));
+            reply(await _roleManager.Replication.ConfirmAsync(request));
             return true;
         });
 
     /// <inheritdoc/>
-    public Task<ReplicateReply> AlignAsync(AlignRequest request) => _context.OnSchedulerAsync(() => _partition.Replication.AlignAsync(request));
+    public Task<ReplicateReply> AlignAsync(AlignRequest request) => _context.OnSchedulerAsync(() => _roleManager.Replication.AlignAsync(request));
 
     /// <inheritdoc/>
-    public Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request) => _context.OnSchedulerAsync(() => _partition.Replication.ConfirmAsync(request));
+    public Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request) => _context.OnSchedulerAsync(() => _roleManager.Replication.ConfirmAsync(request));
 
     /// <inheritdoc/>
     public Task<MasterReply> ScrubAsync() =>
         _context.OnSchedulerAsync(() =>
         {
-            _partition.Scrubber.Request();
+            _roleManager.Scrubber.Request();
             return Task.FromResult(new MasterReply(true, null));
         });
 
@@ -537,7 +537,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public Task AnnounceAsync(MasterView view) =>
         _context.OnSchedulerAsync(() =>
         {
-            _partition.Views.Adopt(view);
+            _roleManager.Views.Adopt(view);
             return Task.FromResult(true);
         });
 
@@ -549,7 +549,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public Task<Entry?[]> ReadVersionsAsync(KeyVersion[] wanted) => _context.OnSchedulerAsync(() => _versions.ReadAsync(wanted));
 
     /// <inheritdoc/>
-    public Task<KeyVersion[]> ReadKeptIndexAsync(long after) => _context.OnSchedulerAsync(() => _versions.ReadKeptIndexAsync(after));
+    public Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after) => _context.OnSchedulerAsync(() => _versions.ReadQuarantinedIndexAsync(after));
 
     /// <inheritdoc/>
     public Task<SyncStartReply> StartSyncAsync(SyncStartRequest request) =>
@@ -570,7 +570,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     /// <inheritdoc/>
     public Task<MasterReply> CheckStreamAsync(StreamRequest request) =>
         AsPrimaryAsync(
-            primary => Task.FromResult(new MasterReply(primary.OtherMaster.IsStreamingTo(request), _partition.Views.Newest)),
+            primary => Task.FromResult(new MasterReply(primary.OtherMaster.IsStreamingTo(request), _roleManager.Views.Newest)),
             newest => new MasterReply(false, newest));
 
     /// <inheritdoc/>
@@ -592,8 +592,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
             static newest => new InvalidationReply(newest));
 
     /// <inheritdoc/>
-    public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellation = default) =>
-        new(_requests.ServeAsync(() => _gatewayFeed.HandleAsync(request), null, cancellation));
+    public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellationToken = default) =>
+        new(_requests.ServeAsync(() => _gatewayFeed.HandleAsync(request), null, cancellationToken));
 
     /// <inheritdoc/>
     public Task<ListResult?> ListFromPrimaryAsync(ListQuery query) =>
@@ -610,7 +610,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public Task<BackupStart> StartBackupAsync() =>
         _context.OnSchedulerAsync(async () =>
             // Polls first: the secondary may not know yet that the last acknowledged batch is committed.
-            await _poller.RefreshAsync() && _partition.ReadSource.IsFromStore
+            await _poller.RefreshAsync() && _roleManager.ReadSource.IsFromStore
                 ? _backups.Start()
                 : new BackupStart(BackupOutcome.Unavailable, Name, default));
 
@@ -656,7 +656,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public Task<PingReply> PingAsync(bool write) => _context.OnSchedulerAsync(() => _status.HandlePingAsync(write));
 
     private Task<T> AsPrimaryAsync<T>(Func<PrimaryRole, Task<T>> handle, Func<MasterView?, T> refuse) =>
-        _context.OnSchedulerAsync(() => _partition.Primary is { } primary ? handle(primary) : Task.FromResult(refuse(_partition.Views.Newest)));
+        _context.OnSchedulerAsync(() => _roleManager.Primary is { } primary ? handle(primary) : Task.FromResult(refuse(_roleManager.Views.Newest)));
 
     /// <summary>Runs one tombstone collection now. For tests.</summary>
     internal Task CollectTombstonesAsync() => _context.OnSchedulerAsync(async () =>
@@ -668,7 +668,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     /// <summary>Expires and purges idempotency records now. For tests.</summary>
     internal Task PurgeIdempotencyRecordsAsync() => _context.OnSchedulerAsync(async () =>
     {
-        await (_partition.Primary?.IdempotencyExpiry.ExpireAsync() ?? Task.CompletedTask);
+        await (_roleManager.Primary?.IdempotencyExpiry.ExpireAsync() ?? Task.CompletedTask);
         await _cleanup.PurgeIdempotencyRecordsAsync();
         return true;
     });
@@ -691,7 +691,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     private void OnWriteFailed(StoreFailedException reason) => FailOnScheduler(() =>
     {
-        if (_partition.Primary?.TryContinueReadOnly(reason) != true)
+        if (_roleManager.Primary?.TryContinueReadOnly(reason) != true)
         {
             OnFailure(reason);
         }
@@ -707,7 +707,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     private void OnFailure(Exception reason)
     {
         // The last in-sync master keeps its role without a writable store. It only logs later write failures.
-        if (reason is StoreFailedException && _partition is { Primary.HasStoreFailed: true } && _partition.Views.Newest?.Primary == _context.Self)
+        if (reason is StoreFailedException && _roleManager is { Primary.HasStoreFailed: true } && _roleManager.Views.Newest?.Primary == _context.Self)
         {
             _context.Log.OperationFailed(reason.Message);
             return;
@@ -726,7 +726,7 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         _hasFailed = true;
         _notReadyReason = "the node has failed";
         _context.Log.Failed(reason);
-        _partition.Stop();
+        _roleManager.Stop();
         _context.Stop();
         Failed?.Invoke(reason);
     }

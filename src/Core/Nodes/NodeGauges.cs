@@ -20,11 +20,11 @@ internal sealed class NodeGauges(Meter meter, string name)
     /// <param name="store">The node's store.</param>
     /// <param name="quota">The limit of the store's data in bytes; 0 for none.</param>
     /// <param name="copies">The node's copies.</param>
-    /// <param name="partition">Where the node reads from, and whether its store is whole.</param>
+    /// <param name="roleManager">Where the node reads from, and whether its store is whole.</param>
     /// <param name="voters">The voters that the node sees. Any thread.</param>
-    public void Observe(Node node, IStore store, long quota, CopyCache copies, Partition partition, Func<VoterReport> voters)
+    public void Observe(Node node, IStore store, long quota, LocalCache copies, RoleManager roleManager, Func<VoterReport> voters)
     {
-        long? Followed() => partition.ReadSource.Kind == ReadSourceKind.Copies
+        long? Followed() => roleManager.ReadSource.Kind == ReadSourceKind.Copies
             ? copies.CurrentState.CompleteThrough?.Sequence ?? 0
             : store.State.Applied.Sequence;
 
@@ -33,10 +33,10 @@ internal sealed class NodeGauges(Meter meter, string name)
         Gauge("diststore.sequence.followed", null, "The last sequence of the primary's changes that the node has.", () => Followed());
         Gauge(
             "diststore.sequence.verified", null, "The last sequence at which a scrub found the store whole; 0 for none.", () =>
-                partition.Scrubber.VerifiedThrough.Sequence);
+                roleManager.Scrubber.VerifiedThrough.Sequence);
         Gauge(
             "diststore.store.differs", null, "1 if the store is not whole, or differs from the primary's; else 0.", () =>
-                partition.Scrubber.Warnings.Any() ? 1 : 0);
+                roleManager.Scrubber.Warnings.Any() ? 1 : 0);
         Gauge("diststore.epoch", null, "The epoch of the view that the node acts in.", () => store.State.View?.Epoch);
         meter.CreateObservableGauge(
             "diststore.role", () => new Measurement<int>(1, _node, new("role", node.Role.ToName())), unit: null, "1 for the role that the node has.");

@@ -4,14 +4,14 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes;
 
 /// <summary>Removes expired copies, old tombstones and expired idempotency records. Node scheduler only.</summary>
-internal sealed class PeriodicCleanup(NodeContext context, Partition partition, CopyCache copies)
+internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManager, LocalCache copies)
 {
     private static readonly TimeSpan MaxPeriod = TimeSpan.FromMinutes(1);
 
     // The primary refuses new idempotency records at a limit that includes expired ones, so purge these soon.
     private static readonly TimeSpan PurgePeriod = TimeSpan.FromSeconds(2);
 
-    private long SyncsFrom => partition.Primary?.OtherMaster.KeepTombstonesAfter ?? long.MaxValue;
+    private long SyncsFrom => roleManager.Primary?.OtherMaster.KeepTombstonesAfter ?? long.MaxValue;
 
     /// <summary>Removes expired copies and old tombstones until the node stops.</summary>
     public async Task RunAsync()
@@ -57,7 +57,7 @@ internal sealed class PeriodicCleanup(NodeContext context, Partition partition, 
     // Works in steps, so that other work can run on the scheduler. Stops if this is no writable master.
     private async Task CollectAsync(Func<ValueTask<bool>> step)
     {
-        while (partition.ReadSource.IsFromStore && partition.Primary is not { HasStoreFailed: true } && await step())
+        while (roleManager.ReadSource.IsFromStore && roleManager.Primary is not { HasStoreFailed: true } && await step())
         {
             await Task.Yield();
         }

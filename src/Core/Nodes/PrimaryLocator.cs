@@ -46,15 +46,15 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
     /// <param name="ask">Calls the primary of the given view.</param>
     /// <param name="writer">The node that received a write, if it is one. A first election prefers it.</param>
     /// <param name="atLeast">The lowest epoch to start with, if the registry knows such a view.</param>
-    /// <param name="cancellation">Stops further attempts.</param>
+    /// <param name="cancellationToken">Stops further attempts.</param>
     public async Task<T?> CallPrimaryAsync<T>(
-        Func<MasterView, Task<PrimaryAttempt<T>>> ask, string? writer = null, long atLeast = 0, CancellationToken cancellation = default)
+        Func<MasterView, Task<PrimaryAttempt<T>>> ask, string? writer = null, long atLeast = 0, CancellationToken cancellationToken = default)
         where T : class
     {
         long started = context.Time.GetTimestamp();
         do
         {
-            if (await CurrentAsync(writer, atLeast) is { } view && !cancellation.IsCancellationRequested)
+            if (await CurrentAsync(writer, atLeast) is { } view && !cancellationToken.IsCancellationRequested)
             {
                 PrimaryAttempt<T> attempt = await ask(view);
                 if (attempt.Answer is not null)
@@ -70,7 +70,7 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
 
             await context.Delay(NodeContext.RetryPause);
         }
-        while (context.Time.GetElapsedTime(started) < Timeout && !cancellation.IsCancellationRequested);
+        while (context.Time.GetElapsedTime(started) < Timeout && !cancellationToken.IsCancellationRequested);
         return null;
     }
 

@@ -7,7 +7,7 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes;
 
 /// <summary>Changes roles at an operator's request, and before the node stops. Node scheduler only.</summary>
-internal sealed class RoleChanges(NodeContext context, Partition partition, TimeSpan answerTimeout)
+internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, TimeSpan answerTimeout)
 {
     // How long a stopping node waits for another one to take its role. A learner may have to sync first.
     private static readonly TimeSpan HandOverTimeout = TimeSpan.FromSeconds(15);
@@ -34,7 +34,7 @@ internal sealed class RoleChanges(NodeContext context, Partition partition, Time
             OperatorReply reply = await call.WaitAsync(answerTimeout, context.Time, context.Stopping);
             if (reply.View is { } view)
             {
-                partition.Views.Adopt(view);
+                roleManager.Views.Adopt(view);
             }
 
             return new RoleResult(reply.Outcome, Name, reply.Detail);
@@ -49,23 +49,23 @@ internal sealed class RoleChanges(NodeContext context, Partition partition, Time
     /// <summary>Gives up this node's role.</summary>
     public async Task<RoleResult> StepDownAsync()
     {
-        MasterView? view = partition.Views.Active;
-        switch (partition.Role)
+        MasterView? view = roleManager.Views.Active;
+        switch (roleManager.Role)
         {
             case NodeRole.Primary when view is { OtherInSync: false }:
                 return new RoleResult(RoleOutcome.Refused, Name, $"{Name} is the only in-sync master; no other node can take its role");
             case NodeRole.Primary:
-                await partition.Primary!.HandOverAsync();
+                await roleManager.Primary!.HandOverAsync();
                 break;
             case NodeRole.Secondary or NodeRole.Learner:
                 HasSteppedDown = true;
-                await LeaveAsync(partition.Views.Active!);
+                await LeaveAsync(roleManager.Views.Active!);
                 break;
             default:
                 return new RoleResult(RoleOutcome.Refused, Name, $"{Name} is not a master");
         }
 
-        return partition.Views.Newest!.Epoch > view!.Epoch
+        return roleManager.Views.Newest!.Epoch > view!.Epoch
             ? new RoleResult(RoleOutcome.Done, Name)
             : new RoleResult(RoleOutcome.Unavailable, Name, "the registry did not create a new view; try again");
     }
@@ -79,7 +79,7 @@ internal sealed class RoleChanges(NodeContext context, Partition partition, Time
         }
         catch (Exception e) when (e is TimeoutException or StoreFailedException)
         {
-            context.Log.StoppedWithRole(partition.Role);
+            context.Log.StoppedWithRole(roleManager.Role);
         }
         catch (OperationCanceledException) when (context.Stopping.IsCancellationRequested)
         {
@@ -92,7 +92,7 @@ internal sealed class RoleChanges(NodeContext context, Partition partition, Time
     private async Task LeaveMastersAsync()
     {
         long heard = context.Time.GetTimestamp();
-        while (partition.Role != NodeRole.Copies)
+        while (roleManager.Role != NodeRole.Copies)
         {
             PingReply?[] others = await context.PingOthersAsync();
             if (others.Any(static other => other is { CanTakeRole: true }))
@@ -104,8 +104,8 @@ internal sealed class RoleChanges(NodeContext context, Partition partition, Time
                 return;
             }
 
-            MasterView view = partition.Views.Active!;
-            if (partition.Primary is not { } primary)
+            MasterView view = roleManager.Views.Active!;
+            if (roleManager.Primary is not { } primary)
             {
                 await LeaveAsync(view);
             }
@@ -122,7 +122,7 @@ internal sealed class RoleChanges(NodeContext context, Partition partition, Time
     {
         if (await context.CallRegistryAsync(r => r.LeaveAsync(view.Epoch, context.Self, _isStopping)) is { } stored)
         {
-            await partition.Views.AdoptAndWaitAsync(stored);
+            await roleManager.Views.AdoptAndWaitAsync(stored);
         }
     }
 }

@@ -21,18 +21,18 @@ public interface IVoter
     /// <param name="ballot">The ballot of the attempt.</param>
     /// <param name="value">The value.</param>
     /// <param name="counts">How often each voter has written its state, as far as the proposer knows. It is kept with the value.</param>
-    Task<VoterReply> AcceptAsync(Guid voter, Ballot ballot, RegisterValue value, IReadOnlyDictionary<Guid, long> counts);
+    Task<VoterReply> AcceptAsync(Guid voter, Ballot ballot, MetadataValue value, IReadOnlyDictionary<Guid, long> counts);
 
     /// <summary>Reports after a change how often each voter has written its state, for the voter to keep.</summary>
     Task<VoterReply> KeepCountsAsync(Guid voter, IReadOnlyDictionary<Guid, long> counts);
 
     /// <summary>Returns the current value of the register, for processes that are no voters.</summary>
-    /// <exception cref="RegisterUnavailableException">No majority answers.</exception>
-    Task<RegisterValue> GetAsync();
+    /// <exception cref="MetadataUnavailableException">No majority answers.</exception>
+    Task<MetadataValue> GetAsync();
 
     /// <summary>Changes the register, for processes that are no voters.</summary>
-    /// <exception cref="RegisterUnavailableException">No majority answers. The outcome is unknown.</exception>
-    Task<ChangeReply> ChangeAsync(RegisterChange change);
+    /// <exception cref="MetadataUnavailableException">No majority answers. The outcome is unknown.</exception>
+    Task<ChangeReply> ChangeAsync(MetadataChange change);
 
     /// <summary>
     /// Reports that a member of the cluster is alive, and returns the latest reports of all. They are kept in memory only: they
@@ -44,7 +44,7 @@ public interface IVoter
     /// <summary>
     /// Forgets the register and begins anew, for an operator. Does nothing if the generation is not higher than the present one.
     /// </summary>
-    Task<VoterInfo> BeginAnewAsync(long generation);
+    Task<VoterInfo> StartNewClusterAsync(long generation);
 }
 
 /// <summary>Connects processes to voters.</summary>
@@ -72,7 +72,7 @@ public sealed record VoterInfo(
 /// <param name="Accepted">The ballot of the value that it accepted last.</param>
 /// <param name="Value">That value; <see langword="null"/> for none, and in replies to Accept.</param>
 /// <param name="Syncs">How often it has written its state to disk.</param>
-public sealed record VoterReply(Guid Voter, bool IsGranted, Ballot Promised, Ballot Accepted, RegisterValue? Value, long Syncs);
+public sealed record VoterReply(Guid Voter, bool IsGranted, Ballot Promised, Ballot Accepted, MetadataValue? Value, long Syncs);
 
 /// <summary>A member's report that it is alive.</summary>
 /// <param name="Member">The member.</param>
@@ -88,7 +88,7 @@ public sealed record SignsOfLife(DateTime Since, SignOfLife[] Latest);
 /// <summary>The outcome of a change.</summary>
 /// <param name="Outcome">The outcome.</param>
 /// <param name="Value">The current value of the register.</param>
-public sealed record ChangeReply(ChangeOutcome Outcome, RegisterValue Value);
+public sealed record ChangeReply(ChangeOutcome Outcome, MetadataValue Value);
 
 /// <summary>The outcomes of a change of the register.</summary>
 public enum ChangeOutcome
@@ -104,21 +104,21 @@ public enum ChangeOutcome
 }
 
 /// <summary>No majority of the voters answers, or nobody knows which voters keep the register.</summary>
-public sealed class RegisterUnavailableException : Exception
+public sealed class MetadataUnavailableException : Exception
 {
     /// <summary>Creates an exception without a message, for serializers.</summary>
-    public RegisterUnavailableException()
+    public MetadataUnavailableException()
     {
     }
 
     /// <summary>Creates an exception with a message.</summary>
-    public RegisterUnavailableException(string message)
+    public MetadataUnavailableException(string message)
         : base(message)
     {
     }
 
     /// <summary>Creates an exception with a message and a cause.</summary>
-    public RegisterUnavailableException(string message, Exception inner)
+    public MetadataUnavailableException(string message, Exception inner)
         : base(message, inner)
     {
     }

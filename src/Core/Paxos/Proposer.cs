@@ -14,14 +14,14 @@ internal sealed class Proposer(VoterContext context, Voter own)
     /// <summary>The time for all attempts of a change.</summary>
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(2);
 
-    private static readonly TimeSpan s_firstPause = TimeSpan.FromMilliseconds(20);
-    private static readonly TimeSpan s_maxPause = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(20);
+    private static readonly TimeSpan MaxPause = TimeSpan.FromMilliseconds(500);
 
     private volatile VoterId[] _silent = [];
     private volatile IReadOnlyDictionary<VoterId, string> _moved = new Dictionary<VoterId, string>(); // to these listed addresses
     private Dictionary<string, VoterInfo> _found = []; // the processes that answered last, by address
     private string[] _foreign = []; // the addresses that answered last for another cluster
-    private Guid _register; // the own one, or that of the others; empty if there is none or they disagree
+    private Guid _metadata; // the own one, or that of the others; empty if there is none or they disagree
     private long _highest; // number of the highest ballot seen
 
     /// <summary>A random id of this process. With it, no ballot is used twice, although the counter is not on disk.</summary>
@@ -31,7 +31,7 @@ internal sealed class Proposer(VoterContext context, Voter own)
     public IReadOnlyList<VoterId> Silent => _silent;
 
     /// <summary>Returns the current value, if a majority has it without a pending change, or null.</summary>
-    public async Task<RegisterValue?> TryReadAsync()
+    public async Task<MetadataValue?> TryReadAsync()
     {
         if (own.Known?.Voters is not { } voters)
         {
@@ -50,12 +50,12 @@ internal sealed class Proposer(VoterContext context, Voter own)
     /// <param name="edit">
     /// Returns the next value, or the same one. It is called again if an attempt fails; then the value may have its change.
     /// </param>
-    /// <exception cref="RegisterUnavailableException">No majority answers in time. The outcome is unknown.</exception>
-    public async Task<RegisterValue> ChangeAsync(Func<RegisterValue, RegisterValue> edit)
+    /// <exception cref="MetadataUnavailableException">No majority answers in time. The outcome is unknown.</exception>
+    public async Task<MetadataValue> ChangeAsync(Func<MetadataValue, MetadataValue> edit)
     {
         var change = new ChangeInProgress(edit) { Asked = own.Known?.Voters };
         long began = context.Time.GetTimestamp();
-        TimeSpan pause = s_firstPause;
+        TimeSpan pause = FirstPause;
         while (true)
         {
             change.Asked ??= await FindVotersAsync();
@@ -67,14 +67,14 @@ internal sealed class Proposer(VoterContext context, Voter own)
 
             if (context.Time.GetElapsedTime(began) + pause > Timeout)
             {
-                return change.Chosen ?? throw new RegisterUnavailableException(
+                return change.Chosen ?? throw new MetadataUnavailableException(
                     $"no majority of the voters answers; missing: {TextOf(change.Asked!.All.Intersect(_silent))}");
             }
 
             if (!hasMajority)
             {
                 await Task.Delay(pause * context.Random.NextDouble(), context.Time);
-                pause = pause * 2 < s_maxPause ? pause * 2 : s_maxPause;
+                pause = pause * 2 < MaxPause ? pause * 2 : MaxPause;
                 change.Asked = null;
             }
         }
@@ -82,10 +82,10 @@ internal sealed class Proposer(VoterContext context, Voter own)
 
     // The missing view has the register's id as its tag. Otherwise an election that began in a lost register could end in the next one,
     // although the nodes have a view by then.
-    private RegisterValue FirstValue(VoterSet voters)
+    private MetadataValue FirstValue(VoterSet voters)
     {
-        Guid id = _register != Guid.Empty ? _register : RandomIds.Create(context.Random);
-        return new RegisterValue(id, voters, RegisterDocument.None, RegisterDocument.None with { Tag = id });
+        Guid id = _metadata != Guid.Empty ? _metadata : RandomIds.Create(context.Random);
+        return new MetadataValue(id, voters, MetadataDocument.None, MetadataDocument.None with { Tag = id });
     }
 
     // One round with a new ballot: promises, then the next value. Returns false if no majority took part.
@@ -100,14 +100,14 @@ internal sealed class Proposer(VoterContext context, Voter own)
         }
 
         // Another set keeps the newest value. But if the leaving voters have left in it, these voters still decide about that.
-        RegisterValue? newest = promises.MaxBy(static reply => reply.Accepted)!.Value;
+        MetadataValue? newest = promises.MaxBy(static reply => reply.Accepted)!.Value;
         if (newest is not null && newest.Voters != asked && newest.Voters != asked.Completed)
         {
             change.Asked = newest.Voters;
             return true;
         }
 
-        RegisterValue next = change.Next(newest ?? FirstValue(asked));
+        MetadataValue next = change.Next(newest ?? FirstValue(asked));
         if (!ReferenceEquals(next, newest) || !IsChosen(asked, promises))
         {
             IReadOnlyDictionary<Guid, long> counts = own.CountsOf(next.Voters);
@@ -158,12 +158,12 @@ internal sealed class Proposer(VoterContext context, Voter own)
             addresses = [.. addresses, .. others];
         }
 
-        _register = FindRegister(all);
-        bool IsForeign(VoterInfo? info) => info is not null && info.Register != Guid.Empty && info.Register != _register;
+        _metadata = FindMetadata(all);
+        bool IsForeign(VoterInfo? info) => info is not null && info.Register != Guid.Empty && info.Register != _metadata;
         _foreign = [.. addresses.Where((_, i) => IsForeign(all[i]))];
         VoterInfo?[] found = [.. all.Select(info => IsForeign(info) ? null : info)];
         long generation = found.Max(static info => info?.Generation ?? 0);
-        VoterInfo? self = await TryAsync(() => own.BeginAnewAsync(generation));
+        VoterInfo? self = await TryAsync(() => own.StartNewClusterAsync(generation));
         found = [.. found
             .Select((info, i) => self is not null && (addresses[i] == context.Address || info?.Incarnation == Incarnation) ? self : info)
             .Select(info => info?.Generation == generation ? info : null)];
@@ -197,14 +197,14 @@ internal sealed class Proposer(VoterContext context, Voter own)
     /// Checks whether this process has joined another cluster than all that answer. It would stay alone, and look healthy.
     /// </summary>
     /// <param name="id">The id of this process as a voter.</param>
-    /// <exception cref="RegisterUnavailableException">It has.</exception>
+    /// <exception cref="MetadataUnavailableException">It has.</exception>
     public async Task CheckClusterAsync(Guid id)
     {
         VoterInfo?[] found = await DescribeAsync(Guid.Empty);
         bool isAlone = found.All(info => info is null || info.Id == id);
         if (_foreign.Length > 0 && isAlone)
         {
-            throw new RegisterUnavailableException(ForeignText + "; to join that one, delete the folder voter in Data:Path on this node");
+            throw new MetadataUnavailableException(ForeignText + "; to join that one, delete the folder voter in Data:Path on this node");
         }
     }
 
@@ -231,7 +231,7 @@ internal sealed class Proposer(VoterContext context, Voter own)
     private string ForeignText => $"{string.Join(", ", _foreign)} belongs to another cluster";
 
     // A process without a register takes that of the others, if they agree.
-    private Guid FindRegister(VoterInfo?[] found)
+    private Guid FindMetadata(VoterInfo?[] found)
     {
         Guid[] others = [.. found.Select(static info => info?.Register ?? Guid.Empty).Where(static id => id != Guid.Empty).Distinct()];
         return own.Register != Guid.Empty ? own.Register : others is [var only] ? only : Guid.Empty;
@@ -249,32 +249,32 @@ internal sealed class Proposer(VoterContext context, Voter own)
 
         if (own.Problem is { } problem)
         {
-            throw new RegisterUnavailableException($"the voter of this node cannot write its state: {problem}");
+            throw new MetadataUnavailableException($"the voter of this node cannot write its state: {problem}");
         }
 
         if (_foreign.Length > 0)
         {
-            throw new RegisterUnavailableException(ForeignText);
+            throw new MetadataUnavailableException(ForeignText);
         }
 
         string[] silent = [.. context.Listed.Where((_, i) => found[i] is null)];
         if (silent.Length > 0)
         {
-            throw new RegisterUnavailableException($"at the first start, all voters must answer; these do not: {string.Join(", ", silent)}");
+            throw new MetadataUnavailableException($"at the first start, all voters must answer; these do not: {string.Join(", ", silent)}");
         }
 
         for (int i = 0; i < context.Listed.Length; i++)
         {
             if (!found[i]!.Listed.ToHashSet(StringComparer.Ordinal).SetEquals(context.Listed))
             {
-                throw new RegisterUnavailableException(
+                throw new MetadataUnavailableException(
                     $"{context.Listed[i]} lists other voters than {context.Address}: "
                     + $"{string.Join(", ", found[i]!.Listed)} and {string.Join(", ", context.Listed)}");
             }
 
             if (Array.FindIndex(found, other => other!.Id == found[i]!.Id) is var first && first < i)
             {
-                throw new RegisterUnavailableException($"{context.Listed[first]} and {context.Listed[i]} " + (
+                throw new MetadataUnavailableException($"{context.Listed[first]} and {context.Listed[i]} " + (
                     found[first]!.Incarnation == found[i]!.Incarnation ? "lead to the same node; Cluster:Join must name each voter once"
                     : "are the same voter; one has a copy of the other's folder, which must be deleted"));
             }
@@ -367,7 +367,7 @@ internal sealed class Proposer(VoterContext context, Voter own)
 
     // A change of the voters takes three rounds more: the new and the leaving voters accept the value, then the leaving ones
     // leave, then the new ones confirm.
-    private sealed class ChangeInProgress(Func<RegisterValue, RegisterValue> edit)
+    private sealed class ChangeInProgress(Func<MetadataValue, MetadataValue> edit)
     {
         private VoterSet? _settled; // chosen in an earlier round
 
@@ -375,16 +375,16 @@ internal sealed class Proposer(VoterContext context, Voter own)
         public VoterSet? Asked { get; set; }
 
         /// <summary>The chosen value with the caller's change.</summary>
-        public RegisterValue? Chosen { get; private set; }
+        public MetadataValue? Chosen { get; private set; }
 
         public bool IsComplete { get; private set; }
 
-        public RegisterValue Next(RegisterValue value) =>
+        public MetadataValue Next(MetadataValue value) =>
             Asked!.Completed is not { } completed ? (Chosen is null ? edit(value) : value)
             : _settled == Asked ? value with { Voters = completed }
             : value;
 
-        public void OnChosen(RegisterValue value)
+        public void OnChosen(MetadataValue value)
         {
             if (Asked!.Completed is null)
             {

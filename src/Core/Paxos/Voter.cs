@@ -28,9 +28,9 @@ public sealed partial class Voter : IVoter
     private readonly VoterContext _context;
     private readonly ILogger _log;
     private readonly Proposer _proposer;
-    private readonly RegisterQueue _queue;
-    private readonly SharedCalls<bool> _saves;
-    private readonly SharedCalls<bool> _starts;
+    private readonly MetadataQueue _queue;
+    private readonly SingleFlight<bool> _saves;
+    private readonly SingleFlight<bool> _starts;
     private readonly Dictionary<string, SignOfLife> _alive = new(StringComparer.Ordinal);
     private readonly DateTime _started;
     private readonly Dictionary<Guid, long> _counts; // how often each voter has written its state, as far as this process knows
@@ -46,11 +46,11 @@ public sealed partial class Voter : IVoter
         (_context, _log, _saved) = (context, context.Log, state);
         _state = state ?? new VoterState(RandomIds.Create(context.Random));
         _started = context.Time.GetUtcNow().UtcDateTime;
-        _saves = new SharedCalls<bool>(SaveOnceAsync);
-        _starts = new SharedCalls<bool>(TryStartOnceAsync);
+        _saves = new SingleFlight<bool>(SaveOnceAsync);
+        _starts = new SingleFlight<bool>(TryStartOnceAsync);
         _counts = new Dictionary<Guid, long>(_state.Counts ?? new Dictionary<Guid, long>());
         _proposer = new Proposer(context, this);
-        _queue = new RegisterQueue(_proposer);
+        _queue = new MetadataQueue(_proposer);
     }
 
     /// <summary>The newest voters that this process knows. Thread-safe.</summary>
@@ -89,13 +89,13 @@ public sealed partial class Voter : IVoter
     /// Begins to vote, and takes the place of a voter that was at this address: its disk was lost or restored. If this voter has moved to
     /// another address, tells the others. Returns whether this process has its place, if it has one at all.
     /// </summary>
-    /// <exception cref="RegisterUnavailableException">No majority answers. The message says what to do.</exception>
+    /// <exception cref="MetadataUnavailableException">No majority answers. The message says what to do.</exception>
     public async Task<bool> TakePlaceAsync()
     {
         await _proposer.CheckClusterAsync(Id);
         VoterSet voters = await TryStartAsync() && await TryGetAsync() is { } value
             ? value.Voters
-            : throw new RegisterUnavailableException(await _proposer.ExplainAsync(NewestKnown!.Voters));
+            : throw new MetadataUnavailableException(await _proposer.ExplainAsync(NewestKnown!.Voters));
         VoterId? place = voters.Members.FirstOrDefault(voter => voter.Id == Id);
         if (place is not null && place.Address != _context.Address && await _proposer.DescribeAsync(place.Address, Guid.Empty) is { } there
             && there.Id == Id && there.Incarnation != _proposer.Incarnation)
@@ -136,11 +136,11 @@ public sealed partial class Voter : IVoter
     }
 
     /// <inheritdoc/>
-    public Task<VoterInfo> BeginAnewAsync(long generation)
+    public Task<VoterInfo> StartNewClusterAsync(long generation)
     {
         if (generation > _state.Generation)
         {
-            LogBegunAnew(generation);
+            LogNewCluster(generation);
             BecomeAnother(known: null, generation);
         }
 
@@ -163,7 +163,7 @@ public sealed partial class Voter : IVoter
     }
 
     /// <inheritdoc/>
-    public async Task<VoterReply> AcceptAsync(Guid voter, Ballot ballot, RegisterValue value, IReadOnlyDictionary<Guid, long> counts)
+    public async Task<VoterReply> AcceptAsync(Guid voter, Ballot ballot, MetadataValue value, IReadOnlyDictionary<Guid, long> counts)
     {
         bool isGranted = await TryStartAsync() && voter == Id && ballot >= _state.Promised;
         if (isGranted)
@@ -188,10 +188,10 @@ public sealed partial class Voter : IVoter
     }
 
     /// <inheritdoc/>
-    public Task<RegisterValue> GetAsync() => _queue.GetAsync();
+    public Task<MetadataValue> GetAsync() => _queue.GetAsync();
 
     /// <inheritdoc/>
-    public Task<ChangeReply> ChangeAsync(RegisterChange change) => change is VotersChange voters ? ChangeVotersAsync(voters) : _queue.ChangeAsync(change);
+    public Task<ChangeReply> ChangeAsync(MetadataChange change) => change is VotersChange voters ? ChangeVotersAsync(voters) : _queue.ChangeAsync(change);
 
     /// <inheritdoc/>
     public Task<SignsOfLife> ReportAliveAsync(SignOfLife? own)
@@ -209,7 +209,7 @@ public sealed partial class Voter : IVoter
     }
 
     /// <summary>Remembers the voters of a chosen value, so that this process finds them after a restart.</summary>
-    internal async Task<VoterState> RememberAsync(Ballot ballot, RegisterValue chosen)
+    internal async Task<VoterState> RememberAsync(Ballot ballot, MetadataValue chosen)
     {
         if ((chosen.Voters != Known?.Voters || chosen.Register != Register) && !(Known?.Ballot > ballot))
         {
@@ -250,17 +250,17 @@ public sealed partial class Voter : IVoter
     private async Task<ChangeReply> ChangeVotersAsync(VotersChange change) =>
         await _proposer.IsMajorityVotingAsync(new VoterSet(change.Expected + 1, change.Members, []))
             ? await _queue.ChangeAsync(change)
-            : throw new RegisterUnavailableException(
+            : throw new MetadataUnavailableException(
                 $"no majority of {string.Join(", ", change.Members.Select(static voter => voter.Address))} can vote now; start them, and try again");
 
     // Returns null if the voters are known, but no majority of them answers.
-    private async Task<RegisterValue?> TryGetAsync()
+    private async Task<MetadataValue?> TryGetAsync()
     {
         try
         {
             return await GetAsync();
         }
-        catch (RegisterUnavailableException) when (NewestKnown is not null)
+        catch (MetadataUnavailableException) when (NewestKnown is not null)
         {
             return null;
         }
@@ -348,7 +348,7 @@ public sealed partial class Voter : IVoter
     private partial void LogNotSaved(string reason);
 
     [LoggerMessage(202, LogLevel.Warning, "An operator has begun register {Generation}. This process forgets the former one")]
-    private partial void LogBegunAnew(long generation);
+    private partial void LogNewCluster(long generation);
 
     [LoggerMessage(201, LogLevel.Information, "This process has another address or a new disk, and keeps its place among the voters: {Former} is now {Own}")]
     private partial void LogReplaced(VoterId former, VoterId own);

@@ -21,7 +21,7 @@ internal sealed class CheckedViewStorage
     private readonly Func<CommittedLog?> _committed;
     private readonly TimeProvider _time;
     private readonly MasterRegistryLog _log;
-    private readonly SharedCalls<StorageReport> _checks;
+    private readonly SingleFlight<StorageReport> _checks;
     private (StoredView Stored, long SentAt)? _lastRead;
     private long? _lastWrite; // timestamp of its end
     private long? _lastPosition; // timestamp of the last check that stored a new position
@@ -34,7 +34,7 @@ internal sealed class CheckedViewStorage
     public CheckedViewStorage(IViewStorage storage, Func<CommittedLog?> committed, TimeProvider time, MasterRegistryLog log)
     {
         (_storage, _committed, _time, _log) = (storage, committed, time, log);
-        _checks = new SharedCalls<StorageReport>(CheckOnceAsync);
+        _checks = new SingleFlight<StorageReport>(CheckOnceAsync);
     }
 
     /// <summary>Reads the stored view. Throws if the storage cannot be read.</summary>

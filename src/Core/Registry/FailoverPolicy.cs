@@ -158,7 +158,7 @@ internal static class FailoverPolicy
 
         PingReply longest = Election.LongestLog(inSync, detector.Replies.Values);
         string? missing = view.InSyncSet.FirstOrDefault(member => detector.FindByStore(member) is null)?.Name;
-        KeptStore? damaged = missing is null ? null : detector.Replies.GetValueOrDefault(missing)?.DamagedStores.LastOrDefault();
+        QuarantinedStore? damaged = missing is null ? null : detector.Replies.GetValueOrDefault(missing)?.DamagedStores.LastOrDefault();
         return new FailoverDecision(null, detector, new OlderStore(
             longest.Id.Name,
             longest.Last,

@@ -26,8 +26,8 @@ public sealed class MasterRegistry : IRegistry
     private readonly Random _random;
     private readonly MasterRegistryLog _log;
     private readonly RegistrySettings _settings;
-    private readonly SharedCalls<StoredView> _reads;
-    private readonly SharedCalls<bool> _ticks;
+    private readonly SingleFlight<StoredView> _reads;
+    private readonly SingleFlight<bool> _ticks;
     private readonly long _startedAt;
     private readonly Dictionary<string, TimeSpan> _writeProofs = new(StringComparer.Ordinal); // by node name
     private FailureDetector _detector = FailureDetector.None;
@@ -55,8 +55,8 @@ public sealed class MasterRegistry : IRegistry
         _storage = new CheckedViewStorage(storage, () => _detector.Committed, time, _log);
         _settings = settings ?? new RegistrySettings();
         _startedAt = time.GetTimestamp();
-        _reads = new SharedCalls<StoredView>(storage.ReadAsync);
-        _ticks = new SharedCalls<bool>(DecideAsync);
+        _reads = new SingleFlight<StoredView>(storage.ReadAsync);
+        _ticks = new SingleFlight<bool>(DecideAsync);
     }
 
     /// <summary>The time between two calls of <see cref="TickAsync"/>.</summary>
@@ -74,7 +74,7 @@ public sealed class MasterRegistry : IRegistry
     /// <param name="current">The name of the node on which it runs.</param>
     /// <param name="view">The newest view that this node knows, if any.</param>
     public string ChooseNode(string current, MasterView? view) =>
-        view is null ? current : RegistryPlace.Choose(current, view, _detector);
+        view is null ? current : RegistryHostSelector.Choose(current, view, _detector);
 
     /// <inheritdoc/>
     public async Task<MasterView?> ReadAsync() => (await _reads.NextAsync()).View;
@@ -383,12 +383,12 @@ public sealed class MasterRegistry : IRegistry
     // The committed position has to be read before the log.
     private async Task<bool> HoldsLogAsync(StoredView stored, MasterId master, long sequence)
     {
-        CommittedLog? floor = FindFloor(stored);
+        CommittedLog? floor = FindCommittedPosition(stored);
         return await PingAsync(master.Name) is { } reply && reply.Id == master && reply.Last.Sequence >= sequence
             && floor?.IsMissingIn(reply, stored.View!) != true;
     }
 
-    private CommittedLog? FindFloor(StoredView stored) =>
+    private CommittedLog? FindCommittedPosition(StoredView stored) =>
         stored.View is { } view ? CommittedLog.Newest(view.History, stored.Committed, _detector.Committed) : stored.Committed;
 
     private Task<Dictionary<string, PingReply>> PingAsync(string[] names, bool write = true) => PingAsync(names, _ => write);
@@ -467,7 +467,7 @@ public sealed class MasterRegistry : IRegistry
     public async Task<OperatorReply> ForceElectionAsync(string node, bool acceptsDataLoss)
     {
         StoredView stored = await _storage.ReadAsync();
-        CommittedLog? floor = FindFloor(stored);
+        CommittedLog? floor = FindCommittedPosition(stored);
         (Dictionary<string, PingReply> writers, Dictionary<string, PingReply> readers) = await PingForForcedElectionAsync();
 
         // Without a stored view, the chosen node decides the cluster.

@@ -56,7 +56,7 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
         {
             context.Log.WritesLost(applied, view.Primary.Name);
             context.Events.WritesLost(applied, view.Primary.Name);
-            context.KeepStore(KeptReason.LostWrites, LossText(view, applied));
+            context.KeepStore(QuarantineReason.LostWrites, LossText(view, applied));
         }
         else if (hasApplied == true)
         {
@@ -79,8 +79,8 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
     // A damaged store is deleted some time later, unless it has lost writes. Returns false if the primary cannot tell yet.
     private async Task<bool> CheckDamagedAsync(MasterView view)
     {
-        IKeptStores kept = context.KeptStores;
-        foreach (KeptStore damaged in kept.All.Where(static store => store.HasDamagedData && store.Applied != LogPosition.Zero).ToArray())
+        IQuarantine kept = context.Quarantine;
+        foreach (QuarantinedStore damaged in kept.All.Where(static store => store.HasDamagedData && store.Applied != LogPosition.Zero).ToArray())
         {
             switch (Has(view, await AskAsync(view, damaged.Applied)))
             {
@@ -89,7 +89,7 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
                 case false:
                     context.Log.WritesLost(damaged.Applied, view.Primary.Name);
                     context.Events.WritesLost(damaged.Applied, view.Primary.Name);
-                    kept.Describe(damaged with { Reason = KeptReason.LostWrites, Text = $"{LossText(view, damaged.Applied)}; also {damaged.Text}" });
+                    kept.Describe(damaged with { Reason = QuarantineReason.LostWrites, Text = $"{LossText(view, damaged.Applied)}; also {damaged.Text}" });
                     break;
             }
         }

@@ -32,7 +32,7 @@ internal sealed class NodeContext
     public required IStore Store { get; init; }
 
     /// <summary>The stores that the node has set aside.</summary>
-    public IKeptStores KeptStores => Store.KeptStores;
+    public IQuarantine Quarantine => Store.Quarantine;
 
     public required ITransport Transport { get; init; }
 
@@ -131,10 +131,10 @@ internal sealed class NodeContext
     /// <summary>Ends the node, so that its next start sets the store aside.</summary>
     /// <param name="reason">The reason, for programs.</param>
     /// <param name="text">The reason as a sentence without a full stop.</param>
-    public void KeepStore(KeptReason reason, string text)
+    public void KeepStore(QuarantineReason reason, string text)
     {
-        KeptStores.Keep(reason, text);
-        Fail(new StoreKeptException(text));
+        Quarantine.Keep(reason, text);
+        Fail(new StoreQuarantinedException(text));
     }
 
     /// <summary>

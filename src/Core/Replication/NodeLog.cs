@@ -106,7 +106,7 @@ internal static partial class NodeLog
     public static partial void Whole(this ILogger log, LogPosition position, TimeSpan duration);
 
     [LoggerMessage(41, LogLevel.Error, "A scrub found that the store is not whole at {Position}: {Difference}")]
-    public static partial void NotWhole(this ILogger log, LogPosition position, string difference);
+    public static partial void NotIntact(this ILogger log, LogPosition position, string difference);
 
     [LoggerMessage(42, LogLevel.Error, "The data of this node differs from that of {Primary} at {Position}")]
     public static partial void Differs(this ILogger log, string primary, LogPosition position);
@@ -115,7 +115,7 @@ internal static partial class NodeLog
     public static partial void GivingUpStore(this ILogger log, string master, string difference);
 
     [LoggerMessage(44, LogLevel.Information, "The damaged store {Folder} is deleted, because the data of {Master} is whole")]
-    public static partial void DeletingKeptStore(this ILogger log, string folder, string master);
+    public static partial void DeletingQuarantinedStore(this ILogger log, string folder, string master);
 
     [LoggerMessage(50, LogLevel.Warning,
         "This node does not reach the primary {Primary}, and calls it through {Relay}. Check the network")]

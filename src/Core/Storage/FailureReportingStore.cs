@@ -20,14 +20,14 @@ internal sealed class FailureReportingStore(IStore inner, Action<StoreFailedExce
 
     public StoreState State => inner.State;
 
-    public IKeptStores KeptStores => inner.KeptStores;
+    public IQuarantine Quarantine => inner.Quarantine;
 
     public long? RecentFreeBytes => inner.RecentFreeBytes;
 
-    public DiskActivity ReadDiskActivity() => inner.ReadDiskActivity();
+    public DiskStats ReadDiskStats() => inner.ReadDiskStats();
 
-    public Task WriteBackupAsync(Stream destination, CancellationToken cancellation) =>
-        inner.WriteBackupAsync(destination, cancellation);
+    public Task WriteBackupAsync(Stream destination, CancellationToken cancellationToken) =>
+        inner.WriteBackupAsync(destination, cancellationToken);
 
     public ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary) => Watch(inner.AdoptAsync(view, asPrimary), writeFailed);
 

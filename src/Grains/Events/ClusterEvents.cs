@@ -55,9 +55,9 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
     private IEnumerable<string> Others => _members.Current.Names.Where(name => name != _members.Current.Self);
 
     /// <inheritdoc/>
-    public async ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellation = default)
+    public async ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellationToken = default)
     {
-        await _others.GetAsync().WaitAsync(cancellation);
+        await _others.GetAsync().WaitAsync(cancellationToken);
         return new EventList(_members.Current.Self, _log.Latest(limit));
     }
 

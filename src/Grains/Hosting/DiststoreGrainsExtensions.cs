@@ -28,7 +28,7 @@ public static class DiststoreGrainsExtensions
     /// <summary>
     /// Makes the silo a node, and adapts Orleans to it: its timeouts, its background work, and what gateways may call. The silo
     /// must register an <see cref="IStore"/>, an <see cref="IDatagrams"/>, an <see cref="IViewStorage"/> and an
-    /// <see cref="IRequestActivity"/>.
+    /// <see cref="IRequestStats"/>.
     /// The silo's name must be the node's name. An <see cref="EventLog"/> that is registered before is used.
     /// </summary>
     public static ISiloBuilder AddDiststoreGrains(this ISiloBuilder builder, NodeSettings settings, int maxValueBytes)
@@ -51,8 +51,8 @@ public static class DiststoreGrainsExtensions
         services.AddSingleton<ITransport, GrainTransport>();
         services.AddSingleton(new GatewayRequests(maxValueBytes));
         services.AddSingleton<ClusterMonitor>();
-        services.AddSingleton<IClusterActivity>(static provider =>
-            new SharedActivity(provider.GetRequiredService<ClusterMonitor>(), provider.GetRequiredService<TimeProvider>()));
+        services.AddSingleton<IClusterStats>(static provider =>
+            new SharedStats(provider.GetRequiredService<ClusterMonitor>(), provider.GetRequiredService<TimeProvider>()));
         services.AddEvents(settings.Name);
 
         builder.AddPlacementDirector<NodePlacement, NodePlacementDirector>();

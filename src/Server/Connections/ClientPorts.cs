@@ -18,7 +18,7 @@ internal static class ClientPorts
         IServiceProvider services = listen.ApplicationServices;
         ConnectionLimit limit = services.GetRequiredService<ConnectionLimit>();
         HttpScheduler scheduler = services.GetRequiredService<HttpScheduler>();
-        RequestActivity activity = services.GetRequiredService<RequestActivity>();
+        RequestStats activity = services.GetRequiredService<RequestStats>();
         listen.Use(next => connection => limit.ServeAsync(connection, next, refusal));
         listen.Use(next => connection => activity.ServeAsync(connection, next));
         listen.Use(next => connection => scheduler.ServeAsync(connection, next));

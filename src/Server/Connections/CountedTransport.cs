@@ -3,13 +3,13 @@ using System.IO.Pipelines;
 namespace Diststore.Server.Connections;
 
 /// <summary>The transport of a connection. Counts the bytes that are sent.</summary>
-internal sealed class CountedTransport(IDuplexPipe transport, ConnectionActivity activity) : IDuplexPipe
+internal sealed class CountedTransport(IDuplexPipe transport, ConnectionStats activity) : IDuplexPipe
 {
     public PipeReader Input => transport.Input;
 
     public PipeWriter Output { get; } = new CountedWriter(transport.Output, activity);
 
-    private sealed class CountedWriter(PipeWriter bytes, ConnectionActivity activity) : PipeWriter
+    private sealed class CountedWriter(PipeWriter bytes, ConnectionStats activity) : PipeWriter
     {
         public override bool CanGetUnflushedBytes => bytes.CanGetUnflushedBytes;
 

@@ -14,7 +14,7 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     public ConnectionContext Connection => connection;
 
     /// <summary>The numbers of its requests.</summary>
-    public ConnectionActivity Activity { get; } = new();
+    public ConnectionStats Activity { get; } = new();
 
     /// <summary>The timestamp at which the last request ended.</summary>
     public long LastEndedAt => Volatile.Read(ref _idleSince);

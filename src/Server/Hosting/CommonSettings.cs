@@ -97,10 +97,10 @@ public abstract record CommonSettings
         [.. Certificate?.Warnings ?? [], .. TokensFile is { IsOutdated: true } ? TokensFile.Warnings : []];
 
     /// <summary>Copies the settings of the HTTP API to its options.</summary>
-    public void ApplyTo(DiststoreHttpOptions http)
+    public void ApplyTo(ServerOptions http)
     {
         http.Name = Node.Name;
-        http.AllowedHosts = DiststoreHttpOptions.HostsOf(Address, Node.Name, Http.AllowedHosts);
+        http.AllowedHosts = ServerOptions.HostsOf(Address, Node.Name, Http.AllowedHosts);
         http.Tokens = Security.Tokens ?? [];
         http.TokensFile = TokensFile;
         http.AuditsWrites = Security.AuditWrites;
@@ -178,7 +178,7 @@ public abstract record CommonSettings
                 + "or Diststore:Security:AllowInsecure=true";
         }
 
-        if (Http.AllowedHosts is { } hosts && !DiststoreHttpOptions.TryParseHosts(hosts.ToString(), out _))
+        if (Http.AllowedHosts is { } hosts && !ServerOptions.TryParseHosts(hosts.ToString(), out _))
         {
             yield return "Http:AllowedHosts takes hosts without a port, separated by commas, or * for any";
         }

@@ -11,7 +11,7 @@ namespace Diststore.Server.Hosting;
 public readonly record struct ServiceState(bool IsReady, string Status)
 {
     /// <summary>Combines the reasons of the health checks, which are null if all is well.</summary>
-    public static ServiceState Of(string? notReadyBecause, string? notWritableBecause) => (notReadyBecause, notWritableBecause) switch
+    public static ServiceState Of(string? notReadyReason, string? notWritableReason) => (notReadyReason, notWritableReason) switch
     {
         ({ } reason, _) => new(false, $"Not ready: {reason}"),
         (_, { } reason) => new(true, $"Ready, but not writable: {reason}"),

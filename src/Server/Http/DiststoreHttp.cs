@@ -45,10 +45,10 @@ public static class DiststoreHttp
     /// <param name="services">The services of a host that serves nothing else.</param>
     /// <param name="configure">Configures the API.</param>
     public static IServiceCollection AddDiststoreHttp(
-        this IServiceCollection services, Action<DiststoreHttpOptions>? configure = null)
+        this IServiceCollection services, Action<ServerOptions>? configure = null)
     {
         ArgumentNullException.ThrowIfNull(services);
-        var options = new DiststoreHttpOptions();
+        var options = new ServerOptions();
         configure?.Invoke(options);
         services.AddSingleton(options);
         services.Configure<KestrelServerOptions>(kestrel => Limit(kestrel, options));
@@ -66,8 +66,8 @@ public static class DiststoreHttp
         services.AddSingleton(static provider => new ConnectionLimit(
             Options(provider).MaxConnections, Time(provider), provider.GetRequiredService<ILogger<ConnectionLimit>>()));
         services.AddSingleton(static _ => new HttpScheduler());
-        services.AddSingleton<RequestActivity>();
-        services.AddSingleton<IRequestActivity>(static provider => provider.GetRequiredService<RequestActivity>());
+        services.AddSingleton<RequestStats>();
+        services.AddSingleton<IRequestStats>(static provider => provider.GetRequiredService<RequestStats>());
         services.AddSingleton<IdempotentWriter>();
         services.AddSingleton<FileWatcher>();
         services.AddSingleton(provider => ActivatorUtilities.CreateInstance<AuditLog>(provider, options.AuditsWrites));
@@ -119,7 +119,7 @@ public static class DiststoreHttp
             // Within the limit, which counts handshakes too, and on the scheduler, because a handshake takes long.
             if (certificates is not null)
             {
-                DiststoreHttpOptions options = Options(services);
+                ServerOptions options = Options(services);
 
                 // So all HTTP/2 requests together are at most as many as with HTTP/1.1: one for each connection.
                 int maxHttp2 = Math.Max(1, options.MaxConnections / Http2Requests.MaxAtOnce);
@@ -139,7 +139,7 @@ public static class DiststoreHttp
 
     /// <summary>
     /// Adds the middleware and the routes of the API. The host must have the services <see cref="IDiststore"/>,
-    /// <see cref="INodeAccess"/>, <see cref="IClusterActivity"/> and <see cref="IClusterEvents"/>.
+    /// <see cref="INodeAccess"/>, <see cref="IClusterStats"/> and <see cref="IClusterEvents"/>.
     /// </summary>
     public static void UseDiststore(this WebApplication app)
     {
@@ -211,12 +211,12 @@ public static class DiststoreHttp
         return next(context);
     }
 
-    private static DiststoreHttpOptions Options(IServiceProvider services) =>
-        services.GetRequiredService<DiststoreHttpOptions>();
+    private static ServerOptions Options(IServiceProvider services) =>
+        services.GetRequiredService<ServerOptions>();
 
     private static TimeProvider Time(IServiceProvider services) => services.GetRequiredService<TimeProvider>();
 
-    private static void Limit(KestrelServerOptions kestrel, DiststoreHttpOptions http)
+    private static void Limit(KestrelServerOptions kestrel, ServerOptions http)
     {
         kestrel.AddServerHeader = false;
         kestrel.Limits.MaxRequestBodySize = Math.Max(http.MaxFormBytes, JsonBody.MaxBytes);

@@ -33,15 +33,15 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
     /// </summary>
     /// <exception cref="InvalidOperationException">The lease already holds memory. Waiting could deadlock.</exception>
     /// <exception cref="OperationCanceledException">The wait was cancelled.</exception>
-    public async ValueTask<bool> AcquireAsync(long bytes, TimeSpan timeout, CancellationToken cancellation)
+    public async ValueTask<bool> AcquireAsync(long bytes, TimeSpan timeout, CancellationToken cancellationToken)
     {
         using var timedOut = new CancellationTokenSource(timeout, memory.Time);
-        using var linked = CancellationTokenSource.CreateLinkedTokenSource(cancellation, timedOut.Token);
+        using var linked = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, timedOut.Token);
         try
         {
             return await memory.AcquireAsync(this, bytes, linked.Token);
         }
-        catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
+        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
             return false;
         }

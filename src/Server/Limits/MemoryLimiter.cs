@@ -107,7 +107,7 @@ internal sealed class MemoryLimiter : IDisposable
     }
 
     /// <summary>Implements <see cref="MemoryLease.AcquireAsync"/>.</summary>
-    internal ValueTask<bool> AcquireAsync(MemoryLease lease, long bytes, CancellationToken cancellation)
+    internal ValueTask<bool> AcquireAsync(MemoryLease lease, long bytes, CancellationToken cancellationToken)
     {
         Waiting waiting;
         lock (_lock)
@@ -132,7 +132,7 @@ internal sealed class MemoryLimiter : IDisposable
             _waiting.AddLast(waiting);
         }
 
-        return AwaitAsync(waiting, cancellation);
+        return AwaitAsync(waiting, cancellationToken);
     }
 
     /// <summary>Releases some bytes, or all of them if the lease <paramref name="ends"/>.</summary>
@@ -172,11 +172,11 @@ internal sealed class MemoryLimiter : IDisposable
         }
     }
 
-    private async ValueTask<bool> AwaitAsync(Waiting waiting, CancellationToken cancellation)
+    private async ValueTask<bool> AwaitAsync(Waiting waiting, CancellationToken cancellationToken)
     {
         try
         {
-            await waiting.Served.Task.WaitAsync(cancellation);
+            await waiting.Served.Task.WaitAsync(cancellationToken);
             return true;
         }
         catch (OperationCanceledException)

@@ -47,7 +47,7 @@ public static class RedisServer
         builder.Services.TryAddSingleton(services => new Backend(
             store(services), services.GetService<TimeProvider>() ?? TimeProvider.System, Random.Shared, services.GetRequiredService<ILogger<Backend>>())
         {
-            MaxValueBytes = services.GetRequiredService<DiststoreHttpOptions>().MaxValueBytes,
+            MaxValueBytes = services.GetRequiredService<ServerOptions>().MaxValueBytes,
             AllowsFlush = allowsFlush,
             Stopping = services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping,
         });
@@ -79,7 +79,7 @@ public static class RedisServer
             var refusals = services.GetRequiredService<TlsRefusals>();
             listen.UseHttps(new TlsHandshakeCallbackOptions
             {
-                HandshakeTimeout = services.GetRequiredService<DiststoreHttpOptions>().TlsHandshakeTimeout,
+                HandshakeTimeout = services.GetRequiredService<ServerOptions>().TlsHandshakeTimeout,
                 OnConnection = context => new(certificates.ForServer(problem => refusals.Log(context.Connection.RemoteEndPoint, problem))),
             });
             listen.UseCloseNotify();
@@ -124,14 +124,14 @@ internal sealed record RedisServices(
     ConnectionLimit Connections,
     DisconnectLog Disconnects,
     HttpScheduler Scheduler,
-    RequestActivity Activity);
+    RequestStats Activity);
 
 /// <summary>The metrics of the Redis protocol. Thread-safe.</summary>
 internal sealed class RedisInstruments
 {
     private readonly Dictionary<string, long[]> _counts = CommandTable.All.ToDictionary(static command => command.Name, static _ => new long[2]);
 
-    public RedisInstruments(IMeterFactory meters, DiststoreHttpOptions options, Backend backend)
+    public RedisInstruments(IMeterFactory meters, ServerOptions options, Backend backend)
     {
         KeyValuePair<string, object?> node = NodeMeters.TagOf(options.Name);
         Meter meter = meters.CreateFor(options.Name, "Diststore.Redis");

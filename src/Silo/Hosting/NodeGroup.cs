@@ -41,8 +41,8 @@ internal sealed class NodeGroup : IAsyncDisposable
 
     /// <summary>The combined health of all nodes. Thread-safe.</summary>
     public ServiceState State => ServiceState.Of(
-        _nodes.Select(static node => node.NotReadyBecause).FirstOrDefault(static reason => reason is not null),
-        _nodes.Select(static node => node.NotWritableBecause).FirstOrDefault(static reason => reason is not null));
+        _nodes.Select(static node => node.NotReadyReason).FirstOrDefault(static reason => reason is not null),
+        _nodes.Select(static node => node.NotWritableReason).FirstOrDefault(static reason => reason is not null));
 
     /// <summary>Waits until every node has run a task. Returns whether none has failed for good. Thread-safe.</summary>
     public async Task<bool> IsAliveAsync()

@@ -27,7 +27,7 @@ internal static class NodeHostFactory
 
     // Gateways also route calls for other nodes through this silo. When it stops, responses in flight have this time to
     // arrive. Otherwise the outcome of a write would be unknown. Longer than the default of Masters:ReplyTimeout.
-    private static readonly TimeSpan s_gatewayDrainTime = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan GatewayDrainTime = TimeSpan.FromSeconds(2);
 
     /// <summary>Builds the host of the node. Just before it listens for HTTP, it stops <paramref name="outage"/>.</summary>
     public static async Task<WebApplication> BuildAsync(
@@ -97,7 +97,7 @@ internal static class NodeHostFactory
         clustering.Configure(silo);
         if (settings.Cluster.Join.Count > 0)
         {
-            silo.Configure<SiloMessagingOptions>(static options => options.ClientGatewayShutdownNotificationTimeout = s_gatewayDrainTime);
+            silo.Configure<SiloMessagingOptions>(static options => options.ClientGatewayShutdownNotificationTimeout = GatewayDrainTime);
         }
 
         PeerIdentity? identity = settings.HasClusterKey ? ClusterKey.IdentityOf(settings.ClusterKeys[0], PeerRole.Node, settings.Node.Name) : null;

@@ -9,12 +9,12 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Silo.Hosting;
 
 /// <summary>
-/// The store of a node over restarts of its host. A store that failed is reopened. A damaged one is kept, see <see cref="IKeptStores"/>,
+/// The store of a node over restarts of its host. A store that failed is reopened. A damaged one is kept, see <see cref="IQuarantine"/>,
 /// and an empty one takes its place. Not thread-safe.
 /// </summary>
 internal sealed partial class NodeStore : IAsyncDisposable
 {
-    private static readonly TimeSpan s_closeTimeout = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan CloseTimeout = TimeSpan.FromSeconds(15);
 
     private readonly HostedNodeSettings _settings;
     private readonly TimeProvider _time;
@@ -68,10 +68,10 @@ internal sealed partial class NodeStore : IAsyncDisposable
     /// <exception cref="StoreOpenException">The store cannot be opened now. Try again later.</exception>
     public async Task ReopenAsync(Exception? failure)
     {
-        if (Current is { } store && (failure is StoreFailedException || _isClosed || store.Failure is not null || store.IsMarkedToBeKept))
+        if (Current is { } store && (failure is StoreFailedException || _isClosed || store.Failure is not null || store.IsMarkedForQuarantine))
         {
             _isClosed = true;
-            await store.DisposeAsync().AsTask().WaitAsync(s_closeTimeout, _time);
+            await store.DisposeAsync().AsTask().WaitAsync(CloseTimeout, _time);
             Current = Open();
             _isClosed = false;
         }
@@ -84,7 +84,7 @@ internal sealed partial class NodeStore : IAsyncDisposable
     private RocksStore Open()
     {
         RocksStoreOptions options = OptionsOf(_settings, _time, _storeLogger) with { Events = _events };
-        using var kept = new KeptStores(options);
+        using var kept = new Quarantine(options);
         try
         {
             return Open(options, kept);
@@ -97,7 +97,7 @@ internal sealed partial class NodeStore : IAsyncDisposable
         }
     }
 
-    private RocksStore Open(RocksStoreOptions options, KeptStores kept)
+    private RocksStore Open(RocksStoreOptions options, Quarantine kept)
     {
         RocksStore? store = null;
         try
@@ -114,7 +114,7 @@ internal sealed partial class NodeStore : IAsyncDisposable
         }
     }
 
-    private void CopyLocalEntries(KeptStores kept, RocksStore store)
+    private void CopyLocalEntries(Quarantine kept, RocksStore store)
     {
         try
         {
@@ -129,7 +129,7 @@ internal sealed partial class NodeStore : IAsyncDisposable
         }
     }
 
-    private RocksStore OpenOrKeep(RocksStoreOptions options, KeptStores kept)
+    private RocksStore OpenOrKeep(RocksStoreOptions options, Quarantine kept)
     {
         try
         {
@@ -140,7 +140,7 @@ internal sealed partial class NodeStore : IAsyncDisposable
             kept.KeepDamaged(exception.Message);
             RocksStore empty = RocksStore.Open(options);
             string folder = kept.PathOf(kept.All[^1]);
-            LogKept(_logger, _settings.Name, folder, exception.Message);
+            LogQuarantined(_logger, _settings.Name, folder, exception.Message);
             _events.StoreDamaged(exception.Message, folder);
             return empty;
         }
@@ -148,7 +148,7 @@ internal sealed partial class NodeStore : IAsyncDisposable
 
     [LoggerMessage(EventId = 3010, Level = LogLevel.Error,
         Message = "{Node} keeps its damaged store in {Folder} and goes on with an empty one: {Reason}")]
-    private static partial void LogKept(ILogger logger, string node, string folder, string reason);
+    private static partial void LogQuarantined(ILogger logger, string node, string folder, string reason);
 
     [LoggerMessage(EventId = 3011, Level = LogLevel.Information, Message = "{Node} has taken {Entries} local-only entries from a store that it keeps")]
     private static partial void LogCopied(ILogger logger, string node, int entries);

@@ -15,12 +15,12 @@ namespace Diststore.Silo.Hosting;
 /// </summary>
 internal sealed partial class NodeSupervisor : IAsyncDisposable
 {
-    private static readonly TimeSpan s_minPause = TimeSpan.FromMilliseconds(500); // before a restart
-    private static readonly TimeSpan s_maxPause = TimeSpan.FromSeconds(30);
-    private static readonly TimeSpan s_steadyUptime = TimeSpan.FromMinutes(1); // then the pause is short again
-    private static readonly TimeSpan s_slowStart = TimeSpan.FromSeconds(10); // then logs that the node has not joined yet
-    private static readonly TimeSpan s_endTimeout = TimeSpan.FromSeconds(15);
-    private static readonly TimeSpan s_stopTimeout = NodeHostFactory.ShutdownTimeout + TimeSpan.FromSeconds(2); // after the host's own
+    private static readonly TimeSpan MinPause = TimeSpan.FromMilliseconds(500); // before a restart
+    private static readonly TimeSpan MaxPause = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan SteadyUptime = TimeSpan.FromMinutes(1); // then the pause is short again
+    private static readonly TimeSpan SlowStart = TimeSpan.FromSeconds(10); // then logs that the node has not joined yet
+    private static readonly TimeSpan EndTimeout = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan StopTimeout = NodeHostFactory.ShutdownTimeout + TimeSpan.FromSeconds(2); // after the host's own
 
     private readonly SiloSettings _settings;
     private readonly Clustering _clustering;
@@ -49,10 +49,10 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     }
 
     /// <summary>The reason why the node is not ready, or <see langword="null"/>. Thread-safe.</summary>
-    public string? NotReadyBecause => _node is { } node ? node.NotReadyBecause : _notRunningReason;
+    public string? NotReadyReason => _node is { } node ? node.NotReadyReason : _notRunningReason;
 
     /// <summary>The reason why the node refuses writes, or <see langword="null"/>. Thread-safe.</summary>
-    public string? NotWritableBecause => _node?.Availability.Reason;
+    public string? NotWritableReason => _node?.Availability.Reason;
 
     /// <summary>Returns after the node's scheduler has run a task, or at once without a host. Thread-safe.</summary>
     public async Task PingAsync()
@@ -81,7 +81,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         {
             await StartHostAsync(stop);
         }
-        catch (Exception exception) when (exception.GetBaseException() is RegisterUnavailableException)
+        catch (Exception exception) when (exception.GetBaseException() is MetadataUnavailableException)
         {
             _fault.OnFatalException(this, Innermost(exception), null); // the voters were there before, and will be again
         }
@@ -112,12 +112,12 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
 
             pause = NextPause(pause, _time.GetElapsedTime(startedAt));
             _notRunningReason = $"{_settings.Node.Name} is down and tries to start again at least every "
-                + $"{s_maxPause.TotalSeconds} s: {failure.Message}";
+                + $"{MaxPause.TotalSeconds} s: {failure.Message}";
             if (_failures.OnFailure(failure.Message))
             {
                 LogFailed(_settings.Node.Name, failure.Message);
                 _events.Recorder.Failed(failure.Message);
-                LogStartingAgain(_settings.Node.Name, pause.TotalSeconds, s_maxPause.TotalSeconds);
+                LogStartingAgain(_settings.Node.Name, pause.TotalSeconds, MaxPause.TotalSeconds);
             }
 
             await EndHostAsync(orderly: false);
@@ -170,7 +170,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
 
         Task joining = _clustering.JoinAsync(
             _store.Current!.Id, reason => _notRunningReason = $"{_settings.Node.Name} is waiting for the voters: {reason}", stop);
-        if (await Task.WhenAny(joining, Task.Delay(s_minPause, _time, stop)) != joining)
+        if (await Task.WhenAny(joining, Task.Delay(MinPause, _time, stop)) != joining)
         {
             await _outage.StartAsync();
         }
@@ -204,7 +204,7 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     // Orleans tries to join for minutes, and logs nothing until it gives up.
     private async Task LogSlowStartAsync(Task starting)
     {
-        if (await Task.WhenAny(starting, Task.Delay(s_slowStart, _time)) != starting)
+        if (await Task.WhenAny(starting, Task.Delay(SlowStart, _time)) != starting)
         {
             LogStillStarting(_settings.Node.Name);
         }
@@ -225,14 +225,14 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
             try
             {
                 // With a cancelled token the host skips the steps of an orderly stop, which need the cluster.
-                await app.StopAsync(new CancellationToken(canceled: !orderly)).WaitAsync(orderly ? s_stopTimeout : s_endTimeout, _time);
+                await app.StopAsync(new CancellationToken(canceled: !orderly)).WaitAsync(orderly ? StopTimeout : EndTimeout, _time);
             }
             catch (OperationCanceledException) when (!orderly)
             {
                 // Expected with a cancelled token.
             }
         });
-        await RunEndStepAsync(() => app.DisposeAsync().AsTask().WaitAsync(s_endTimeout, _time));
+        await RunEndStepAsync(() => app.DisposeAsync().AsTask().WaitAsync(EndTimeout, _time));
     }
 
     // Only logs an error, so that it does not hide why the node ended.
@@ -250,12 +250,12 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
 
     private static TimeSpan NextPause(TimeSpan last, TimeSpan uptime)
     {
-        if (last == TimeSpan.Zero || uptime > s_steadyUptime)
+        if (last == TimeSpan.Zero || uptime > SteadyUptime)
         {
-            return s_minPause;
+            return MinPause;
         }
 
-        return last * 2 < s_maxPause ? last * 2 : s_maxPause;
+        return last * 2 < MaxPause ? last * 2 : MaxPause;
     }
 
     private static string Innermost(Exception exception) => exception.GetBaseException().Message.Split('\n')[0].Trim();

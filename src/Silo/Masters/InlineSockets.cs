@@ -16,7 +16,7 @@ namespace Diststore.Silo.Masters;
 internal sealed class InlineSockets(ILoggerFactory loggers) : IConnectionFactory, IDisposable
 {
     // The same times as Orleans' own sockets. The system's default of two hours is longer than firewalls remember an idle connection.
-    private static readonly SocketConnectionOptions s_times = new();
+    private static readonly SocketConnectionOptions Times = new();
 
     // Orleans' own sockets have no limit. With Kestrel's 64 KiB, Orleans could not close a connection with TLS while the other end does
     // not read: it first writes, on a blocked thread, what is left.
@@ -80,8 +80,8 @@ internal sealed class InlineSockets(ILoggerFactory loggers) : IConnectionFactory
     private static void KeepAlive(Socket socket)
     {
         socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
-        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, s_times.KeepAliveTimeSeconds);
-        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, s_times.KeepAliveIntervalSeconds);
-        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveRetryCount, s_times.KeepAliveRetryCount);
+        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, Times.KeepAliveTimeSeconds);
+        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, Times.KeepAliveIntervalSeconds);
+        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveRetryCount, Times.KeepAliveRetryCount);
     }
 }

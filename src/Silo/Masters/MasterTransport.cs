@@ -22,7 +22,7 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     /// <summary>The other master handles a batch on the thread that serves its sockets, so a long one takes the other way.</summary>
     private const int MaxBatchBytes = 64 << 10;
 
-    private static readonly TimeSpan s_retryPause = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(5);
 
     private readonly GrainTransport _grains;
     private readonly ClusterMembers _members;
@@ -171,7 +171,7 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
             return connection;
         }
 
-        if (!_target.IsConnecting && (_target.TriedAt is not { } tried || _time.GetElapsedTime(tried) > s_retryPause))
+        if (!_target.IsConnecting && (_target.TriedAt is not { } tried || _time.GetElapsedTime(tried) > RetryPause))
         {
             (_target.IsConnecting, _target.TriedAt) = (true, _time.GetTimestamp());
             Target target = _target;

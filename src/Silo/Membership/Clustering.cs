@@ -10,7 +10,7 @@ using Diststore.Silo.Voters;
 namespace Diststore.Silo.Membership;
 
 /// <summary>The register of the voters, which has the membership and the masters' view. All nodes of the process share it.</summary>
-internal abstract class Clustering(RegisterClient register, Func<string?>? voter = null) : IAsyncDisposable
+internal abstract class Clustering(MetadataClient register, Func<string?>? voter = null) : IAsyncDisposable
 {
     /// <summary>The voters that this process sees; none if it runs the whole cluster. Thread-safe.</summary>
     public virtual VoterReport Voters => VoterReport.None;
@@ -19,7 +19,7 @@ internal abstract class Clustering(RegisterClient register, Func<string?>? voter
     public Roster Roster { get; } = new(voter);
 
     /// <summary>The masters' view.</summary>
-    protected RegisterViewStorage Views { get; } = new(register, TimeProvider.System);
+    protected MetadataViewStorage Views { get; } = new(register, TimeProvider.System);
 
     /// <summary>Starts the voter of this process.</summary>
     /// <param name="settings">The settings.</param>
@@ -39,7 +39,7 @@ internal abstract class Clustering(RegisterClient register, Func<string?>? voter
     /// <summary>Adds the membership table and the storage of the view to a silo.</summary>
     public void Configure(ISiloBuilder silo)
     {
-        silo.Services.AddSingleton<IMembershipTable>(services => new RegisterMembershipTable(
+        silo.Services.AddSingleton<IMembershipTable>(services => new MetadataMembershipTable(
             register,
             () => services.GetService<Node>()?.Id.StoreId ?? Guid.Empty,
             services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping,

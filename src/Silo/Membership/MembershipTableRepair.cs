@@ -21,7 +21,7 @@ internal sealed partial class MembershipTableRepair(
     /// <summary>The limit of version steps to catch up. Each start of a silo takes about five.</summary>
     public const int MaxSteps = 1_000_000;
 
-    private static readonly TimeSpan s_period = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan Period = TimeSpan.FromSeconds(10);
 
     private readonly DateTime _began = time.GetUtcNow().UtcDateTime;
     private long _lostAt; // when the loss was detected; 0 if the table is fine
@@ -29,7 +29,7 @@ internal sealed partial class MembershipTableRepair(
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        using var timer = new PeriodicTimer(s_period, time);
+        using var timer = new PeriodicTimer(Period, time);
         while (await timer.WaitForNextTickAsync(stoppingToken))
         {
             try

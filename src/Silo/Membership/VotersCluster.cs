@@ -21,7 +21,7 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
     private const string FirstViewName = "first-view.json";
 
     // Masters report that they are alive, and store the committed position, at least once in this time.
-    private static readonly TimeSpan s_lookTime = DiststoreGrainsExtensions.AliveReportPeriod + TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan LookTime = DiststoreGrainsExtensions.AliveReportPeriod + TimeSpan.FromSeconds(2);
 
     public override VoterReport Voters => Roster.WithNames(voter.Report);
 
@@ -85,7 +85,7 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
     private async Task<StoredView> RefuseNewerDataAsync(FirstView first, string file, StoredView before, CancellationToken stop)
     {
         SignsOfLife signs = await voter.Register.GetSignsAsync();
-        await Task.Delay(s_lookTime, TimeProvider.System, stop);
+        await Task.Delay(LookTime, TimeProvider.System, stop);
         Guid tag = (await voter.Register.GetAsync()).View.Tag;
         StoredView stored = await Views.ReadAsync();
         string? newer = stored.Committed is null ? null

@@ -19,7 +19,7 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
     private const int MulticastHops = 1;
     private const int ReceiveBufferBytes = 1 << 20;
 
-    private static readonly TimeSpan s_pauseAfterFailure = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan PauseAfterFailure = TimeSpan.FromMilliseconds(10);
 
     private readonly SocketAddress? _groupAddress = settings.Group?.Serialize();
     private readonly DatagramInstruments _instruments = new(meters, settings.Name);
@@ -93,9 +93,9 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
     /// Passes every datagram of another live node to <paramref name="handler"/>, which must not block. Each socket has
     /// its own thread, because the thread pool would wake two or three for each query.
     /// </summary>
-    public Task ReceiveAsync(DatagramHandler handler, CancellationToken cancellation) => Task.WhenAll(
-        _own is null ? Task.CompletedTask : StartReceiving(_own, handler, cancellation),
-        _group is null ? Task.CompletedTask : StartReceiving(_group, handler, cancellation));
+    public Task ReceiveAsync(DatagramHandler handler, CancellationToken cancellationToken) => Task.WhenAll(
+        _own is null ? Task.CompletedTask : StartReceiving(_own, handler, cancellationToken),
+        _group is null ? Task.CompletedTask : StartReceiving(_group, handler, cancellationToken));
 
     public void Dispose()
     {
@@ -106,10 +106,10 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
     }
 
     // The task completes on cancellation. The thread ends later, with the next datagram or when the socket closes.
-    private Task StartReceiving(Socket socket, DatagramHandler handler, CancellationToken cancellation)
+    private Task StartReceiving(Socket socket, DatagramHandler handler, CancellationToken cancellationToken)
     {
         var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        cancellation.UnsafeRegister(static ended => ((TaskCompletionSource)ended!).TrySetResult(), ended);
+        cancellationToken.UnsafeRegister(static ended => ((TaskCompletionSource)ended!).TrySetResult(), ended);
         new Thread(Run) { IsBackground = true, Name = $"datagrams {settings.Name}" }.Start();
         return ended.Task;
 
@@ -117,7 +117,7 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
         {
             try
             {
-                Receive(socket, handler, cancellation);
+                Receive(socket, handler, cancellationToken);
                 ended.TrySetResult();
             }
             catch (Exception exception)
@@ -127,17 +127,17 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
         }
     }
 
-    private void Receive(Socket socket, DatagramHandler handler, CancellationToken cancellation)
+    private void Receive(Socket socket, DatagramHandler handler, CancellationToken cancellationToken)
     {
         // The extra byte detects datagrams that are too long. There is no allocation and no exception per datagram.
         Span<byte> buffer = stackalloc byte[MaxDatagramBytes + 1];
         var from = new SocketAddress(socket.AddressFamily);
-        while (!cancellation.IsCancellationRequested)
+        while (!cancellationToken.IsCancellationRequested)
         {
             try
             {
                 int length = socket.ReceiveFrom(buffer, SocketFlags.None, from);
-                if (!cancellation.IsCancellationRequested)
+                if (!cancellationToken.IsCancellationRequested)
                 {
                     Dispatch(buffer[..length], from, handler);
                 }
@@ -150,7 +150,7 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
             {
                 // An ICMP error for an earlier datagram, or a lack of buffers. The pause prevents a busy loop.
                 _instruments.Failed();
-                cancellation.WaitHandle.WaitOne(s_pauseAfterFailure);
+                cancellationToken.WaitHandle.WaitOne(PauseAfterFailure);
             }
         }
     }

@@ -11,18 +11,18 @@ internal sealed class LocalVoter(Voter voter, TaskScheduler scheduler) : IVoter
 
     public Task<VoterReply> PrepareAsync(Guid id, Ballot ballot) => RunAsync(v => v.PrepareAsync(id, ballot));
 
-    public Task<VoterReply> AcceptAsync(Guid id, Ballot ballot, RegisterValue value, IReadOnlyDictionary<Guid, long> counts) =>
+    public Task<VoterReply> AcceptAsync(Guid id, Ballot ballot, MetadataValue value, IReadOnlyDictionary<Guid, long> counts) =>
         RunAsync(v => v.AcceptAsync(id, ballot, value, counts));
 
     public Task<VoterReply> KeepCountsAsync(Guid id, IReadOnlyDictionary<Guid, long> counts) => RunAsync(v => v.KeepCountsAsync(id, counts));
 
-    public Task<RegisterValue> GetAsync() => RunAsync(static v => v.GetAsync());
+    public Task<MetadataValue> GetAsync() => RunAsync(static v => v.GetAsync());
 
-    public Task<ChangeReply> ChangeAsync(RegisterChange change) => RunAsync(v => v.ChangeAsync(change));
+    public Task<ChangeReply> ChangeAsync(MetadataChange change) => RunAsync(v => v.ChangeAsync(change));
 
     public Task<SignsOfLife> ReportAliveAsync(SignOfLife? own) => RunAsync(v => v.ReportAliveAsync(own));
 
-    public Task<VoterInfo> BeginAnewAsync(long generation) => RunAsync(v => v.BeginAnewAsync(generation));
+    public Task<VoterInfo> StartNewClusterAsync(long generation) => RunAsync(v => v.StartNewClusterAsync(generation));
 
     public Task<T> RunAsync<T>(Func<Voter, Task<T>> call) =>
         Task.Factory.StartNew(() => call(voter), CancellationToken.None, TaskCreationOptions.None, scheduler).Unwrap();

@@ -20,11 +20,11 @@ public sealed class LoneVoter : IVoterTransport, IVoterStorage
         ArgumentNullException.ThrowIfNull(loggers);
         var context = new VoterContext(Address, [Address], this, this, TimeProvider.System, new Random(), loggers.CreateLogger<Voter>());
         _voter = new LocalVoter(new Voter(context, state: null), new NodeScheduler());
-        Register = new RegisterClient(this, static () => [Address], TimeProvider.System);
+        Register = new MetadataClient(this, static () => [Address], TimeProvider.System);
     }
 
     /// <summary>The register.</summary>
-    public RegisterClient Register { get; }
+    public MetadataClient Register { get; }
 
     /// <inheritdoc/>
     public IVoter At(string address) => _voter;

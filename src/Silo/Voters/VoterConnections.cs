@@ -14,9 +14,9 @@ namespace Diststore.Silo.Voters;
 /// <summary>Calls the voters of other processes. Thread-safe.</summary>
 internal sealed class VoterConnections : IVoterTransport, IDisposable
 {
-    private static readonly TimeSpan s_connectTimeout = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan s_callTimeout = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan s_connectionLifetime = TimeSpan.FromMinutes(2); // then a name may lead to another machine
+    private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan ConnectionLifetime = TimeSpan.FromMinutes(2); // then a name may lead to another machine
 
     private readonly IPAddress _own;
     private readonly SocketConnectionContextFactory? _sockets;
@@ -32,10 +32,10 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
         _own = own;
         var handler = new SocketsHttpHandler
         {
-            ConnectTimeout = s_connectTimeout,
-            PooledConnectionLifetime = s_connectionLifetime,
+            ConnectTimeout = ConnectTimeout,
+            PooledConnectionLifetime = ConnectionLifetime,
             UseProxy = false,
-            ConnectCallback = async (target, cancellation) => new NetworkStream(await OpenAsync(target.DnsEndPoint, cancellation), ownsSocket: true),
+            ConnectCallback = async (target, cancellationToken) => new NetworkStream(await OpenAsync(target.DnsEndPoint, cancellationToken), ownsSocket: true),
         };
         if (identity is not null)
         {
@@ -52,10 +52,10 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
                 }
             });
             _guarded = builder.Build();
-            handler.ConnectCallback = (target, cancellation) => ConnectAsync(target.DnsEndPoint, cancellation);
+            handler.ConnectCallback = (target, cancellationToken) => ConnectAsync(target.DnsEndPoint, cancellationToken);
         }
 
-        _http = new HttpClient(handler) { MaxResponseContentBufferSize = VoterServer.MaxBytes, Timeout = s_callTimeout };
+        _http = new HttpClient(handler) { MaxResponseContentBufferSize = VoterServer.MaxBytes, Timeout = CallTimeout };
     }
 
     /// <summary>
@@ -75,14 +75,14 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
     }
 
     // Debian's /etc/hosts maps a machine's own name to 127.0.1.1, where no voter listens unless all are on one machine.
-    private async Task<Socket> OpenAsync(DnsEndPoint target, CancellationToken cancellation)
+    private async Task<Socket> OpenAsync(DnsEndPoint target, CancellationToken cancellationToken)
     {
-        IPAddress[] found = await Dns.GetHostAddressesAsync(target.Host, cancellation);
+        IPAddress[] found = await Dns.GetHostAddressesAsync(target.Host, cancellationToken);
         var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         try
         {
             bool isOwnName = found.Any(IPAddress.IsLoopback) && !IPAddress.IsLoopback(_own);
-            await socket.ConnectAsync(isOwnName ? [_own] : found, target.Port, cancellation);
+            await socket.ConnectAsync(isOwnName ? [_own] : found, target.Port, cancellationToken);
             return socket;
         }
         catch (Exception)
@@ -92,14 +92,14 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
         }
     }
 
-    private async ValueTask<Stream> ConnectAsync(DnsEndPoint target, CancellationToken cancellation)
+    private async ValueTask<Stream> ConnectAsync(DnsEndPoint target, CancellationToken cancellationToken)
     {
-        Socket socket = await OpenAsync(target, cancellation);
+        Socket socket = await OpenAsync(target, cancellationToken);
         var opened = new TaskCompletionSource<Stream>(TaskCreationOptions.RunContinuationsAsynchronously);
         ConnectionContext connection = _sockets!.Create(socket);
         connection.Features.Set(opened);
         _ = ServeAsync(connection, opened);
-        await using CancellationTokenRegistration timeout = cancellation.Register(() => opened.TrySetCanceled(cancellation));
+        await using CancellationTokenRegistration timeout = cancellationToken.Register(() => opened.TrySetCanceled(cancellationToken));
         return await opened.Task;
     }
 
@@ -128,19 +128,19 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
 
         public Task<VoterReply> PrepareAsync(Guid voter, Ballot ballot) => CallAsync<VoterReply>("prepare", new VoterCall(voter, ballot));
 
-        public Task<VoterReply> AcceptAsync(Guid voter, Ballot ballot, RegisterValue value, IReadOnlyDictionary<Guid, long> counts) =>
+        public Task<VoterReply> AcceptAsync(Guid voter, Ballot ballot, MetadataValue value, IReadOnlyDictionary<Guid, long> counts) =>
             CallAsync<VoterReply>("accept", new VoterCall(voter, ballot, value, Counts: counts));
 
         public Task<VoterReply> KeepCountsAsync(Guid voter, IReadOnlyDictionary<Guid, long> counts) =>
             CallAsync<VoterReply>("counts", new VoterCall(voter, Counts: counts));
 
-        public Task<RegisterValue> GetAsync() => CallAsync<RegisterValue>("get", new VoterCall());
+        public Task<MetadataValue> GetAsync() => CallAsync<MetadataValue>("get", new VoterCall());
 
-        public Task<ChangeReply> ChangeAsync(RegisterChange change) => CallAsync<ChangeReply>("change", new VoterCall(Change: change));
+        public Task<ChangeReply> ChangeAsync(MetadataChange change) => CallAsync<ChangeReply>("change", new VoterCall(Change: change));
 
         public Task<SignsOfLife> ReportAliveAsync(SignOfLife? own) => CallAsync<SignsOfLife>("alive", new VoterCall(Alive: own));
 
-        public Task<VoterInfo> BeginAnewAsync(long generation) => CallAsync<VoterInfo>("new", new VoterCall(Generation: generation));
+        public Task<VoterInfo> StartNewClusterAsync(long generation) => CallAsync<VoterInfo>("new", new VoterCall(Generation: generation));
 
         private async Task<T> CallAsync<T>(string method, VoterCall call)
         {
@@ -150,7 +150,7 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
             using HttpResponseMessage response = await PostAsync(method, content);
             if (response.StatusCode == HttpStatusCode.ServiceUnavailable)
             {
-                throw new RegisterUnavailableException(await response.Content.ReadAsStringAsync());
+                throw new MetadataUnavailableException(await response.Content.ReadAsStringAsync());
             }
 
             response.EnsureSuccessStatusCode();

@@ -21,5 +21,5 @@ internal sealed partial class VoterJson : JsonSerializerContext;
 
 /// <summary>The arguments of a call to a voter. Each method uses some of them.</summary>
 internal sealed record VoterCall(
-    Guid Voter = default, Ballot Ballot = default, RegisterValue? Value = null, RegisterChange? Change = null, SignOfLife? Alive = null, long Generation = 0,
+    Guid Voter = default, Ballot Ballot = default, MetadataValue? Value = null, MetadataChange? Change = null, SignOfLife? Alive = null, long Generation = 0,
     IReadOnlyDictionary<Guid, long>? Counts = null);

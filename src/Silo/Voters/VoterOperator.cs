@@ -12,7 +12,7 @@ public sealed class VoterOperator : IDisposable
 {
     private const string Usage = "show, new, add HOST..., remove HOST... or replace HOST HOST";
 
-    private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(500);
 
     private readonly ServiceProvider _services;
     private readonly VoterConnections _connections;
@@ -53,7 +53,7 @@ public sealed class VoterOperator : IDisposable
             await (words switch
             {
                 ["show"] => Task.CompletedTask,
-                ["new"] => BeginAnewAsync(),
+                ["new"] => StartNewClusterAsync(),
                 ["add", _, ..] => ReplaceAsync([], hosts),
                 ["remove", _, ..] => ReplaceAsync(hosts, []),
                 ["replace", _, _] when hosts.Length == 2 => ReplaceAsync(hosts[..1], hosts[1..]),
@@ -66,7 +66,7 @@ public sealed class VoterOperator : IDisposable
     /// <summary>Removes a node that is down from the membership, and returns a sentence for the operator.</summary>
     /// <exception cref="ConfigurationException">The node is not down, or the voters cannot do it now.</exception>
     public Task<string> ForgetAsync(string node) => ExplainFailureAsync(async () =>
-        await new RegisterMembershipTable(OpenRegister(), static () => Guid.Empty, CancellationToken.None).ForgetAsync(node)
+        await new MetadataMembershipTable(OpenMetadata(), static () => Guid.Empty, CancellationToken.None).ForgetAsync(node)
             ? $"{node} is forgotten. The nodes learn that within 10 seconds. If it was a voter, replace it with 'diststore voters'."
             : throw new ConfigurationException($"Nothing was changed: no node '{node}' is down."));
 
@@ -83,13 +83,13 @@ public sealed class VoterOperator : IDisposable
         {
             return await request();
         }
-        catch (RegisterUnavailableException exception)
+        catch (MetadataUnavailableException exception)
         {
             throw new ConfigurationException($"The voters cannot do this now: {exception.Message}.");
         }
     }
 
-    private RegisterClient OpenRegister() => new(_connections, () => _options.Join, TimeProvider.System);
+    private MetadataClient OpenMetadata() => new(_connections, () => _options.Join, TimeProvider.System);
 
     private async Task<string> ShowAsync()
     {
@@ -121,14 +121,14 @@ public sealed class VoterOperator : IDisposable
     private static VoterId? Find(IEnumerable<VoterId> voters, string address, VoterInfo? info) =>
         voters.FirstOrDefault(voter => voter.Address == address) ?? voters.FirstOrDefault(voter => voter.Id == info?.Id);
 
-    private async Task BeginAnewAsync()
+    private async Task StartNewClusterAsync()
     {
         // A node that was not restarted yet has another list, and would wait for the former voters again.
         Dictionary<string, VoterInfo?> found = await DescribeStartedAsync(_options.Join, info => info.Listed.ToHashSet().SetEquals(_options.Join));
         string[] missing = [.. found.Where(static one => one.Value is null).Select(static one => one.Key)];
         if (missing.Length > 0)
         {
-            throw new RegisterUnavailableException(
+            throw new MetadataUnavailableException(
                 $"all nodes of Cluster:Join must run with the same list; these do not: {string.Join(", ", missing)}");
         }
 
@@ -138,8 +138,8 @@ public sealed class VoterOperator : IDisposable
         }
 
         long next = found.Values.Max(static info => info!.Generation) + 1;
-        await Task.WhenAll(_options.Join.Select(address => _connections.At(address).BeginAnewAsync(next)));
-        await OpenRegister().GetAsync();
+        await Task.WhenAll(_options.Join.Select(address => _connections.At(address).StartNewClusterAsync(next)));
+        await OpenMetadata().GetAsync();
     }
 
     private async Task<bool> HasMajorityAsync(VoterSet voters)
@@ -150,8 +150,8 @@ public sealed class VoterOperator : IDisposable
 
     private async Task ReplaceAsync(string[] removed, string[] added)
     {
-        RegisterClient register = OpenRegister();
-        RegisterValue value = await register.GetAsync();
+        MetadataClient register = OpenMetadata();
+        MetadataValue value = await register.GetAsync();
         VoterSet present = value.Voters;
         VoterId[] leaving = [.. (await DescribeAsync(removed)).Select(one => Find(present.Members, one.Key, one.Value)
             ?? throw new ConfigurationException($"{one.Key} is no voter. The voters are {Text(present.Members)}."))];
@@ -205,7 +205,7 @@ public sealed class VoterOperator : IDisposable
                 return found;
             }
 
-            await Task.Delay(s_pause, TimeProvider.System);
+            await Task.Delay(Pause, TimeProvider.System);
         }
     }
 
@@ -219,7 +219,7 @@ public sealed class VoterOperator : IDisposable
     {
         try
         {
-            return await _connections.At(address).DescribeAsync(Guid.Empty).WaitAsync(RegisterClient.AttemptTimeout);
+            return await _connections.At(address).DescribeAsync(Guid.Empty).WaitAsync(MetadataClient.AttemptTimeout);
         }
         catch (Exception exception) when (exception is HttpRequestException or TimeoutException or IOException)
         {

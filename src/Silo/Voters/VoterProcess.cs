@@ -34,9 +34,9 @@ public sealed record VoterOptions(IPEndPoint Endpoint, IReadOnlyList<string> Lis
 /// </summary>
 public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
 {
-    private static readonly TimeSpan s_retryPeriod = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan RetryPeriod = TimeSpan.FromMilliseconds(500);
 
-    private static readonly TimeSpan s_checkPeriod = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan CheckPeriod = TimeSpan.FromSeconds(30);
 
     private readonly NodeScheduler _scheduler = new();
     private readonly CancellationTokenSource _stop = new();
@@ -69,11 +69,11 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
             new VoterContext(_address, [.. options.Join], this, folder, TimeProvider.System, new Random(), loggers.CreateLogger<Voter>()), folder.Saved);
         _own = new LocalVoter(_voter, _scheduler);
         _app.Run(context => VoterServer.ServeAsync(context, _own));
-        Register = new RegisterClient(this, () => _voter.Addresses, TimeProvider.System);
+        Register = new MetadataClient(this, () => _voter.Addresses, TimeProvider.System);
     }
 
     /// <summary>The register.</summary>
-    public RegisterClient Register { get; }
+    public MetadataClient Register { get; }
 
     /// <summary>The voters that this process sees; none if it is no voter. Thread-safe.</summary>
     public VoterReport Report => _voter.Report;
@@ -130,7 +130,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
                 LogWaiting(problem);
             }
 
-            await Task.Delay(s_retryPeriod, stop);
+            await Task.Delay(RetryPeriod, stop);
         }
 
         // The node joins again if its start fails.
@@ -154,7 +154,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     // Another process may have taken the place meanwhile, or the voters may have changed.
     private async Task KeepPlaceAsync()
     {
-        using var timer = new PeriodicTimer(s_checkPeriod);
+        using var timer = new PeriodicTimer(CheckPeriod);
         try
         {
             while (await timer.WaitForNextTickAsync(_stop.Token))
@@ -175,7 +175,7 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         {
             return await _own.RunAsync(static voter => voter.TakePlaceAsync()) ? null : "the voters are changing";
         }
-        catch (Exception exception) when (exception is RegisterUnavailableException or IOException)
+        catch (Exception exception) when (exception is MetadataUnavailableException or IOException)
         {
             return _others.RequiringKey is { Count: > 0 } others
                 ? $"{string.Join(", ", others)} closed the connection. This node has no cluster key; the others probably have one. "

@@ -71,7 +71,7 @@ internal static class VoterServer
         {
             context.Response.StatusCode = StatusCodes.Status400BadRequest;
         }
-        catch (RegisterUnavailableException exception)
+        catch (MetadataUnavailableException exception)
         {
             context.Response.StatusCode = StatusCodes.Status503ServiceUnavailable;
             await context.Response.WriteAsync(exception.Message);
@@ -88,11 +88,11 @@ internal static class VoterServer
         "/get" => await voter.GetAsync(),
         "/change" when call.Change is { } change && IsComplete(change) => await voter.ChangeAsync(change),
         "/alive" => await voter.ReportAliveAsync(call.Alive),
-        "/new" => await voter.BeginAnewAsync(call.Generation),
+        "/new" => await voter.StartNewClusterAsync(call.Generation),
         _ => null,
     };
 
     // Annotations do not cover the items of an array.
-    private static bool IsComplete(RegisterChange change) =>
+    private static bool IsComplete(MetadataChange change) =>
         change is not VotersChange { Members: var voters } || (voters.Length > 0 && voters.All(static voter => voter is not null));
 }

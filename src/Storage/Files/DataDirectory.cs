@@ -17,7 +17,7 @@ public readonly record struct DurableWatermark(long Sequence, bool IsManifestCut
 
 /// <summary>
 /// The data directory of a store. Adds to the engine's files a lock, the durable watermark of the log, a marker for
-/// damage, and the stores that were set aside (<see cref="KeptFolders"/>).
+/// damage, and the stores that were set aside (<see cref="QuarantineFolders"/>).
 /// </summary>
 public sealed class DataDirectory : IDisposable
 {
@@ -91,7 +91,7 @@ public sealed class DataDirectory : IDisposable
         DataDirectory directory = Lock(path);
         try
         {
-            new KeptFolders(path).MoveMarked(FilesIn);
+            new QuarantineFolders(path).MoveMarked(FilesIn);
             return directory;
         }
         catch (Exception e)
@@ -99,7 +99,7 @@ public sealed class DataDirectory : IDisposable
             directory.Dispose();
             if (e is IOException or UnauthorizedAccessException)
             {
-                throw StoreOpenException.Of($"the store in {path} cannot be moved to {KeptFolders.FolderName}", e);
+                throw StoreOpenException.Of($"the store in {path} cannot be moved to {QuarantineFolders.FolderName}", e);
             }
 
             throw;
@@ -130,7 +130,7 @@ public sealed class DataDirectory : IDisposable
     }
 
     // Not the folder that a mounted file system has, that of the voter, and kept stores.
-    private static bool IsForeign(string entry) => Path.GetFileName(entry) is not ("lost+found" or "voter" or KeptFolders.FolderName);
+    private static bool IsForeign(string entry) => Path.GetFileName(entry) is not ("lost+found" or "voter" or QuarantineFolders.FolderName);
 
     private static DataDirectory Lock(string path)
     {
@@ -325,7 +325,7 @@ public sealed class DataDirectory : IDisposable
     // A store creates no links. A planted link could lead its writer, perhaps root, to a file outside the folder.
     private static void RejectLinks(string path)
     {
-        string[] names = [.. StoreFiles, LockName, KeptFolders.FolderName];
+        string[] names = [.. StoreFiles, LockName, QuarantineFolders.FolderName];
         FileSystemInfo? link = new DirectoryInfo(path).EnumerateFileSystemInfos().FirstOrDefault(entry =>
             entry.LinkTarget is not null && names.Any(pattern => FileSystemName.MatchesSimpleExpression(pattern, entry.Name)));
         if (link is not null)

@@ -14,33 +14,33 @@ namespace Diststore.Client.Tests.Cli;
 /// <summary>The health check, the status, the metrics and both commands agree on the state of a cluster.</summary>
 public sealed class AvailabilityTests
 {
-    private static readonly MasterId s_a = new("a", Guid.NewGuid(), Guid.NewGuid());
-    private static readonly MasterId s_b = new("b", Guid.NewGuid(), Guid.NewGuid());
+    private static readonly MasterId A = new("a", Guid.NewGuid(), Guid.NewGuid());
+    private static readonly MasterId B = new("b", Guid.NewGuid(), Guid.NewGuid());
 
-    private static readonly ClusterObservation s_healthy = new()
+    private static readonly ClusterObservation Healthy = new()
     {
-        View = new MasterView(4, Guid.Empty, s_a, s_b, OtherInSync: true),
-        InSync = [s_a, s_b],
+        View = new MasterView(4, Guid.Empty, A, B, OtherInSync: true),
+        InSync = [A, B],
         HasLiveMasterStore = true,
         Primary = PrimaryProblems.None,
     };
 
     // The observation, the reason for refused writes, the masters in sync.
-    private static readonly (ClusterObservation Seen, WriteRefusal Refusal, string[] InSync)[] s_refused =
+    private static readonly (ClusterObservation Seen, WriteRefusal Refusal, string[] InSync)[] Refused =
     [
         (new ClusterObservation { Registry = RegistryState.Silent }, WriteRefusal.NoMasters, []),
         (new ClusterObservation { HasFailedToElect = true }, WriteRefusal.NoMasters, []),
         (new ClusterObservation { Conflict = "a (1 key) and b (2 keys) hold data of different clusters" }, WriteRefusal.ClustersDiffer, []),
-        (s_healthy with { View = s_healthy.View! with { IsContested = true } }, WriteRefusal.HistoryContested, ["a", "b"]),
-        (s_healthy with { InSync = [], HasLiveMasterStore = false, Primary = null }, WriteRefusal.MastersMissing, []),
-        (s_healthy with { InSync = [], Primary = null, MissingMaster = "b" }, WriteRefusal.ViewLost, []),
-        (s_healthy with { InSync = [], Primary = null, OlderStore = new OlderStore("b", new(3, 17), new(3, 20), "a") }, WriteRefusal.StoreIsOlder, []),
-        (s_healthy with { InSync = [s_b], Primary = null }, WriteRefusal.PrimarySilent, ["b"]),
-        (s_healthy with { InSync = [s_b], Primary = null, Registry = RegistryState.Silent }, WriteRefusal.PrimarySilent, ["b"]),
-        (s_healthy with { InSync = [s_a], Primary = PrimaryProblems.DiskFailed }, WriteRefusal.DiskFailed, ["a"]),
+        (Healthy with { View = Healthy.View! with { IsContested = true } }, WriteRefusal.HistoryContested, ["a", "b"]),
+        (Healthy with { InSync = [], HasLiveMasterStore = false, Primary = null }, WriteRefusal.MastersMissing, []),
+        (Healthy with { InSync = [], Primary = null, MissingMaster = "b" }, WriteRefusal.ViewLost, []),
+        (Healthy with { InSync = [], Primary = null, OlderStore = new OlderStore("b", new(3, 17), new(3, 20), "a") }, WriteRefusal.StoreIsOlder, []),
+        (Healthy with { InSync = [B], Primary = null }, WriteRefusal.PrimarySilent, ["b"]),
+        (Healthy with { InSync = [B], Primary = null, Registry = RegistryState.Silent }, WriteRefusal.PrimarySilent, ["b"]),
+        (Healthy with { InSync = [A], Primary = PrimaryProblems.DiskFailed }, WriteRefusal.DiskFailed, ["a"]),
         (With(PrimaryProblems.SecondaryLost), WriteRefusal.SecondaryLost, ["a"]), // this node may reach the secondary, the primary does not
         (With(PrimaryProblems.SecondaryLost) with { Registry = RegistryState.ReadOnly }, WriteRefusal.SecondaryLost, ["a"]),
-        (s_healthy with { InSync = [s_a], Primary = PrimaryProblems.TooFewInSync }, WriteRefusal.TooFewInSync, ["a"]),
+        (Healthy with { InSync = [A], Primary = PrimaryProblems.TooFewInSync }, WriteRefusal.TooFewInSync, ["a"]),
         (With(PrimaryProblems.Stalled), WriteRefusal.Stalled, ["a", "b"]),
         (With(PrimaryProblems.QuotaReached), WriteRefusal.QuotaReached, ["a", "b"]),
         (With(PrimaryProblems.RedisQuotaReached), WriteRefusal.RedisQuotaReached, ["a", "b"]),
@@ -52,7 +52,7 @@ public sealed class AvailabilityTests
     [Fact]
     public async Task Every_reason_for_refused_writes_is_reported_consistently()
     {
-        foreach ((ClusterObservation seen, WriteRefusal refusal, string[] inSync) in s_refused)
+        foreach ((ClusterObservation seen, WriteRefusal refusal, string[] inSync) in Refused)
         {
             Availability now = Availability.Of(seen);
             Assert.Equal((refusal, string.Join(' ', inSync)), (now.Refusal, string.Join(' ', now.InSync)));
@@ -60,7 +60,7 @@ public sealed class AvailabilityTests
         }
 
         // A gateway without a node is not ready. Nothing else matters.
-        WriteRefusal[] compared = [WriteRefusal.None, WriteRefusal.NoNode, .. s_refused.Select(static one => one.Refusal)];
+        WriteRefusal[] compared = [WriteRefusal.None, WriteRefusal.NoNode, .. Refused.Select(static one => one.Refusal)];
         Assert.Empty(Enum.GetValues<WriteRefusal>().Except(compared));
     }
 
@@ -71,7 +71,7 @@ public sealed class AvailabilityTests
     [InlineData(RegistryState.Working, false, (int)HealthLevel.Warning)]
     public async Task Without_failover_writes_continue_with_a_warning(RegistryState registry, bool isPair, int level)
     {
-        ClusterObservation seen = s_healthy with { Registry = registry, InSync = isPair ? [s_a, s_b] : [s_a] };
+        ClusterObservation seen = Healthy with { Registry = registry, InSync = isPair ? [A, B] : [A] };
         Availability now = Availability.Of(seen);
         Assert.Equal((true, level == 0), (now.IsWritable, now.NoFailoverReason is null));
         await SaysAsync(seen, now, (HealthLevel)level);
@@ -89,7 +89,7 @@ public sealed class AvailabilityTests
     [InlineData("+", true, "the only voter runs on the machine of a")]
     public async Task Without_enough_voters_for_a_failover_writes_continue_with_a_warning(string voters, bool isPrimaryVoter, string? reason)
     {
-        ClusterObservation seen = s_healthy with
+        ClusterObservation seen = Healthy with
         {
             Voters = [.. voters.Select(static (answers, number) => new VoterStatus($"v{number}", answers == '+'))],
             PrimaryVoter = isPrimaryVoter ? "v0" : null,
@@ -102,9 +102,9 @@ public sealed class AvailabilityTests
     [Fact]
     public void The_voters_that_are_needed_are_named_when_no_majority_answers()
     {
-        ClusterObservation seen = s_healthy with
+        ClusterObservation seen = Healthy with
         {
-            InSync = [s_b],
+            InSync = [B],
             Primary = null,
             Registry = RegistryState.Silent,
             Voters = [new VoterStatus("v0", Answers: false, "a"), new VoterStatus("v1", Answers: true, "b"), new VoterStatus("v2", Answers: false)],
@@ -114,7 +114,7 @@ public sealed class AvailabilityTests
             Availability.Of(seen).Reason);
     }
 
-    private static ClusterObservation With(PrimaryProblems problems) => s_healthy with { Primary = problems };
+    private static ClusterObservation With(PrimaryProblems problems) => Healthy with { Primary = problems };
 
     private static async Task SaysAsync(ClusterObservation seen, Availability now, HealthLevel level)
     {

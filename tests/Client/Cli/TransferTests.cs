@@ -25,7 +25,7 @@ public sealed class TransferTests : IAsyncLifetime
 
     private TestServer _from = null!;
     private TestServer _to = null!;
-    private DiststoreHttpOptions _limits = null!;
+    private ServerOptions _limits = null!;
 
     private string Export => _folder["export"];
 

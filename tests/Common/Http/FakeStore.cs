@@ -15,7 +15,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
 {
     public const string Name = "n1";
 
-    private static readonly NodeInstruments s_instruments = new(Name, null);
+    private static readonly NodeInstruments Instruments = new(Name, null);
 
     private readonly ConcurrentDictionary<string, Entry> _changes = new(); // latest change of each key, including tombstones
     private readonly ConcurrentDictionary<Guid, Queue<byte[]>> _backups = new(); // remaining parts
@@ -73,7 +73,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
     /// <summary>The number of a node's keys in one page.</summary>
     public int KeysPerPage { get; set; } = 3;
 
-    public ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellation = default)
+    public ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellationToken = default)
     {
         OnEventsRead?.Invoke();
         return new(new EventList(IsSilent ? "" : Name, [.. Events.Take(limit)]));
@@ -99,7 +99,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
 
     public Exception? Throws { get; set; }
 
-    public string? NotReadyBecause { get; set; }
+    public string? NotReadyReason { get; set; }
 
     /// <summary>The parts of the backup.</summary>
     public Queue<byte[]> BackupParts { get; set; } = new();
@@ -119,7 +119,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
         }
     }
 
-    public ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellation = default)
+    public ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellationToken = default)
     {
         if (Throws is not null)
         {
@@ -135,7 +135,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
         return ValueTask.FromResult(Read ?? Shown(new ReadResult(outcome, isFound ? entry : null, Name, RemainingTimeToLive: timeToLive)));
     }
 
-    public async ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellation = default)
+    public async ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellationToken = default)
     {
         await Task.Yield();
         Assert.All(query.Keys, static key => Assert.Null(KeyRules.FindError(key)));
@@ -145,7 +145,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
             Shown(new ReadResult(ReadOutcome.Found, null, Name)), [.. query.Keys.Select(key => Replicated.GetValueOrDefault(key))], null);
     }
 
-    public async ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellation = default)
+    public async ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default)
     {
         await Task.Yield();
         Assert.All(transaction.Operations, static operation => Assert.Null(KeyRules.FindError(operation.Key)));
@@ -156,7 +156,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
             return fixedAnswer;
         }
 
-        var pending = new WaitingWrite(transaction, s_instruments);
+        var pending = new WaitingWrite(transaction, Instruments);
         lock (_memories)
         {
             var newest = new Dictionary<string, KeyState>(StringComparer.Ordinal);
@@ -177,12 +177,12 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
         return WritePath.ToResult(await pending.Reply, Name);
     }
 
-    public async ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete asked, CancellationToken cancellation = default)
+    public async ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete asked, CancellationToken cancellationToken = default)
     {
         string[] keys = [.. Replicated.Keys.Where(key => key.StartsWith(asked.Prefix, StringComparison.Ordinal)).Order(KeyOrder.Instance)];
         foreach (string key in keys.Take(asked.Limit))
         {
-            await this.WriteAsync(new Write(key, null), cancellation);
+            await this.WriteAsync(new Write(key, null), cancellationToken);
         }
 
         return new PrefixDeleteResult(
@@ -219,9 +219,9 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
     }
 
     public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(
-        GatewayInvalidationRequest request, CancellationToken cancellation = default) => default;
+        GatewayInvalidationRequest request, CancellationToken cancellationToken = default) => default;
 
-    public async ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellation = default)
+    public async ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken = default)
     {
         for (Task next = _changed.Task; ; next = _changed.Task)
         {
@@ -239,7 +239,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
 
             try
             {
-                await next.WaitAsync(query.Wait, cancellation);
+                await next.WaitAsync(query.Wait, cancellationToken);
             }
             catch (TimeoutException)
             {
@@ -266,7 +266,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
         }
     }
 
-    public ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellation = default)
+    public ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default)
     {
         AskedList = query;
         Listing?.Invoke(query);
@@ -288,14 +288,14 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
         return ValueTask.FromResult(new ListResult(Read is null, more ? keys[..^1] : keys, next, ListedUpTo ?? new LogPosition(1, _sequence), Name));
     }
 
-    public ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellation = default) =>
+    public ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellationToken = default) =>
         node is not (null or Name) ? ValueTask.FromResult(new ReadResult(ReadOutcome.UnknownNode, null, "", $"there is no live node named {node}"))
-        : GetAsync(key, new ReadOptions(ReadScope.IncludingLocalOnly), cancellation);
+        : GetAsync(key, new ReadOptions(ReadScope.IncludingLocalOnly), cancellationToken);
 
-    public ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellation = default) =>
+    public ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellationToken = default) =>
         ValueTask.FromResult(new BackupStart(BackupOutcome.Started, Name, BeginBackup()));
 
-    public ValueTask<BackupPart> ReadBackupAsync(string node, Guid id, CancellationToken cancellation = default) =>
+    public ValueTask<BackupPart> ReadBackupAsync(string node, Guid id, CancellationToken cancellationToken = default) =>
         ValueTask.FromResult(new BackupPart(_backups[id].TryDequeue(out byte[]? part) ? part : []));
 
     // Each backup has its own copy of the parts, because several can run.
@@ -314,7 +314,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
     }
 
     public ValueTask<WriteResult> PutLocalAsync(
-        string? node, string key, byte[] value, string? contentType, CancellationToken cancellation = default)
+        string? node, string key, byte[] value, string? contentType, CancellationToken cancellationToken = default)
     {
         if (node is not (null or Name))
         {
@@ -330,11 +330,11 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
         return ValueTask.FromResult(new WriteResult(WriteOutcome.Created, default, Name));
     }
 
-    public ValueTask<WriteResult> DeleteLocalAsync(string? node, string key, CancellationToken cancellation = default) => ValueTask.FromResult(
+    public ValueTask<WriteResult> DeleteLocalAsync(string? node, string key, CancellationToken cancellationToken = default) => ValueTask.FromResult(
         node is not (null or Name) ? new WriteResult(WriteOutcome.UnknownNode, default, "")
         : new WriteResult(LocalOnly.TryRemove(key, out _) ? WriteOutcome.Deleted : WriteOutcome.NotFound, default, Name));
 
-    public async ValueTask<KeysResult> GetKeysAsync(string? node, string? after, CancellationToken cancellation = default)
+    public async ValueTask<KeysResult> GetKeysAsync(string? node, string? after, CancellationToken cancellationToken = default)
     {
         await Task.Yield();
         if (Keys?.Invoke(node, after) is { } instead)
@@ -358,7 +358,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
 
     public List<string> RoleWishes { get; } = [];
 
-    public ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellation = default)
+    public ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken = default)
     {
         RoleWishes.Add($"step-down {node}");
         return ValueTask.FromResult(RoleAnswer ?? new RoleResult(RoleOutcome.Done, Name));
@@ -369,13 +369,13 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
 
     public bool HasLostPrimary => Availability.HasLostPrimary;
 
-    public ValueTask<RoleResult> StartMaintenanceAsync(string node, TimeSpan time, CancellationToken cancellation = default)
+    public ValueTask<RoleResult> StartMaintenanceAsync(string node, TimeSpan time, CancellationToken cancellationToken = default)
     {
         RoleWishes.Add($"maintain {node} {time.TotalSeconds}");
         return ValueTask.FromResult(RoleAnswer ?? new RoleResult(RoleOutcome.Done, Name));
     }
 
-    public ValueTask<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss, CancellationToken cancellation = default)
+    public ValueTask<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss, CancellationToken cancellationToken = default)
     {
         RoleWishes.Add($"force {node} {acceptsDataLoss}");
         return ValueTask.FromResult(RoleAnswer ?? new RoleResult(RoleOutcome.Done, Name));
@@ -384,7 +384,7 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
     /// <summary>Replaces the state of the cluster, if set.</summary>
     public Func<ClusterStatus>? Status { get; set; }
 
-    public ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellation = default)
+    public ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellationToken = default)
     {
         if (Status is { } status)
         {

@@ -32,7 +32,7 @@ public sealed class TestServer : IAsyncDisposable
 
     internal FakeStore Store { get; }
 
-    internal FakeActivity Activity => (FakeActivity)Services.GetRequiredService<IClusterActivity>();
+    internal FakeStats Activity => (FakeStats)Services.GetRequiredService<IClusterStats>();
 
     internal TestLog Log { get; }
 
@@ -44,7 +44,7 @@ public sealed class TestServer : IAsyncDisposable
 
     /// <summary>Starts a server. With <paramref name="outage"/>, the reason why its node is down.</summary>
     public static async Task<TestServer> StartAsync(
-        Action<DiststoreHttpOptions>? configure = null,
+        Action<ServerOptions>? configure = null,
         TimeProvider? time = null,
         CertificateFiles? certificates = null,
         string? outage = null,
@@ -59,7 +59,7 @@ public sealed class TestServer : IAsyncDisposable
             configure?.Invoke(options);
         });
         builder.Services.AddSingleton(time ?? TimeProvider.System);
-        builder.Services.AddSingleton<IClusterActivity>(static services => new FakeActivity(services.GetRequiredService<IRequestActivity>()));
+        builder.Services.AddSingleton<IClusterStats>(static services => new FakeStats(services.GetRequiredService<IRequestStats>()));
         builder.ListenOn(IPAddress.Loopback, 0, certificates);
         var store = new FakeStore();
         builder.Services.AddSingleton<IClusterEvents>(store).AddSingleton<IDiststore>(store).AddSingleton<INodeAccess>(store);
@@ -104,25 +104,25 @@ public sealed class TestServer : IAsyncDisposable
 }
 
 /// <summary>The activity of a cluster in which the server is the only node, unless a test sets another one.</summary>
-internal sealed class FakeActivity(IRequestActivity? requests = null) : IClusterActivity
+internal sealed class FakeStats(IRequestStats? requests = null) : IClusterStats
 {
-    public ClusterActivity? Cluster { get; set; }
+    public ClusterStats? Cluster { get; set; }
 
     public HotKeys? Hot { get; set; }
 
     /// <summary>Called for each request for the activity.</summary>
     public Action? Asked { get; set; }
 
-    public Task<ClusterActivity> GetActivityAsync()
+    public Task<ClusterStats> GetStatsAsync()
     {
         Asked?.Invoke();
         return Task.FromResult(
-            Cluster ?? new ClusterActivity(FakeStore.Name, [new MemberActivity(requests!.Read(withKeys: false), IsGateway: false, IsReachable: true)]));
+            Cluster ?? new ClusterStats(FakeStore.Name, [new MemberStats(requests!.Read(withKeys: false), IsGateway: false, IsReachable: true)]));
     }
 
     public Task<HotKeys> GetHotKeysAsync()
     {
-        ProcessActivity own = requests!.Read(withKeys: true);
+        ProcessStats own = requests!.Read(withKeys: true);
         HotKey[] keys = [.. own.Keys.Take(HotKeys.MaxKeys).Select(static key => new HotKey(key.Key, key.Reads, [FakeStore.Name]))];
         return Task.FromResult(Hot ?? new HotKeys(FakeStore.Name, own.KeyReads, keys, []));
     }
@@ -170,11 +170,11 @@ public sealed record Answer(int Status, string Headers, string Body)
         return int.Parse(digits[..digits.IndexOf((byte)'\r')], provider: null) <= text.Length - end - 4;
     }
 
-    private static async Task<int> ReadSomeAsync(Stream stream, byte[] buffer, CancellationToken cancellation)
+    private static async Task<int> ReadSomeAsync(Stream stream, byte[] buffer, CancellationToken cancellationToken)
     {
         try
         {
-            return await stream.ReadAsync(buffer, cancellation);
+            return await stream.ReadAsync(buffer, cancellationToken);
         }
         catch (IOException)
         {

@@ -169,7 +169,7 @@ public sealed class BackupTests : IDisposable
             Assert.Equal((10L, null), (restored.State.Entries, (await restored.ReadAsync("old")).Text()));
 
             // As at the start of a node. Then nothing is left of the old store.
-            using var kept = new KeptStores(_other.Options);
+            using var kept = new Quarantine(_other.Options);
             Assert.Equal(1, kept.CopyLocalEntries(restored));
             Assert.Empty(kept.All);
         }
@@ -186,7 +186,7 @@ public sealed class BackupTests : IDisposable
             id = old.Id;
         }
 
-        var folders = new KeptFolders(_folder.Options.Path);
+        var folders = new QuarantineFolders(_folder.Options.Path);
         await RocksStore.Open(_folder.Options with { Path = folders.RepairedPath }).DisposeAsync();
         if (isBuilt)
         {

@@ -32,7 +32,7 @@ public sealed class DatagramFaultTests(ITestOutputHelper output)
         SiloProcess[] copies = [.. cluster.Nodes.Where(node => !view.Masters.Contains(node.Name))];
 
         var up = new UpNodes([.. cluster.Nodes]);
-        RegisterClient[] registers = [.. Enumerable.Range(0, Registers).Select(number => new RegisterClient(number, up))];
+        MetadataClient[] registers = [.. Enumerable.Range(0, Registers).Select(number => new MetadataClient(number, up))];
         var numbered = new NumberedKey();
         Task<List<(int Number, long BegunAt)>[]> reading = Task.WhenAll(cluster.Nodes.Select(node => NumberedKey.ReadAsync(node.Http, stop.Token)));
         Task working = Task.WhenAll(

@@ -30,7 +30,7 @@ make_package() {
   mv "$lib/Diststore.Silo" "$lib/diststored"
   mv "$lib/Diststore.Gateway" "$lib/diststore-gateway"
   install -m 755 "$root/docker/healthy.sh" "$lib/healthy"
-  install -m 755 "$debian/keep-place" "$lib/keep-place"
+  install -m 755 "$debian/planned-restart" "$lib/planned-restart"
   for project in diststore diststored diststore-gateway; do ln -s "../lib/diststore/$project" "$stage/usr/bin/$project"; done
   cp "$debian/diststore.json" "$stage/etc/diststore"
   echo '{}' >"$stage/etc/diststore/gateway.json"

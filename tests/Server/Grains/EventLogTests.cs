@@ -8,7 +8,7 @@ namespace Diststore.Server.Tests.Grains;
 /// <summary>The events that one node keeps.</summary>
 public sealed class EventLogTests
 {
-    private static readonly DateTimeOffset s_at = new(2026, 1, 1, 0, 0, 0, TimeSpan.Zero);
+    private static readonly DateTimeOffset At = new(2026, 1, 1, 0, 0, 0, TimeSpan.Zero);
 
     private readonly EventLog _log = new("a", TimeProvider.System);
 
@@ -26,7 +26,7 @@ public sealed class EventLogTests
         // The flood of all other nodes.
         foreach (int[] numbers in Enumerable.Range(0, 100_000).Chunk(IClusterEvents.MaxEvents))
         {
-            _log.Add(numbers.Select(static i => Event($"b-{i}", s_at.AddYears(10).AddSeconds(i), "refused")));
+            _log.Add(numbers.Select(static i => Event($"b-{i}", At.AddYears(10).AddSeconds(i), "refused")));
         }
 
         ClusterEvent[] latest = _log.Latest(int.MaxValue);
@@ -56,10 +56,10 @@ public sealed class EventLogTests
     [Fact]
     public void A_reader_gets_each_event_once_and_all_of_them_from_another_log()
     {
-        _log.Add([Event("x", s_at, "joined"), Event("y", s_at, "joined")]);
+        _log.Add([Event("x", At, "joined"), Event("y", At, "joined")]);
         EventPage first = _log.Read(Guid.Empty, 0);
         Assert.Equal(2, first.Events.Length);
-        _log.Add([Event("y", s_at, "joined"), Event("z", s_at.AddDays(-1), "joined")]);
+        _log.Add([Event("y", At, "joined"), Event("z", At.AddDays(-1), "joined")]);
         Assert.Equal("z", Assert.Single(_log.Read(first.Log, first.Through).Events).Id);
         Assert.Equal(3, _log.Read(Guid.NewGuid(), first.Through).Events.Length);
     }

@@ -11,9 +11,9 @@ namespace Diststore.Server.Tests.Grains;
 /// <summary>The sentences that operators read.</summary>
 public sealed class EventRecorderTests
 {
-    private static readonly MasterId s_a = new("a", Guid.NewGuid(), Guid.NewGuid());
-    private static readonly MasterId s_b = new("b", Guid.NewGuid(), Guid.NewGuid());
-    private static readonly MasterView s_both = new(3, Guid.NewGuid(), s_a, s_b, OtherInSync: true);
+    private static readonly MasterId A = new("a", Guid.NewGuid(), Guid.NewGuid());
+    private static readonly MasterId B = new("b", Guid.NewGuid(), Guid.NewGuid());
+    private static readonly MasterView Both = new(3, Guid.NewGuid(), A, B, OtherInSync: true);
 
     private readonly EventLog _log = new("a", TimeProvider.System);
 
@@ -33,7 +33,7 @@ public sealed class EventRecorderTests
         AssertLast("in-sync", "a is in sync", "it received 4,210 entries in 90 s");
         node.OutOfSync("b", "it did not confirm the epoch", 4);
         AssertLast("out-of-sync", "b is no longer in sync", "it did not confirm the epoch");
-        node.NotWhole("entries are missing");
+        node.NotIntact("entries are missing");
         AssertLast("not-whole", "The data of a is not whole", "entries are missing");
         node.Differs("b");
         AssertLast("differs", "The data of a differs from that of b", "both check theirs now");
@@ -59,19 +59,19 @@ public sealed class EventRecorderTests
     public void The_registry_says_only_what_no_master_says()
     {
         EventRecorder registry = _log.Recorder;
-        registry.NewView(null, s_both, "the cluster had no masters");
+        registry.NewView(null, Both, "the cluster had no masters");
         AssertLast("elected", "a is the primary", "the cluster had no masters");
-        registry.NewView(s_both, s_both with { Epoch = 4, Other = null, OtherInSync = false }, "the secondary is lost");
+        registry.NewView(Both, Both with { Epoch = 4, Other = null, OtherInSync = false }, "the secondary is lost");
         AssertLast("out-of-sync", "b is no longer in sync", "the secondary is lost");
-        registry.NewView(s_both, s_both with { Epoch = 5, IsContested = true }, "c has other data");
+        registry.NewView(Both, Both with { Epoch = 5, IsContested = true }, "c has other data");
         AssertLast("contested", "Writes are refused because of two histories", "c has other data");
-        registry.NewView(s_both, s_both with { Epoch = 6, Primary = s_a with { IncarnationId = Guid.Empty } }, "the masters restarted");
+        registry.NewView(Both, Both with { Epoch = 6, Primary = A with { IncarnationId = Guid.Empty } }, "the masters restarted");
         AssertLast("elected", "a is the primary", "the masters restarted");
 
         int before = _log.Latest(int.MaxValue).Length;
-        registry.NewView(s_both, s_both with { Epoch = 7, Primary = s_b, Other = null, OtherInSync = false }, "the primary is lost");
-        registry.NewView(s_both with { OtherInSync = false }, s_both with { Epoch = 8 }, "the learner is in sync");
-        registry.NewView(s_both, s_both with { Epoch = 9, Other = null, OtherInSync = false }, EventRecorder.DroppedByPrimary);
+        registry.NewView(Both, Both with { Epoch = 7, Primary = B, Other = null, OtherInSync = false }, "the primary is lost");
+        registry.NewView(Both with { OtherInSync = false }, Both with { Epoch = 8 }, "the learner is in sync");
+        registry.NewView(Both, Both with { Epoch = 9, Other = null, OtherInSync = false }, EventRecorder.DroppedByPrimary);
         Assert.Equal(before, _log.Latest(int.MaxValue).Length);
     }
 

@@ -15,8 +15,8 @@ namespace Diststore.Server.Tests.Grains;
 /// </summary>
 public sealed class MessageTextTests : IDisposable
 {
-    private static readonly MasterId s_id = new("n", Guid.NewGuid(), Guid.NewGuid());
-    private static readonly MasterView s_view = new(3, Guid.NewGuid(), s_id, null, false);
+    private static readonly MasterId Id = new("n", Guid.NewGuid(), Guid.NewGuid());
+    private static readonly MasterView View = new(3, Guid.NewGuid(), Id, null, false);
 
     private readonly ServiceProvider _services = new ServiceCollection().AddSerializer().BuildServiceProvider();
 
@@ -50,8 +50,8 @@ public sealed class MessageTextTests : IDisposable
         new ListResult(true, [new ListedKey(text, new LogPosition(1, 2), 3, null)], text, new LogPosition(1, 2), "node", "why", IsBusy: true),
         new KeysResult(KeysOutcome.Page, [text, "k", text], text, "node"),
         new RoleResult(RoleOutcome.Refused, "node", text),
-        new OperatorReply(RoleOutcome.Refused, text, s_view),
-        new SyncPageRequest(s_view, s_id, text, 7),
+        new OperatorReply(RoleOutcome.Refused, text, View),
+        new SyncPageRequest(View, Id, text, 7),
         new FetchRequest(text, TimeSpan.FromSeconds(1), IsStrong: true, MinSequence: 5, IncludesLocalHolders: true),
         new ChangedKey(text, new LogPosition(1, 2)),
         new WriteRequest(4, Transaction.Of(new Write(text, null))),

@@ -16,12 +16,12 @@ namespace Diststore.Server.Tests.Grains;
 /// </summary>
 internal static class Shapes
 {
-    private static readonly Assembly[] s_assemblies = [typeof(Entry).Assembly, typeof(INodeGrain).Assembly, typeof(NodeGrain).Assembly];
+    private static readonly Assembly[] Assemblies = [typeof(Entry).Assembly, typeof(INodeGrain).Assembly, typeof(NodeGrain).Assembly];
 
     /// <summary>Returns the shapes of this build in order.</summary>
     public static IReadOnlyList<string> Current()
     {
-        Type[] types = [.. s_assemblies.SelectMany(static assembly => assembly.GetTypes())];
+        Type[] types = [.. Assemblies.SelectMany(static assembly => assembly.GetTypes())];
         Type[] sent = [.. types.Where(static type => type.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) && !IsCall(type))];
         Member[] members = [.. sent.SelectMany(MembersOf)];
         IEnumerable<string> all =

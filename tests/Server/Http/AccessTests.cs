@@ -13,7 +13,7 @@ public sealed class AccessTests : IAsyncLifetime
     private TestServer _server = null!;
 
     public async Task InitializeAsync() => _server = await TestServer.StartAsync(
-        options => options.AllowedHosts = DiststoreHttpOptions.HostsOf(IPAddress.Loopback, "Node-1"));
+        options => options.AllowedHosts = ServerOptions.HostsOf(IPAddress.Loopback, "Node-1"));
 
     public async Task DisposeAsync() => await _server.DisposeAsync();
 
@@ -56,7 +56,7 @@ public sealed class AccessTests : IAsyncLifetime
     [Fact]
     public async Task A_server_without_a_list_of_hosts_serves_any_host()
     {
-        await using TestServer any = await TestServer.StartAsync(options => options.AllowedHosts = DiststoreHttpOptions.HostsOf(IPAddress.Any, "n"));
+        await using TestServer any = await TestServer.StartAsync(options => options.AllowedHosts = ServerOptions.HostsOf(IPAddress.Any, "n"));
         Assert.Equal(200, (await any.SendAsync("GET /health/live HTTP/1.1\r\nHost: silo-1:8181\r\n\r\n")).Status);
     }
 
@@ -68,7 +68,7 @@ public sealed class AccessTests : IAsyncLifetime
     public async Task The_servers_own_address_is_always_allowed(string host, int status)
     {
         await using TestServer named = await TestServer.StartAsync(
-            options => options.AllowedHosts = DiststoreHttpOptions.HostsOf(IPAddress.Parse("10.0.0.11"), "node-1", ["db.example"]));
+            options => options.AllowedHosts = ServerOptions.HostsOf(IPAddress.Parse("10.0.0.11"), "node-1", ["db.example"]));
         Assert.Equal(status, (await named.SendAsync($"GET /health/live HTTP/1.1\r\nHost: {host}\r\n\r\n")).Status);
     }
 
@@ -80,7 +80,7 @@ public sealed class AccessTests : IAsyncLifetime
     [InlineData("a:80", false)]
     [InlineData("http://a", false)]
     [InlineData("a b", false)]
-    public void A_list_of_hosts_is_checked(string text, bool isGood) => Assert.Equal(isGood, DiststoreHttpOptions.TryParseHosts(text, out _));
+    public void A_list_of_hosts_is_checked(string text, bool isGood) => Assert.Equal(isGood, ServerOptions.TryParseHosts(text, out _));
 
     [Theory]
     [InlineData("Sec-Fetch-Site: cross-site", 403)]

@@ -99,7 +99,7 @@ public sealed class EndpointTests : IAsyncLifetime
     public async Task The_case_and_a_final_slash_count(string method, string target, int status) =>
         Assert.Equal(status, (await _server.SendAsync(method, target, "Authorization: Bearer admin\r\n")).Status);
 
-    private void UseTokens(DiststoreHttpOptions options) => options.TokensFile = TokensFile.Open(_folder.File);
+    private void UseTokens(ServerOptions options) => options.TokensFile = TokensFile.Open(_folder.File);
 
     private sealed record Operation(string Method, string Path, RouteEndpoint Endpoint);
 }

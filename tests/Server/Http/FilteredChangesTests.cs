@@ -153,7 +153,7 @@ public sealed class FilteredChangesTests : IAsyncLifetime
     public async Task Only_watchers_with_the_same_filter_share_a_read()
     {
         var store = new FakeStore();
-        var feed = new ChangeFeed(store, new DiststoreHttpOptions(), TimeProvider.System, CancellationToken.None);
+        var feed = new ChangeFeed(store, new ServerOptions(), TimeProvider.System, CancellationToken.None);
         using var ends = new CancellationTokenSource();
         store.Change(new Entry("a", [1], null, new LogPosition(1, 1)));
         store.Change(new Entry("b", [1], null, new LogPosition(1, 2)));
@@ -183,7 +183,7 @@ public sealed class FilteredChangesTests : IAsyncLifetime
     public async Task A_filtered_watcher_at_the_end_waits_without_reserved_memory()
     {
         var store = new FakeStore();
-        var feed = new ChangeFeed(store, new DiststoreHttpOptions(), TimeProvider.System, CancellationToken.None);
+        var feed = new ChangeFeed(store, new ServerOptions(), TimeProvider.System, CancellationToken.None);
         using var ends = new CancellationTokenSource();
         var narrow = new ChangeWatcher(ends, ChangeFilter.OfPrefix("a"));
         var source = new ChangeSource(store, feed, narrow, new LogPosition(1, 1), ends.Token);

@@ -37,7 +37,7 @@ public sealed class Http2Tests : IAsyncLifetime
 
     private MemoryLimiter Memory => _server.Services.GetRequiredService<MemoryLimiter>();
 
-    public Task InitializeAsync() => StartAsync(static options => options.AllowedHosts = DiststoreHttpOptions.HostsOf(IPAddress.Loopback, "n"));
+    public Task InitializeAsync() => StartAsync(static options => options.AllowedHosts = ServerOptions.HostsOf(IPAddress.Loopback, "n"));
 
     public async Task DisposeAsync()
     {
@@ -275,7 +275,7 @@ public sealed class Http2Tests : IAsyncLifetime
         Assert.Equal(SslApplicationProtocol.Http2, next.NegotiatedApplicationProtocol);
     }
 
-    private async Task StartAsync(Action<DiststoreHttpOptions> configure)
+    private async Task StartAsync(Action<ServerOptions> configure)
     {
         if (_server is not null)
         {

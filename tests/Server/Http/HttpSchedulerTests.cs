@@ -149,16 +149,16 @@ public sealed class HttpSchedulerTests
 
     private sealed class Endless : PipeReader
     {
-        private static readonly ReadOnlySequence<byte> s_bytes = new(new byte[100]);
+        private static readonly ReadOnlySequence<byte> Bytes = new(new byte[100]);
 
         public override bool TryRead(out ReadResult result)
         {
-            result = new ReadResult(s_bytes, isCanceled: false, isCompleted: false);
+            result = new ReadResult(Bytes, isCanceled: false, isCompleted: false);
             return true;
         }
 
         public override ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default) =>
-            ValueTask.FromResult(new ReadResult(s_bytes, isCanceled: false, isCompleted: false));
+            ValueTask.FromResult(new ReadResult(Bytes, isCanceled: false, isCompleted: false));
 
         public override void AdvanceTo(SequencePosition consumed)
         {

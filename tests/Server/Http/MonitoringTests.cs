@@ -3,13 +3,13 @@ using Diststore.Server.Connections;
 
 namespace Diststore.Server.Tests.Http;
 
-/// <summary>The parts of <see cref="RequestActivity"/>: samples, windows and limits.</summary>
+/// <summary>The parts of <see cref="RequestStats"/>: samples, windows and limits.</summary>
 public sealed class MonitoringTests
 {
     [Fact]
     public void A_million_keys_stay_within_the_limit_and_the_frequent_one_is_found()
     {
-        var keys = new FrequentKeys(RequestActivity.MaxKeys);
+        var keys = new FrequentKeys(RequestStats.MaxKeys);
         for (int i = 0; i < 1_000_000; i++)
         {
             keys.Add($"key-{i}", 1);
@@ -19,7 +19,7 @@ public sealed class MonitoringTests
             }
         }
 
-        Assert.Equal(RequestActivity.MaxKeys, keys.Items.Count);
+        Assert.Equal(RequestStats.MaxKeys, keys.Items.Count);
         FrequentKeys.Item top = keys.Items.MaxBy(static item => item.Reads);
         Assert.Equal("hot", top.Key);
         Assert.InRange(top.Reads, 8_000, 10_000);

@@ -248,12 +248,12 @@ public sealed class RoutesTests : IAsyncLifetime
     {
         Assert.Equal(200, (await _server.SendAsync("GET", "/health/live")).Status);
         Assert.Equal(200, (await _server.SendAsync("GET", "/health/ready")).Status);
-        _server.Store.NotReadyBecause = "no node yet";
+        _server.Store.NotReadyReason = "no node yet";
         Answer notReady = await _server.SendAsync("GET", "/health/ready");
         Assert.Equal(503, notReady.Status);
         Assert.Contains("no node yet", notReady.Body, StringComparison.Ordinal);
 
-        _server.Store.NotReadyBecause = null;
+        _server.Store.NotReadyReason = null;
         _server.Store.Availability = Availability.Unreachable("all are gone");
         Answer readsOnly = await _server.SendAsync("GET", "/health/ready");
         Assert.Equal((200, "ok, but not writable: all are gone\n"), (readsOnly.Status, readsOnly.Body));

@@ -24,9 +24,9 @@ public sealed class WatchersTests
     {
         await using TestServer server = await TestServer.StartAsync();
         var opened = new HttpResponseMessage[Watchers];
-        await Parallel.ForAsync(0, Watchers, new ParallelOptions { MaxDegreeOfParallelism = 50 }, async (i, cancellation) =>
+        await Parallel.ForAsync(0, Watchers, new ParallelOptions { MaxDegreeOfParallelism = 50 }, async (i, cancellationToken) =>
             opened[i] = await server.Client.GetAsync(
-                new Uri("/v1/changes", UriKind.Relative), HttpCompletionOption.ResponseHeadersRead, cancellation)).WaitAsync(Deadline);
+                new Uri("/v1/changes", UriKind.Relative), HttpCompletionOption.ResponseHeadersRead, cancellationToken)).WaitAsync(Deadline);
         StreamReader[] readers = [.. await Task.WhenAll(opened.Select(
             static async answer => new StreamReader(await answer.Content.ReadAsStreamAsync())))];
         var clock = Stopwatch.StartNew();
@@ -84,7 +84,7 @@ public sealed class WatchersTests
             Changes = query => new ChangesResult(
                 ChangesOutcome.Page, [new Entry("k", new byte[valueBytes], null, new LogPosition(1, query.Since.Position.Sequence + 1))], "n1"),
         };
-        var options = new DiststoreHttpOptions { MaxWatchedBytes = maxBytes, ChangeHoldGrace = TimeSpan.FromMilliseconds(100), ChangeMemoryTimeout = Deadline };
+        var options = new ServerOptions { MaxWatchedBytes = maxBytes, ChangeHoldGrace = TimeSpan.FromMilliseconds(100), ChangeMemoryTimeout = Deadline };
         using var stopping = new CancellationTokenSource();
         var feed = new ChangeFeed(store, options, TimeProvider.System, stopping.Token);
         var all = new TaskCompletionSource();
@@ -123,7 +123,7 @@ public sealed class WatchersTests
     public async Task An_empty_result_is_never_older_than_its_request()
     {
         var store = new FakeStore();
-        var feed = new ChangeFeed(store, new DiststoreHttpOptions(), TimeProvider.System, CancellationToken.None);
+        var feed = new ChangeFeed(store, new ServerOptions(), TimeProvider.System, CancellationToken.None);
         using var ends = new CancellationTokenSource();
         var early = new TaskCompletionSource();
         var answer = new TaskCompletionSource<FeedPage?>();
@@ -158,7 +158,7 @@ public sealed class WatchersTests
         var ahead = new LogPosition(1, 999_999_999);
         var waits = new List<TimeSpan>();
         var store = new FakeStore();
-        var feed = new ChangeFeed(store, new DiststoreHttpOptions(), TimeProvider.System, CancellationToken.None);
+        var feed = new ChangeFeed(store, new ServerOptions(), TimeProvider.System, CancellationToken.None);
         using var ends = new CancellationTokenSource();
         store.Change(new Entry("k", [1], null, new LogPosition(3, 100)));
         var watcher = new ChangeWatcher(ends);
@@ -209,7 +209,7 @@ public sealed class WatchersTests
     [Fact]
     public async Task Reads_without_watchers_leave_the_queue()
     {
-        var options = new DiststoreHttpOptions { MaxWatchedBytes = ChangePageCache.ReadBytes, ChangeHoldGrace = Deadline, ChangeMemoryTimeout = Deadline };
+        var options = new ServerOptions { MaxWatchedBytes = ChangePageCache.ReadBytes, ChangeHoldGrace = Deadline, ChangeMemoryTimeout = Deadline };
         var store = new FakeStore();
         var feed = new ChangeFeed(store, options, TimeProvider.System, CancellationToken.None);
         using var ends = new CancellationTokenSource();

@@ -39,7 +39,7 @@ public sealed class AccessTests : IDisposable
 
         Assert.Contains("token=- address=127.0.0.1 method=REDIS route=GET key=- outcome=NOAUTH", server.Log.AllOf(Refused)[0], StringComparison.Ordinal);
         Assert.Contains("token=root address=127.0.0.1 method=REDIS route=SET key=shop/a outcome=OK", server.Log.AllOf(Served));
-        ProcessActivity activity = server.Services.GetRequiredService<IRequestActivity>().Read(withKeys: true);
+        ProcessStats activity = server.Services.GetRequiredService<IRequestStats>().Read(withKeys: true);
         Assert.True(activity.Rates.Writes > 0);
         Assert.Contains(activity.Keys, static key => key.Key == "other");
     }

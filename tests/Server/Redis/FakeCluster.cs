@@ -26,13 +26,13 @@ internal sealed class FakeCluster : IDiststore, IMessageBus
 
     public Func<Command, Task>? BeforeCommand { get; set; }
 
-    public ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellation = default)
+    public ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellationToken = default)
     {
         Interlocked.Increment(ref _gets);
         return new(new ReadResult(ReadOutcome.Found, Entries[key], ""));
     }
 
-    public async ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellation = default)
+    public async ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default)
     {
         Command command = Assert.Single(transaction.Commands!);
         await (BeforeCommand?.Invoke(command) ?? Task.CompletedTask);
@@ -45,13 +45,13 @@ internal sealed class FakeCluster : IDiststore, IMessageBus
     public ValueTask<MessageReply> ExchangeAsync(MessageRequest request) =>
         request.Kind == MessageRequestKind.Join ? new(new MessageReply(MessageOutcome.Done)) : new(new TaskCompletionSource<MessageReply>().Task);
 
-    public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellation = default) => default;
+    public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellationToken = default) => default;
 
-    public ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellation = default) => throw new NotSupportedException();
+    public ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellationToken = default) => throw new NotSupportedException();
 
-    public ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellation = default) => throw new NotSupportedException();
+    public ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default) => throw new NotSupportedException();
 
-    public ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete asked, CancellationToken cancellation = default) => throw new NotSupportedException();
+    public ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete asked, CancellationToken cancellationToken = default) => throw new NotSupportedException();
 
-    public ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellation = default) => throw new NotSupportedException();
+    public ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken = default) => throw new NotSupportedException();
 }

@@ -185,10 +185,10 @@ public sealed class RunTests
         var waiting = new TaskCompletionSource<CancellationToken>(TaskCreationOptions.RunContinuationsAsynchronously);
         await using TestServer server = await TestServer.StartAsync(portTime: time, store: node => new SlowStore(node)
         {
-            BeforeWrite = cancellation =>
+            BeforeWrite = cancellationToken =>
             {
-                waiting.SetResult(cancellation);
-                return Eventually.TrueAsync(() => cancellation.IsCancellationRequested);
+                waiting.SetResult(cancellationToken);
+                return Eventually.TrueAsync(() => cancellationToken.IsCancellationRequested);
             },
         });
         using (Wire client = await server.ConnectAsync())

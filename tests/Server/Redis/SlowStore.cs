@@ -21,32 +21,32 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus
 
     public Func<GatewayInvalidationRequest, ValueTask<GatewayInvalidationReply?>>? OnPoll { get; init; }
 
-    public async ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellation = default)
+    public async ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default)
     {
         await (BeforeList?.Invoke(query) ?? Task.CompletedTask);
-        return await node.ListAsync(query, cancellation);
+        return await node.ListAsync(query, cancellationToken);
     }
 
-    public async ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellation = default)
+    public async ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default)
     {
-        await (BeforeWrite?.Invoke(cancellation) ?? Task.CompletedTask);
+        await (BeforeWrite?.Invoke(cancellationToken) ?? Task.CompletedTask);
         return OnWrite is null || transaction.IdempotencyToken is { Position: null }
-            ? await node.WriteAsync(transaction, cancellation)
+            ? await node.WriteAsync(transaction, cancellationToken)
             : await OnWrite(transaction);
     }
 
-    public ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellation = default) =>
-        node.GetAsync(key, options, cancellation);
+    public ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellationToken = default) =>
+        node.GetAsync(key, options, cancellationToken);
 
-    public ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellation = default) => node.ReadManyAsync(query, cancellation);
+    public ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellationToken = default) => node.ReadManyAsync(query, cancellationToken);
 
-    public ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete asked, CancellationToken cancellation = default) => node.DeleteAsync(asked, cancellation);
+    public ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete asked, CancellationToken cancellationToken = default) => node.DeleteAsync(asked, cancellationToken);
 
-    public ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellation = default) =>
-        node.ReadChangesAsync(query, cancellation);
+    public ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken = default) =>
+        node.ReadChangesAsync(query, cancellationToken);
 
-    public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellation = default) =>
-        OnPoll is null ? node.GetInvalidationsAsync(request, cancellation) : OnPoll(request);
+    public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellationToken = default) =>
+        OnPoll is null ? node.GetInvalidationsAsync(request, cancellationToken) : OnPoll(request);
 
     public ValueTask<MessageReply> ExchangeAsync(MessageRequest request) => OnExchange is null ? node.ExchangeAsync(request) : new(OnExchange(request));
 }

@@ -34,7 +34,7 @@ internal sealed class TestServer(WebApplication app, Node node, TestLog log) : I
     public int Port => new Uri(app.Urls.First()).Port;
 
     public static async Task<TestServer> StartAsync(
-        Action<DiststoreHttpOptions>? configure = null,
+        Action<ServerOptions>? configure = null,
         Func<NodeSettings, NodeSettings>? settings = null,
         bool allowsFlush = false,
         CertificateFiles? certificates = null,

@@ -14,7 +14,7 @@ namespace Diststore.Server.Tests.Silo;
 public sealed class MembershipTableRepairTests
 {
     private readonly IMembershipTable _table =
-        new RegisterMembershipTable(new LoneVoter(NullLoggerFactory.Instance).Register, static () => Guid.Empty, CancellationToken.None);
+        new MetadataMembershipTable(new LoneVoter(NullLoggerFactory.Instance).Register, static () => Guid.Empty, CancellationToken.None);
 
     private readonly LocalSilo _local = new(
         Options.Create(new SiloOptions { SiloName = "a" }),

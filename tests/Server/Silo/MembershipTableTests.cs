@@ -12,7 +12,7 @@ namespace Diststore.Server.Tests.Silo;
 /// </summary>
 public abstract class MembershipTableContract : IAsyncLifetime
 {
-    private static readonly DateTime s_now = new(2026, 12, 21, 10, 0, 0, DateTimeKind.Utc);
+    private static readonly DateTime Now = new(2026, 12, 21, 10, 0, 0, DateTimeKind.Utc);
 
     private int _silos;
 
@@ -64,7 +64,7 @@ public abstract class MembershipTableContract : IAsyncLifetime
         MembershipTableData read = await Table.ReadRowAsync(row.SiloAddress);
         string tag = read.Members[0].Item2;
         row.Status = SiloStatus.Dead;
-        row.AddSuspector(NewRow().SiloAddress, s_now);
+        row.AddSuspector(NewRow().SiloAddress, Now);
         Assert.False(await Table.UpdateRowAsync(row, tag, old));
         Assert.False(await Table.UpdateRowAsync(row, "another", read.Version.Next()));
         Assert.True(await Table.UpdateRowAsync(row, tag, read.Version.Next()));
@@ -112,13 +112,13 @@ public abstract class MembershipTableContract : IAsyncLifetime
     {
         MembershipEntry dead = NewRow(), live = NewRow(), young = NewRow();
         (dead.Status, young.Status) = (SiloStatus.Dead, SiloStatus.Dead);
-        (young.StartTime, young.IAmAliveTime) = (s_now.AddDays(2), s_now.AddDays(2));
+        (young.StartTime, young.IAmAliveTime) = (Now.AddDays(2), Now.AddDays(2));
         foreach (MembershipEntry row in new[] { dead, live, young })
         {
             Assert.True(await Table.InsertRowAsync(row, (await Table.ReadAllAsync()).Version.Next()));
         }
 
-        await Table.CleanupDefunctSiloEntriesAsync(s_now.AddDays(1));
+        await Table.CleanupDefunctSiloEntriesAsync(Now.AddDays(1));
         Assert.Equal([live.SiloAddress, young.SiloAddress], (await Table.ReadAllAsync()).Members.Select(static row => row.Item1.SiloAddress));
         await Table.DeleteMembershipTableEntriesAsync("any");
         Assert.Empty((await Table.ReadAllAsync()).Members);
@@ -132,8 +132,8 @@ public abstract class MembershipTableContract : IAsyncLifetime
         RoleName = "role",
         Status = SiloStatus.Active,
         ProxyPort = 1,
-        StartTime = s_now,
-        IAmAliveTime = s_now,
+        StartTime = Now,
+        IAmAliveTime = Now,
         SuspectTimes = [],
     };
 }
@@ -143,10 +143,10 @@ public sealed class LoneVoterMembershipTableTests : MembershipTableContract
     public override Task DisposeAsync() => Task.CompletedTask;
 
     internal override Task<IMembershipTable> CreateAsync() => Task.FromResult<IMembershipTable>(
-        new RegisterMembershipTable(new LoneVoter(NullLoggerFactory.Instance).Register, static () => Guid.Empty, CancellationToken.None));
+        new MetadataMembershipTable(new LoneVoter(NullLoggerFactory.Instance).Register, static () => Guid.Empty, CancellationToken.None));
 }
 
-public sealed class RegisterMembershipTableTests : MembershipTableContract
+public sealed class MetadataMembershipTableTests : MembershipTableContract
 {
     private VoterGroup? _voters;
 
@@ -155,6 +155,6 @@ public sealed class RegisterMembershipTableTests : MembershipTableContract
     internal override async Task<IMembershipTable> CreateAsync()
     {
         _voters = await VoterGroup.StartAsync();
-        return new RegisterMembershipTable(_voters.Register(), static () => Guid.Empty, CancellationToken.None);
+        return new MetadataMembershipTable(_voters.Register(), static () => Guid.Empty, CancellationToken.None);
     }
 }

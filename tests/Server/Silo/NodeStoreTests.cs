@@ -22,11 +22,11 @@ public sealed class NodeStoreTests : IDisposable
         await using (NodeStore first = NodeStore.Open(settings, TimeProvider.System, NullLoggerFactory.Instance, EventRecorder.None))
         {
             await first.Current!.PutLocalOnlyAsync(new Entry("here", [1], null, LogPosition.Zero));
-            ((IKeptStores)first.Current).Keep(KeptReason.Damaged, "a reason");
+            ((IQuarantine)first.Current).Keep(QuarantineReason.Damaged, "a reason");
         }
 
         DataDirectory.Acquire(_folder.Path).Dispose(); // moves the store
-        string kept = Directory.GetDirectories(Path.Combine(_folder.Path, KeptFolders.FolderName)).Single();
+        string kept = Directory.GetDirectories(Path.Combine(_folder.Path, QuarantineFolders.FolderName)).Single();
         string obstacle = Directory.CreateDirectory(Path.Combine(kept, "diststore.keep.dbtmp")).FullName;
         Assert.Throws<StoreOpenException>(() => NodeStore.Open(settings, TimeProvider.System, NullLoggerFactory.Instance, EventRecorder.None));
 

@@ -11,10 +11,10 @@ namespace Diststore.Server.Tests.Silo;
 /// <summary>Which rows of the membership table mean that a node is down.</summary>
 public sealed class RosterTests
 {
-    private static readonly SiloAddress s_other = SiloAddress.New(IPAddress.Loopback, 2, 1);
+    private static readonly SiloAddress Other = SiloAddress.New(IPAddress.Loopback, 2, 1);
 
     private readonly Roster _roster = new(static () => "db-3:12111");
-    private readonly RegisterMembershipTable _table;
+    private readonly MetadataMembershipTable _table;
     private int _generation;
 
     public RosterTests() => _table = new(new LoneVoter(NullLoggerFactory.Instance).Register, static () => Guid.Empty, CancellationToken.None, _roster);
@@ -88,7 +88,7 @@ public sealed class RosterTests
             MembershipTableData rows = await _table.ReadAll();
             (entry, string tag) = rows.TryGet(silo)!;
             entry.Status = status;
-            entry.SuspectTimes = [Tuple.Create(statuses.Length == 1 ? s_other : silo, DateTime.UtcNow.AddHours(end == "killed long ago" ? -25 : 0))];
+            entry.SuspectTimes = [Tuple.Create(statuses.Length == 1 ? Other : silo, DateTime.UtcNow.AddHours(end == "killed long ago" ? -25 : 0))];
             Assert.True(await _table.UpdateRow(entry, tag, rows.Version.Next()));
         }
     }

@@ -17,18 +17,18 @@ public sealed class SettingsDocumentTests
     // If set, the tests write the files instead of comparing them.
     private const string Record = "DISTSTORE_RECORD_SETTINGS";
 
-    private static readonly Setting[] s_node = SettingsOf(new SiloSettings());
-    private static readonly Setting[] s_gateway = SettingsOf(new GatewaySettings());
-    private static readonly string s_example = Path.Combine(Programs.Root(), "docs", "settings.example.json");
+    private static readonly Setting[] Node = SettingsOf(new SiloSettings());
+    private static readonly Setting[] Gateway = SettingsOf(new GatewaySettings());
+    private static readonly string Example = Path.Combine(Programs.Root(), "docs", "settings.example.json");
 
     [Fact]
     public void The_documentation_lists_every_setting()
     {
-        Assert.Empty(s_gateway.ExceptBy(s_node.Select(static one => one.Name), static one => one.Name));
+        Assert.Empty(Gateway.ExceptBy(Node.Select(static one => one.Name), static one => one.Name));
         var table = new StringBuilder();
-        foreach (Setting setting in s_node)
+        foreach (Setting setting in Node)
         {
-            string gateway = Array.Find(s_gateway, one => one.Name == setting.Name)?.Default ?? "–";
+            string gateway = Array.Find(Gateway, one => one.Name == setting.Name)?.Default ?? "–";
             gateway = gateway == setting.Default ? "same" : gateway;
             string takes = setting.Takes.Replace("|", "\\|", StringComparison.Ordinal);
             table.Append($"| `{setting.Name}` | {setting.Default} | {gateway} | {takes} | {setting.Purpose} |\n");
@@ -43,7 +43,7 @@ public sealed class SettingsDocumentTests
     {
         var text = new StringBuilder("// All settings of a node, for --config. Remove the slashes before one to set it.\n");
         text.Append("{\n  \"Diststore\": {\n");
-        foreach (IGrouping<string, Setting> section in s_node.GroupBy(static setting => setting.Section))
+        foreach (IGrouping<string, Setting> section in Node.GroupBy(static setting => setting.Section))
         {
             text.Append($"    \"{section.Key}\": {{\n");
             text.AppendJoin('\n', section.Select(static setting => $"""
@@ -55,24 +55,24 @@ public sealed class SettingsDocumentTests
             text.Append("    },\n");
         }
 
-        Compare(s_example, $"{text}  }},\n}}\n");
+        Compare(Example, $"{text}  }},\n}}\n");
     }
 
     [Fact]
     public void The_defaults_of_the_example_file_are_valid()
     {
         using var folder = new TempDirectory();
-        string text = Regex.Replace(File.ReadAllText(s_example), "// (\"\\w+\": \".+\",)", "$1");
+        string text = Regex.Replace(File.ReadAllText(Example), "// (\"\\w+\": \".+\",)", "$1");
         File.WriteAllText(folder["settings.json"], text);
-        Assert.Equal(s_node, SettingsOf(Startup.Read(["--config", folder["settings.json"]]).Nodes[0]));
+        Assert.Equal(Node, SettingsOf(Startup.Read(["--config", folder["settings.json"]]).Nodes[0]));
     }
 
     /// <summary>Other tests start processes with these values.</summary>
     [Fact]
     public void The_table_of_bounds_has_every_range()
     {
-        Assert.Equal(SettingBounds.Gateway.Order(), RangesOf(s_gateway).Order());
-        Assert.Subset(SettingBounds.Silo.ToHashSet(), RangesOf(s_node).Except(RangesOf(s_gateway)).ToHashSet());
+        Assert.Equal(SettingBounds.Gateway.Order(), RangesOf(Gateway).Order());
+        Assert.Subset(SettingBounds.Silo.ToHashSet(), RangesOf(Node).Except(RangesOf(Gateway)).ToHashSet());
 
         static IEnumerable<(string, string, string)> RangesOf(Setting[] settings) => settings
             .Where(static one => one.Range is not null)

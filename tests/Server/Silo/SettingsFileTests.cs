@@ -97,7 +97,7 @@ public sealed class SettingsFileTests : IDisposable
             MaxStaleness = TimeSpan.FromSeconds(2),
         };
         Assert.Equal(expected, hosted.Node);
-        var http = new DiststoreHttpOptions();
+        var http = new ServerOptions();
         node.ApplyTo(http);
         Assert.Equal((1 << 20, 500), (http.MaxValueBytes, http.MaxConnections));
         Assert.Equal((64L << 20, 50), (http.MaxBytesInFlight, http.MaxChangeStreams));

@@ -185,7 +185,7 @@ public sealed class SettingsTests
         Assert.Equal($"Diststore:Security:TokensFile names {file}, which is empty.", message);
         File.WriteAllText(file, $"ann read {new string('a', 64)}");
         IReadOnlyList<SiloSettings> nodes = SiloSettings.Read(Configuration(("Security:TokensFile", file)), 2);
-        var http = new DiststoreHttpOptions();
+        var http = new ServerOptions();
         nodes[1].ApplyTo(http);
         Assert.Equal(file, http.TokensFile?.Path);
 

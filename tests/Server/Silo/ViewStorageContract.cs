@@ -124,7 +124,7 @@ public abstract class ViewStorageContract
 public sealed class LoneVoterViewStorageTests : ViewStorageContract
 {
     internal override Task<IViewStorage> CreateAsync() =>
-        Task.FromResult<IViewStorage>(new RegisterViewStorage(new LoneVoter(NullLoggerFactory.Instance).Register, TimeProvider.System));
+        Task.FromResult<IViewStorage>(new MetadataViewStorage(new LoneVoter(NullLoggerFactory.Instance).Register, TimeProvider.System));
 }
 
 public sealed class VotersViewStorageTests : ViewStorageContract, IAsyncLifetime
@@ -137,9 +137,9 @@ public sealed class VotersViewStorageTests : ViewStorageContract, IAsyncLifetime
 
     internal override async Task<IViewStorage> CreateAsync()
     {
-        RegisterClient register = _voters!.Register();
+        MetadataClient register = _voters!.Register();
         Guid stored = (await register.GetAsync()).View.Tag;
         await register.ChangeAsync(new DocumentChange(Guid.NewGuid(), DocumentKind.View, stored, []));
-        return new RegisterViewStorage(register, TimeProvider.System);
+        return new MetadataViewStorage(register, TimeProvider.System);
     }
 }

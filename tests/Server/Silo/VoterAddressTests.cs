@@ -74,7 +74,7 @@ public sealed class VoterAddressTests
         await voters.StopAsync(2, losesDisk: true);
         await voters.StopAsync(1);
         await voters.StopAsync(0);
-        var failure = await Assert.ThrowsAsync<RegisterUnavailableException>(() => voters.JoinAsync(2, [join[2], name]));
+        var failure = await Assert.ThrowsAsync<MetadataUnavailableException>(() => voters.JoinAsync(2, [join[2], name]));
         Assert.Contains($"{join[2]} and {name} lead to the same node", failure.Message, StringComparison.Ordinal);
     }
 }

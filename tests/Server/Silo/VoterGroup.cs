@@ -37,7 +37,7 @@ internal sealed class VoterGroup : IAsyncDisposable
     };
 
     /// <summary>The register, through one of the voters.</summary>
-    public RegisterClient Register(int number = 0) => _voters[number]!.Register;
+    public MetadataClient Register(int number = 0) => _voters[number]!.Register;
 
     /// <summary>What a node with one of the voters uses. The group disposes it.</summary>
     public Clustering ClusteringOf(int number) => new VotersCluster(_voters[number]!, SettingsOf(number));
@@ -73,7 +73,7 @@ internal sealed class VoterGroup : IAsyncDisposable
         settings.Cluster.Join = [.. join];
         settings.Security.ClusterKey = key;
         await using VoterProcess voter = await VoterProcess.StartAsync(settings.Voter, settings, NullLoggerFactory.Instance);
-        await voter.JoinAsync(static reason => throw new RegisterUnavailableException(reason), CancellationToken.None);
+        await voter.JoinAsync(static reason => throw new MetadataUnavailableException(reason), CancellationToken.None);
     }
 
     /// <summary>Stops a voter, and deletes its folder if it <paramref name="losesDisk"/>.</summary>

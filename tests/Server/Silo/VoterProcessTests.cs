@@ -77,10 +77,10 @@ public sealed class VoterProcessTests
     public async Task A_document_has_a_limit()
     {
         await using VoterGroup voters = await VoterGroup.StartAsync();
-        await PutAsync(voters.Register(), new string('x', RegisterDocument.MaxBytes));
-        RegisterDocument stored = (await voters.Register(1).GetAsync()).View;
-        Assert.Equal(RegisterDocument.MaxBytes, stored.Content.Length);
-        var larger = new DocumentChange(Guid.NewGuid(), DocumentKind.View, stored.Tag, new byte[RegisterDocument.MaxBytes + 1]);
+        await PutAsync(voters.Register(), new string('x', MetadataDocument.MaxBytes));
+        MetadataDocument stored = (await voters.Register(1).GetAsync()).View;
+        Assert.Equal(MetadataDocument.MaxBytes, stored.Content.Length);
+        var larger = new DocumentChange(Guid.NewGuid(), DocumentKind.View, stored.Tag, new byte[MetadataDocument.MaxBytes + 1]);
         Assert.NotEqual(ChangeOutcome.Done, (await voters.Register().ChangeAsync(larger)).Outcome);
         Assert.Equal(stored.Tag, (await voters.Register(2).GetAsync()).View.Tag);
     }
@@ -121,7 +121,7 @@ public sealed class VoterProcessTests
         await voters.StartAsync(2, joins: false);
         await FailsAsync(() => voters.JoinAsync(1, join), $"start the nodes at {join[0]}; these lost their folder or were restored");
         await voters.StartAsync(1, joins: false);
-        await Assert.ThrowsAsync<RegisterUnavailableException>(voters.Register(1).GetAsync);
+        await Assert.ThrowsAsync<MetadataUnavailableException>(voters.Register(1).GetAsync);
         await voters.StartAsync(0);
         Assert.Equal("new", await ReadAsync(voters.Register(1)));
 
@@ -176,7 +176,7 @@ public sealed class VoterProcessTests
         await voters.StopAsync(1, losesDisk: true);
         await voters.StartAsync(0, joins: false);
         await voters.StartAsync(1, joins: false);
-        await Assert.ThrowsAsync<RegisterUnavailableException>(voters.Register(2).GetAsync);
+        await Assert.ThrowsAsync<MetadataUnavailableException>(voters.Register(2).GetAsync);
         shown = await operate.RunAsync("new");
         Assert.Equal(3, shown.Split("\"role\":\"voter\",\"answers\":true").Length - 1);
         Assert.Equal("", await ReadAsync(voters.Register(2)));
@@ -191,7 +191,7 @@ public sealed class VoterProcessTests
         await using VoterGroup voters = await VoterGroup.StartAsync();
         SiloSettings settings = voters.SettingsOf(0);
         Clustering clustering = voters.ClusteringOf(0);
-        var views = new RegisterViewStorage(voters.Register(), TimeProvider.System);
+        var views = new MetadataViewStorage(voters.Register(), TimeProvider.System);
         var restored = new MasterId(settings.Node.Name, Guid.NewGuid(), Guid.NewGuid());
         var view = new MasterView(7, Guid.NewGuid(), restored, Other: null, OtherInSync: false, ClusterIdentity: Guid.NewGuid());
 
@@ -218,7 +218,7 @@ public sealed class VoterProcessTests
     {
         await using VoterGroup voters = await VoterGroup.StartAsync();
         SiloSettings settings = voters.SettingsOf(0);
-        var views = new RegisterViewStorage(voters.Register(1), TimeProvider.System);
+        var views = new MetadataViewStorage(voters.Register(1), TimeProvider.System);
         static MasterView ViewOf(string name) => new(
             7, Guid.NewGuid(), new MasterId(name, Guid.NewGuid(), Guid.NewGuid()), Other: null, OtherInSync: false);
         async Task StoreAsync(MasterView view) => Assert.True(await views.TryReplaceAsync(
@@ -357,17 +357,17 @@ public sealed class VoterProcessTests
     // On a busy machine, a voter can answer too late for the message.
     private static Task FailsAsync(Func<Task> call, params string[] reasons) => Eventually.TrueAsync("it names the reason", async () =>
     {
-        var failure = await Assert.ThrowsAsync<RegisterUnavailableException>(call);
+        var failure = await Assert.ThrowsAsync<MetadataUnavailableException>(call);
         Assert.All(reasons, reason => Assert.Contains(reason, failure.Message, StringComparison.Ordinal));
         return true;
     });
 
-    private static async Task PutAsync(RegisterClient register, string text)
+    private static async Task PutAsync(MetadataClient register, string text)
     {
         Guid stored = (await register.GetAsync()).View.Tag;
         ChangeReply reply = await register.ChangeAsync(new DocumentChange(Guid.NewGuid(), DocumentKind.View, stored, Encoding.UTF8.GetBytes(text)));
         Assert.Equal(ChangeOutcome.Done, reply.Outcome);
     }
 
-    private static async Task<string> ReadAsync(RegisterClient register) => Encoding.UTF8.GetString((await register.GetAsync()).View.Content);
+    private static async Task<string> ReadAsync(MetadataClient register) => Encoding.UTF8.GetString((await register.GetAsync()).View.Content);
 }

@@ -177,7 +177,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
     internal void RepairedInPart(string lost) =>
         Bad(Disk, $"{node} has repaired a part of its data", $"it lacks {lost}");
 
-    internal void NotWhole(string difference) => Bad("not-whole", $"The data of {node} is not whole", difference);
+    internal void NotIntact(string difference) => Bad("not-whole", $"The data of {node} is not whole", difference);
 
     internal void Differs(string primary) =>
         Bad("differs", $"The data of {node} differs from that of {primary}", "both check theirs now");

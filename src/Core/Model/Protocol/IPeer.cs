@@ -10,7 +10,7 @@ public interface IPeer : INamedNode
 {
     /// <summary>Orders a write, on the primary. After a cancellation it drops the write, unless it has evaluated it.</summary>
     [Alias("Write"), ResponseTimeout(CallTimeouts.Limit)]
-    Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellation = default);
+    Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellationToken = default);
 
     /// <summary>Deletes the next keys with a prefix, on the primary.</summary>
     [Alias("DeletePrefixPage"), ResponseTimeout(CallTimeouts.Limit)]
@@ -51,9 +51,9 @@ public interface IPeer : INamedNode
     [Alias("ReadVersions"), ResponseTimeout(CallTimeouts.Limit)]
     Task<Entry?[]> ReadVersionsAsync(KeyVersion[] wanted);
 
-    /// <summary>Returns the next rows in the change indexes of this node's kept stores, see <see cref="IKeptStores.ReadIndexAsync"/>.</summary>
+    /// <summary>Returns the next rows in the change indexes of this node's kept stores, see <see cref="IQuarantine.ReadIndexAsync"/>.</summary>
     [Alias("ReadKeptIndex"), ResponseTimeout(CallTimeouts.Limit)]
-    Task<KeyVersion[]> ReadKeptIndexAsync(long after);
+    Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after);
 
     /// <summary>Starts a learner's sync, on the primary.</summary>
     [Alias("StartSync"), ResponseTimeout(CallTimeouts.Limit)]

@@ -191,7 +191,7 @@ public sealed record PingReply(
     [property: Id(21)] bool RequiresToken = false,
     [property: Id(22)] VoterReport? Voters = null,
     [property: Id(23)] LogPosition Committed = default,
-    [property: Id(24)] KeptStore[]? Kept = null,
+    [property: Id(24)] QuarantinedStore[]? Kept = null,
     [property: Id(25)] LogPosition VerifiedThrough = default,
     [property: Id(26)] bool IsEligible = true,
     [property: Id(27)] DateTimeOffset Clock = default,
@@ -203,7 +203,7 @@ public sealed record PingReply(
     public bool CanTakeRole => IsEligible && !IsLeaving;
 
     /// <summary>The damaged stores that the node has set aside, if they may hold replicated entries.</summary>
-    public IEnumerable<KeptStore> DamagedStores => Kept?.Where(static store => store.HasDamagedData) ?? [];
+    public IEnumerable<QuarantinedStore> DamagedStores => Kept?.Where(static store => store.HasDamagedData) ?? [];
 
     /// <summary>What its damaged stores lack after a repair; <see langword="null"/> if none was repaired in part.</summary>
     public string? LostByDamage => DamagedStores.Select(static store => store.Repair).FirstOrDefault(static repair => repair?.IsComplete == false)?.Lost;

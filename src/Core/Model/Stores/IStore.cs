@@ -28,20 +28,20 @@ public interface IStore : IAsyncDisposable
     StoreState State { get; }
 
     /// <summary>The stores that the node has set aside.</summary>
-    IKeptStores KeptStores { get; }
+    IQuarantine Quarantine { get; }
 
     /// <summary>The free bytes of the disk some seconds ago, if known. Never waits for the disk. Thread-safe.</summary>
     long? RecentFreeBytes { get; }
 
     /// <summary>Returns the state of the disk. Thread-safe.</summary>
-    DiskActivity ReadDiskActivity();
+    DiskStats ReadDiskStats();
 
     /// <summary>
     /// Writes a snapshot of the applied state, while the store accepts writes. A reader can detect a backup that is
     /// incomplete. Throws if the destination or the store fails.
     /// </summary>
     /// <exception cref="InvalidOperationException">The store is in a full sync.</exception>
-    Task WriteBackupAsync(Stream destination, CancellationToken cancellation);
+    Task WriteBackupAsync(Stream destination, CancellationToken cancellationToken);
 
     /// <summary>
     /// Stores a view if it is newer than the stored one, and raises the highest epoch to it. If the view is of another

@@ -382,17 +382,17 @@ public sealed record StoreState(
     /// <param name="id">The id of this store.</param>
     /// <param name="newId">A random id.</param>
     /// <param name="built">The counts and the digest of the new store.</param>
-    /// <param name="isLogWhole">Whether this state and its pending batches include the end of the log.</param>
-    /// <param name="isIndexWhole">Whether the current version of each key was found. If only tombstones are missing, the store is complete,
+    /// <param name="isLogIntact">Whether this state and its pending batches include the end of the log.</param>
+    /// <param name="isIndexIntact">Whether the current version of each key was found. If only tombstones are missing, the store is complete,
     /// but no node can sync only changes from it.</param>
-    public RepairedStore Repaired(Guid id, Guid newId, StoreState built, bool isLogWhole, bool isIndexWhole)
+    public RepairedStore Repaired(Guid id, Guid newId, StoreState built, bool isLogIntact, bool isIndexIntact)
     {
         ArgumentNullException.ThrowIfNull(built);
-        bool isComplete = isLogWhole && IsFullySynced && built.Digest == Digest && built.Entries == Entries
+        bool isComplete = isLogIntact && IsFullySynced && built.Digest == Digest && built.Entries == Entries
             && built.Idempotency.Count == Idempotency.Count && built.ShortIdempotency.Count == ShortIdempotency.Count;
         return new RepairedStore(isComplete ? id : newId, isComplete, this with
         {
-            CompactedThrough = isComplete && isIndexWhole ? CompactedThrough : Applied.Sequence,
+            CompactedThrough = isComplete && isIndexIntact ? CompactedThrough : Applied.Sequence,
             IsFullySynced = isComplete,
             Cursor = null,
             SyncedThrough = null,

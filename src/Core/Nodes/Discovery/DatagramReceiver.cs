@@ -7,7 +7,7 @@ namespace Diststore.Core.Nodes.Discovery;
 
 /// <summary>Checks the datagrams of other nodes, and passes each to the part that handles it. Thread-safe.</summary>
 internal sealed class DatagramReceiver(
-    NodeContext context, DatagramChannel channel, Partition partition, WhoHasResponder responder, PendingQueries queries, GatewayInvalidationFeed gatewayFeed)
+    NodeContext context, DatagramChannel channel, RoleManager roleManager, WhoHasResponder responder, PendingQueries queries, GatewayInvalidationFeed gatewayFeed)
 {
     // Datagrams in progress. Queries read the store, the others wait for the scheduler. Excess ones are dropped.
     private const int MaxActiveQueries = 512;
@@ -59,7 +59,7 @@ internal sealed class DatagramReceiver(
     {
         foreach (ChangedKey change in invalidation.Changes)
         {
-            partition.Copies.OnChanged(change);
+            roleManager.Copies.OnChanged(change);
         }
 
         gatewayFeed.OnInvalidation(invalidation.Changes.AsSpan());

@@ -7,12 +7,12 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Discovery;
 
 /// <summary>Handles fetch requests of other nodes and of this one. Node scheduler only.</summary>
-internal sealed class FetchHandler(Partition partition, LocalLookup localLookup)
+internal sealed class FetchHandler(RoleManager roleManager, LocalLookup localLookup)
 {
     /// <summary>Returns one reply per request; <see langword="null"/> for those that exceed the message size.</summary>
     public async Task<FetchReply?[]> HandleAsync(FetchRequest[] requests)
     {
-        if (partition.Primary is { IsReady: true } primary)
+        if (roleManager.Primary is { IsReady: true } primary)
         {
             return await primary.Reads.FetchAsync(requests);
         }
@@ -26,5 +26,5 @@ internal sealed class FetchHandler(Partition partition, LocalLookup localLookup)
     private FetchReply ToReply(FetchRequest request, LookupResult found) =>
         !request.IsStrong && found.Entry is not null && found.Age <= request.MaxAge && found.CompleteThrough.Sequence >= request.MinSequence
             ? new FetchReply(FetchStatus.Found, found.Entry, null, found.RemainingTimeToLive, found.CompleteThrough, found.Age, History: found.History)
-            : new FetchReply(FetchStatus.Unknown, View: partition.Views.Newest);
+            : new FetchReply(FetchStatus.Unknown, View: roleManager.Views.Newest);
 }

@@ -79,7 +79,7 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
     public bool HasNoneLocal(string node) => _withoutLocal.Contains(node);
 
     /// <summary>Waits for a response. Returns false if the query was last sent longer ago than the timeout.</summary>
-    public async Task<bool> WaitAsync(TimeSpan timeout, TimeProvider time, CancellationToken cancellation)
+    public async Task<bool> WaitAsync(TimeSpan timeout, TimeProvider time, CancellationToken cancellationToken)
     {
         TimeSpan remaining = timeout - time.GetElapsedTime(_sentAt);
         if (remaining <= TimeSpan.Zero)
@@ -90,7 +90,7 @@ internal sealed class WhoHasQuery(ulong id, string key, bool includesLocalOnly, 
         _changed ??= new TaskCompletionSource();
         try
         {
-            await _changed.Task.WaitAsync(remaining, time, cancellation);
+            await _changed.Task.WaitAsync(remaining, time, cancellationToken);
             return true;
         }
         catch (TimeoutException)

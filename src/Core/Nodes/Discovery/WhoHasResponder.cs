@@ -4,7 +4,7 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Discovery;
 
 /// <summary>Responds to the who-has queries of other nodes. Thread-safe.</summary>
-internal sealed class WhoHasResponder(DatagramChannel channel, Partition partition, LocalLookup localLookup, NodeContext context)
+internal sealed class WhoHasResponder(DatagramChannel channel, RoleManager roleManager, LocalLookup localLookup, NodeContext context)
 {
     private readonly ulong _self = DatagramCodec.SenderOf(context.Settings.Name);
 
@@ -17,7 +17,7 @@ internal sealed class WhoHasResponder(DatagramChannel channel, Partition partiti
         QuerySampler sampler = QuerySampler.Of(
             _self,
             context.Transport.Members.Count,
-            isMaster: partition.ReadSource.IsFromStore,
+            isMaster: roleManager.ReadSource.IsFromStore,
             holdsLocalOnly: context.Store.State.LocalEntries > 0);
         if (!sampler.Accepts(query))
         {
@@ -46,7 +46,7 @@ internal sealed class WhoHasResponder(DatagramChannel channel, Partition partiti
             channel.SendResponse(sender, id, DatagramType.NoneLocal);
         }
 
-        if (age is null && partition.ReadSource.IsFromStore)
+        if (age is null && roleManager.ReadSource.IsFromStore)
         {
             channel.SendResponse(sender, id, DatagramType.None);
         }

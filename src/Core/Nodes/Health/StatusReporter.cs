@@ -11,7 +11,7 @@ namespace Diststore.Core.Nodes.Health;
 
 /// <summary>Answers pings, and describes the cluster from the replies of all nodes. Node scheduler only.</summary>
 internal sealed class StatusReporter(
-    NodeContext context, Partition partition, CopyCache copies, ClusterObserver observer, RoleChanges roles)
+    NodeContext context, RoleManager roleManager, LocalCache copies, ClusterObserver observer, RoleChanges roles)
 {
     /// <summary>Whether the node has started its loops.</summary>
     public bool HasStarted { get; set; }
@@ -23,7 +23,7 @@ internal sealed class StatusReporter(
     {
         string[] members = [.. context.Transport.Members];
         PingReply?[] pings = await Task.WhenAll(members.Select(PingAsync));
-        MasterView? newest = partition.Views.Newest;
+        MasterView? newest = roleManager.Views.Newest;
 
         // A node that does not know the newest view yet will soon take the role that this view gives it.
         NodeRole RoleOf(PingReply ping) => newest is not null && ping.HighestEpoch < newest.Epoch ? newest.RoleOf(ping.Id) : ping.Role;
@@ -59,15 +59,15 @@ internal sealed class StatusReporter(
     public async Task<PingReply> HandlePingAsync(bool write)
     {
         IStore store = context.Store;
-        if (write && partition.Views.Newest is { } newest)
+        if (write && roleManager.Views.Newest is { } newest)
         {
-            await store.AdoptAsync(newest, partition.Role == NodeRole.Primary);
+            await store.AdoptAsync(newest, roleManager.Role == NodeRole.Primary);
         }
 
         StoreState state = store.State;
-        IReadOnlyList<KeptStore> kept = context.KeptStores.All;
-        string[] warnings = [.. context.Settings.Warnings(), .. kept.Select(static store => store.Warning), .. partition.Scrubber.Warnings];
-        if (!context.Settings.IsEligible && partition.Role != NodeRole.Copies)
+        IReadOnlyList<QuarantinedStore> kept = context.Quarantine.All;
+        string[] warnings = [.. context.Settings.Warnings(), .. kept.Select(static store => store.Warning), .. roleManager.Scrubber.Warnings];
+        if (!context.Settings.IsEligible && roleManager.Role != NodeRole.Copies)
         {
             warnings = [.. warnings, $"this node is a master despite Masters:Eligible=false, because it had the newest data; "
                 + $"run 'diststore step-down {Name}' until it has no role"];
@@ -88,13 +88,13 @@ internal sealed class StatusReporter(
             (ReportsStoredKeys() ? state.Entries : copies.Count) + state.LocalEntries,
             state.Applied.Sequence > 0,
             state.Candidate,
-            partition.Role,
+            roleManager.Role,
             roles.IsStopping,
-            partition.Learner?.Report,
+            roleManager.Learner?.Report,
             state.History,
             state.SyncPosition,
             state.CompactedThrough,
-            partition.Primary?.Problems,
+            roleManager.Primary?.Problems,
             context.Settings.Url,
             context.Settings.Version,
             roles.HasSteppedDown,
@@ -105,7 +105,7 @@ internal sealed class StatusReporter(
             Voters: context.Settings.Voters() is { Voters.Length: > 0 } voters ? voters : null,
             Kept: kept.Count > 0 ? [.. kept] : null,
             Committed: FindCommitted(state),
-            VerifiedThrough: partition.Scrubber.VerifiedThrough,
+            VerifiedThrough: roleManager.Scrubber.VerifiedThrough,
             IsEligible: context.Settings.IsEligible,
             Clock: context.Time.GetUtcNow(),
             FreeBytes: context.Store.RecentFreeBytes,
@@ -123,5 +123,5 @@ internal sealed class StatusReporter(
 
     // When an operator may have to force an election, the counts of former masters show which one to choose.
     private bool ReportsStoredKeys() =>
-        partition.ReadSource.IsFromStore || partition.Role == NodeRole.Learner || (observer.Now.MayNeedForce && context.Store.State.Entries > 0);
+        roleManager.ReadSource.IsFromStore || roleManager.Role == NodeRole.Learner || (observer.Now.MayNeedForce && context.Store.State.Entries > 0);
 }

@@ -10,7 +10,7 @@ namespace Diststore.Core.Nodes.Polling;
 /// Answers the polls of gateways and of <c>CLIENT TRACKING</c>: lists the latest changes of this node's data, and reports
 /// how fresh the data is. A poll can wait for the next change. Node scheduler only.
 /// </summary>
-internal sealed class GatewayInvalidationFeed(NodeContext context, Partition partition, InvalidationPoller poller)
+internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager roleManager, InvalidationPoller poller)
 {
     /// <summary>The number of polls that can wait. Further ones are answered at once.</summary>
     public const int MaxWaiting = 1024;
@@ -25,8 +25,8 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, Partition par
 
     // How old the data is that this node serves; null if it serves none. A master's recent changes include every write
     // that was acknowledged before the moment from which its age counts.
-    private TimeSpan? Age => partition.ReadSource is { IsFromStore: true } master ? master.Age(context.Time)
-        : partition is { ReadSource.Kind: ReadSourceKind.Copies, Copies.CurrentState: { CompleteThrough: not null } copies }
+    private TimeSpan? Age => roleManager.ReadSource is { IsFromStore: true } master ? master.Age(context.Time)
+        : roleManager is { ReadSource.Kind: ReadSourceKind.Copies, Copies.CurrentState: { CompleteThrough: not null } copies }
             ? copies.CurrentAsOf.Age(context.Time)
             : null;
 
@@ -57,7 +57,7 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, Partition par
     public async Task<GatewayInvalidationReply?> HandleAsync(GatewayInvalidationRequest request)
     {
         TimeSpan wait = request.Wait < GatewayInvalidationRequest.MaxWait ? request.Wait : GatewayInvalidationRequest.MaxWait;
-        bool isUpToDate = Age is not null && SinceOf(request)?.Sequence >= partition.Changes.End.Sequence && MissedBy(request) == 0;
+        bool isUpToDate = Age is not null && SinceOf(request)?.Sequence >= roleManager.Changes.End.Sequence && MissedBy(request) == 0;
         bool mayWait = wait > TimeSpan.Zero && isUpToDate;
         bool isBusy = mayWait && _waiting >= MaxWaiting;
         if (mayWait && !isBusy)
@@ -86,14 +86,14 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, Partition par
             return null;
         }
 
-        InvalidationPage page = partition.Changes.PageAfter(SinceOf(request), age);
+        InvalidationPage page = roleManager.Changes.PageAfter(SinceOf(request), age);
         return new GatewayInvalidationReply(
             page with { Changes = [.. page.Changes, .. _invalidations.TakeLast((int)Math.Min(MissedBy(request), MaxInvalidations))] },
             new InvalidationNumber(context.Self.IncarnationId, _lastNumber),
             isBusy);
     }
 
-    private LogPosition? SinceOf(GatewayInvalidationRequest request) => request.History == partition.Changes.History ? request.Since : null;
+    private LogPosition? SinceOf(GatewayInvalidationRequest request) => request.History == roleManager.Changes.History ? request.Since : null;
 
     // The number of relayed invalidations since the gateway's last poll here.
     private long MissedBy(GatewayInvalidationRequest request) =>

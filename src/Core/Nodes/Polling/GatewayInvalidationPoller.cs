@@ -13,7 +13,7 @@ namespace Diststore.Core.Nodes.Polling;
 /// <param name="bound">The maximum age of a copy.</param>
 /// <param name="time">The clock.</param>
 /// <param name="poll">Polls a node, with a timeout. Returns <see langword="null"/> if the node fails.</param>
-internal sealed class GatewayInvalidationPoller(CopyCache copies, TimeSpan bound, TimeProvider time,
+internal sealed class GatewayInvalidationPoller(LocalCache copies, TimeSpan bound, TimeProvider time,
     Func<GatewayInvalidationRequest, TimeSpan, Task<GatewayInvalidationReply?>> poll)
 {
     // Copies are at most 1/4 + 1/3 + 1/4 = 0.83 of the bound old: the wait of one poll, the age of the node's data, and
@@ -71,7 +71,7 @@ internal sealed class GatewayInvalidationPoller(CopyCache copies, TimeSpan bound
 
     private async Task<GatewayInvalidationReply?> PollAsync(bool mayWait)
     {
-        CopyCache.CopyState state = copies.CurrentState;
+        LocalCache.CopyState state = copies.CurrentState;
         TimeSpan wait = mayWait ? Wait : TimeSpan.Zero;
         var request = new GatewayInvalidationRequest(state.History, state.CompleteThrough, wait, bound / AgeDivisor, _lastInvalidation);
         FreshnessTimestamp sent = FreshnessTimestamp.Now(time);

@@ -22,18 +22,18 @@ internal sealed class InvalidationPoller
     private static readonly TimeSpan MinReplyTimeout = TimeSpan.FromMilliseconds(100);
 
     private readonly NodeContext _context;
-    private readonly Partition _partition;
+    private readonly RoleManager _roleManager;
     private readonly PrimaryLocator _locator;
-    private readonly SharedCalls<bool> _poll;
+    private readonly SingleFlight<bool> _poll;
 
     private PrimaryTimestamp _timestamp; // from the last response; another primary ignores it
 
-    public InvalidationPoller(NodeContext context, Partition partition, PrimaryLocator locator)
+    public InvalidationPoller(NodeContext context, RoleManager roleManager, PrimaryLocator locator)
     {
         _context = context;
-        _partition = partition;
+        _roleManager = roleManager;
         _locator = locator;
-        _poll = new SharedCalls<bool>(PollAsync);
+        _poll = new SingleFlight<bool>(PollAsync);
     }
 
     // The requests also report whether this node has local-only entries.
@@ -65,24 +65,24 @@ internal sealed class InvalidationPoller
 
     private async Task<bool> PollAsync()
     {
-        if (_partition.Primary is { } primary)
+        if (_roleManager.Primary is { } primary)
         {
             // From now on this primary names its own node to others, if the node has local-only entries.
-            LocalEntriesReport own = _partition.LocalEntries.CreateReport(default);
+            LocalEntriesReport own = _roleManager.LocalEntries.CreateReport(default);
             bool isCurrent = primary.IsReady && await primary.Verifier.VerifyAsync();
             if (isCurrent)
             {
-                _partition.LocalEntries.OnAcknowledged(own);
+                _roleManager.LocalEntries.OnAcknowledged(own);
             }
 
             return isCurrent;
         }
 
-        for (int i = 0; i < MaxPages && _partition.Views.Active is { } view; i++)
+        for (int i = 0; i < MaxPages && _roleManager.Views.Active is { } view; i++)
         {
-            bool isMaster = _partition.Role == NodeRole.Secondary;
-            LocalEntriesReport local = _partition.LocalEntries.CreateReport(_timestamp);
-            CopyCache.CopyState copies = _partition.Copies.CurrentState;
+            bool isMaster = _roleManager.Role == NodeRole.Secondary;
+            LocalEntriesReport local = _roleManager.LocalEntries.CreateReport(_timestamp);
+            LocalCache.CopyState copies = _roleManager.Copies.CurrentState;
             var request = new InvalidationRequest(view.Epoch, isMaster, copies.History, copies.CompleteThrough, local);
             FreshnessTimestamp sent = FreshnessTimestamp.Now(_context.Time);
             InvalidationReply? reply = await _context.CallAsync(view.Primary.Name, peer => peer.GetInvalidationsAsync(request), ReplyTimeout);
@@ -92,25 +92,25 @@ internal sealed class InvalidationPoller
                 return false;
             }
 
-            _partition.LocalEntries.OnAcknowledged(local);
+            _roleManager.LocalEntries.OnAcknowledged(local);
             _timestamp = reply.Timestamp;
             if (reply.View is { } theirs)
             {
-                _partition.Views.Adopt(theirs);
+                _roleManager.Views.Adopt(theirs);
             }
 
             // The response is void if this node's role or view has changed since the request.
-            if (!_partition.Views.IsActiveIn(view) || _partition.Primary is not null)
+            if (!_roleManager.Views.IsActiveIn(view) || _roleManager.Primary is not null)
             {
                 return false;
             }
 
             if (isMaster)
             {
-                return await _partition.Replication.OnInvalidationsAsync(view, reply, sent);
+                return await _roleManager.Replication.OnInvalidationsAsync(view, reply, sent);
             }
 
-            _partition.OnInvalidations(copies, page, sent);
+            _roleManager.OnInvalidations(copies, page, sent);
             if (page.IsComplete)
             {
                 return true;

@@ -15,7 +15,7 @@ namespace Diststore.Core.Nodes.Reads;
 /// <param name="time">The clock.</param>
 /// <param name="fetch">Reads a key from the cluster.</param>
 /// <param name="fetchMany">Reads the first of at most <see cref="BatchLimits.MaxRequests"/> keys, at least one.</param>
-internal sealed class CachedReads(CopyCache? copies, string name, TimeSpan bound, TimeProvider time,
+internal sealed class CachedReads(LocalCache? copies, string name, TimeSpan bound, TimeProvider time,
     Func<string, ReadOptions, ValueTask<ReadResult>> fetch, Func<MultiGetRequest, Task<ReadResult[]>> fetchMany)
 {
     /// <summary>Concurrent reads of many keys that call a node. Each holds the values of one response.</summary>
@@ -23,7 +23,7 @@ internal sealed class CachedReads(CopyCache? copies, string name, TimeSpan bound
 
     private static readonly TimeSpan MaxMultiGetWait = TimeSpan.FromSeconds(1);
 
-    private readonly SharedCalls<(string Key, ReadScope Scope, bool NoStore), ReadResult> _misses = new();
+    private readonly SingleFlight<(string Key, ReadScope Scope, bool NoStore), ReadResult> _misses = new();
     private readonly MultiGet _multiGet = new(name, new ConcurrencyLimiter(
         MaxMultiGets, MultiGet.MaxWaiting, MaxMultiGetWait, time, TaskCreationOptions.RunContinuationsAsynchronously));
 

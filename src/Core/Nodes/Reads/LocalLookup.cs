@@ -6,13 +6,13 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>Finds replicated keys in this node's copies or store. Thread-safe; takes no lock.</summary>
-internal sealed class LocalLookup(NodeContext context, Partition partition, CopyCache copies)
+internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, LocalCache copies)
 {
     /// <summary>Finds an entry in the copies or, on an in-sync master, in the store.</summary>
     public ValueTask<LookupResult> FindAsync(string key)
     {
         // Read the source before the value. A later source could claim more freshness than the value has.
-        ReadSource source = partition.ReadSource;
+        ReadSource source = roleManager.ReadSource;
         switch (source.Kind)
         {
             case ReadSourceKind.None:
@@ -31,7 +31,7 @@ internal sealed class LocalLookup(NodeContext context, Partition partition, Copy
     /// <summary>Finds an entry like <see cref="FindAsync(string)"/>, but only in memory.</summary>
     public LookupResult Find(string key)
     {
-        ReadSource source = partition.ReadSource;
+        ReadSource source = roleManager.ReadSource;
         if (!source.IsFromStore)
         {
             return source.Kind == ReadSourceKind.Copies ? copies.Find(key) : default;
@@ -44,7 +44,7 @@ internal sealed class LocalLookup(NodeContext context, Partition partition, Copy
     /// <summary>Returns the age of this node's entry without reading its value; <see langword="null"/> if it has none.</summary>
     public async ValueTask<TimeSpan?> FindAgeAsync(string key)
     {
-        ReadSource source = partition.ReadSource;
+        ReadSource source = roleManager.ReadSource;
         if (source.IsFromStore)
         {
             EntryHead? head = (await context.Store.ReadHeadsAsync([key]))[0];
@@ -58,7 +58,7 @@ internal sealed class LocalLookup(NodeContext context, Partition partition, Copy
     /// <summary>Finds many keys in one read. Results end at <paramref name="maxBytes"/>, after at least one.</summary>
     public async ValueTask<IReadOnlyList<LookupResult>> FindManyAsync(IReadOnlyList<string> keys, long maxBytes)
     {
-        ReadSource source = partition.ReadSource;
+        ReadSource source = roleManager.ReadSource;
         if (source.IsFromStore)
         {
             LogPosition applied = context.Store.State.Applied;
@@ -87,7 +87,7 @@ internal sealed class LocalLookup(NodeContext context, Partition partition, Copy
     /// <summary>Returns for each key whether this node has it. Has no effect on which copies are evicted.</summary>
     public async ValueTask<bool[]> HoldsAsync(IReadOnlyList<string> keys)
     {
-        ReadSource source = partition.ReadSource;
+        ReadSource source = roleManager.ReadSource;
         return source.IsFromStore
             ? [.. (await context.Store.ReadHeadsAsync(keys)).Select(head => IsLive(head, source))]
             : [.. keys.Select(copies.Contains)];

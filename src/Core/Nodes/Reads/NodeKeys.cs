@@ -9,7 +9,7 @@ namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>Lists the keys that this node holds, replicated and local-only ones. Thread-safe.</summary>
 /// <remarks>Pages are ordered and of limited size. Each shows what the node holds at that time.</remarks>
-internal sealed class NodeKeys(NodeContext context, Partition partition, CopyCache copies)
+internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, LocalCache copies)
 {
     /// <summary>Bytes of one page: its keys in UTF-8, and the framing of each.</summary>
     public const int MaxPageBytes = 1 << 20;
@@ -120,7 +120,7 @@ internal sealed class NodeKeys(NodeContext context, Partition partition, CopyCac
 
     private async Task<KeysResult> ReadPageAsync(string? after)
     {
-        ReadSource source = partition.ReadSource;
+        ReadSource source = roleManager.ReadSource;
         KeySlice replicated = source.IsFromStore
             ? await StoredAsync(after, source.PrimaryNow(context.Time))
             : await SmallestAsync(copies.Keys, after);

@@ -23,13 +23,13 @@ namespace Diststore.Core.Nodes.Reads;
 /// Strong reads and reads with a minimum position skip the search and go to the primary.
 /// </remarks>
 internal sealed class ReadPath(
-    NodeContext context, Partition partition, PrimaryLocator locator, ClusterObserver observer, PendingQueries queries, PeerFetcher fetcher)
+    NodeContext context, RoleManager roleManager, PrimaryLocator locator, ClusterObserver observer, PendingQueries queries, PeerFetcher fetcher)
 {
     // Keys of a multi-get that are read one by one at the same time. Each may have a value of the largest size.
     private const int MaxSingleReads = 4;
 
     private readonly LocalSearch _localSearch = new(context, locator);
-    private readonly SharedCalls<(string Key, ReadScope Scope, bool NoStore), ReadResult> _searches = new();
+    private readonly SingleFlight<(string Key, ReadScope Scope, bool NoStore), ReadResult> _searches = new();
 
     private string Name => context.Settings.Name;
 
@@ -115,7 +115,7 @@ internal sealed class ReadPath(
         bool localOnly = options.Scope == ReadScope.IncludingLocalOnly;
 
         // An in-sync master holds all replicated keys. If it misses one, only the primary can confirm that.
-        bool searchesHolders = !partition.ReadSource.IsFromStore;
+        bool searchesHolders = !roleManager.ReadSource.IsFromStore;
         WhoHasQuery? query = searchesHolders || localOnly ? queries.Send(key, localOnly) : null;
         try
         {
@@ -207,7 +207,7 @@ internal sealed class ReadPath(
     {
         FetchReply reply = fetched.Reply;
         TimeSpan? timeToLive = reply.RemainingTimeToLive - fetched.Asked.Age(context.Time);
-        bool isKept = !options.NoStore && partition.Copies.TryAdd(reply.Entry!, reply.History, reply.CompleteThrough, timeToLive);
+        bool isKept = !options.NoStore && roleManager.Copies.TryAdd(reply.Entry!, reply.History, reply.CompleteThrough, timeToLive);
         var origin = new Origin(reply.History, reply.CompleteThrough);
         return new ReadResult(ReadOutcome.Found, reply.Entry, Name, Age: fetched.Age(context.Time),
             IsStored: isKept, Origin: origin, RemainingTimeToLive: timeToLive);
@@ -228,7 +228,7 @@ internal sealed class ReadPath(
                 if (fetched is { Reply.Status: FetchStatus.Found } && fetched.Age(context.Time) <= Bound)
                 {
                     // The holder lags behind this node, which may just have deleted the key.
-                    return partition.Copies.IsOutdated(fetched.Reply.Entry!) ? null : fetched;
+                    return roleManager.Copies.IsOutdated(fetched.Reply.Entry!) ? null : fetched;
                 }
             }
             else if (query.MasterHasNone)

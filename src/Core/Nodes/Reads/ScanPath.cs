@@ -13,7 +13,7 @@ internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, Clus
     private string Name => context.Settings.Name;
 
     /// <summary>Lists a page of keys. Stops trying when the caller cancels.</summary>
-    public async Task<ListResult> ListAsync(ListQuery query, CancellationToken cancellation)
+    public async Task<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken)
     {
         ListResult? page = await locator.CallPrimaryAsync<ListResult>(
             async view =>
@@ -22,12 +22,12 @@ internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, Clus
                     view.Primary.Name, peer => peer.ListFromPrimaryAsync(query), context.Settings.ReplyTimeout);
                 return answer ?? PrimaryAttempt<ListResult>.Failed(null);
             },
-            cancellation: cancellation);
+            cancellationToken: cancellationToken);
         return page is null ? new ListResult(false, [], null, default, Name, observer.Now.NoAnswerReason) : page with { Node = Name };
     }
 
     /// <summary>Reads a page of the change feed. Stops trying when the caller cancels.</summary>
-    public async Task<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellation)
+    public async Task<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken)
     {
         WatchReply? reply = await locator.CallPrimaryAsync<WatchReply>(
             async view =>
@@ -39,7 +39,7 @@ internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, Clus
                     : PrimaryAttempt<WatchReply>.Failed(answer?.View);
             },
             atLeast: query.Since.HistoryBound.Epoch,
-            cancellation: cancellation);
+            cancellationToken: cancellationToken);
         return reply switch
         {
             { Page: { } page } => page with { Node = Name },

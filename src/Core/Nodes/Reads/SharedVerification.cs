@@ -3,7 +3,7 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>Lets concurrent strong reads share one verification and one task of the scheduler. Thread-safe.</summary>
-internal sealed class SharedVerification(NodeContext context, Partition partition)
+internal sealed class SharedVerification(NodeContext context, RoleManager roleManager)
 {
     private TaskCompletionSource<bool>? _nextVerification; // of the primary; has not begun. Interlocked
     private Task _verifying = Task.CompletedTask; // node scheduler only
@@ -29,7 +29,7 @@ internal sealed class SharedVerification(NodeContext context, Partition partitio
         {
             await _verifying.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
             Volatile.Write(ref _nextVerification, null); // later callers need a later one
-            Task<bool> verified = partition.Primary is { IsReady: true } primary ? primary.Verifier.VerifyAsync() : Task.FromResult(false);
+            Task<bool> verified = roleManager.Primary is { IsReady: true } primary ? primary.Verifier.VerifyAsync() : Task.FromResult(false);
             _verifying = verified;
             await ((Task)verified).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
             created.SetResult(verified is { IsCompletedSuccessfully: true, Result: true });

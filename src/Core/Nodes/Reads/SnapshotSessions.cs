@@ -10,7 +10,7 @@ namespace Diststore.Core.Nodes.Reads;
 /// Reads many keys from one state of this primary. Parts beyond the first message are held until the caller has fetched
 /// them, or stops asking. Node scheduler only.
 /// </summary>
-internal sealed class SnapshotSessions(NodeContext context, Partition partition)
+internal sealed class SnapshotSessions(NodeContext context, RoleManager roleManager)
 {
     /// <summary>Snapshots that are read at once. Each has the values of one answer, or one larger value.</summary>
     public const int MaxReading = 16;
@@ -29,9 +29,9 @@ internal sealed class SnapshotSessions(NodeContext context, Partition partition)
 
     /// <summary>Reads a complete snapshot, for a read on this node.</summary>
     public Task<SnapshotReply> ReadAsync(MultiGetRequest query) => _limiter.RunAsync(
-        async () => partition.Primary is { } primary
+        async () => roleManager.Primary is { } primary
             ? await primary.Reads.ReadSnapshotAsync(query)
-            : SnapshotReply.Without(SnapshotStatus.Unknown, context.Settings.Name, partition.Views.Newest),
+            : SnapshotReply.Without(SnapshotStatus.Unknown, context.Settings.Name, roleManager.Views.Newest),
         () => SnapshotReply.Without(SnapshotStatus.Busy, context.Settings.Name));
 
     /// <summary>Reads a snapshot, returns its first part and holds the rest.</summary>

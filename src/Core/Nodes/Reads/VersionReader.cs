@@ -11,7 +11,7 @@ namespace Diststore.Core.Nodes.Reads;
 /// Searches exact versions in all that this node has: its store, pending batches included, its copies, and the stores that it keeps.
 /// Node scheduler only.
 /// </summary>
-internal sealed class VersionReader(NodeContext context, CopyCache copies)
+internal sealed class VersionReader(NodeContext context, LocalCache copies)
 {
     /// <summary>Returns the versions in their order, as <see cref="IPeer.ReadVersionsAsync"/> describes it.</summary>
     public async Task<Entry?[]> ReadAsync(KeyVersion[] wanted)
@@ -32,8 +32,8 @@ internal sealed class VersionReader(NodeContext context, CopyCache copies)
         return [.. found];
     }
 
-    /// <summary>Reads the change indexes of the kept stores, see <see cref="IKeptStores.ReadIndexAsync"/>.</summary>
-    public async Task<KeyVersion[]> ReadKeptIndexAsync(long after) => await context.KeptStores.ReadIndexAsync(after);
+    /// <summary>Reads the change indexes of the kept stores, see <see cref="IQuarantine.ReadIndexAsync"/>.</summary>
+    public async Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after) => await context.Quarantine.ReadIndexAsync(after);
 
     private async Task<Entry?> FindAsync(KeyVersion wanted)
     {
@@ -46,6 +46,6 @@ internal sealed class VersionReader(NodeContext context, CopyCache copies)
         Entry? copy = copies.Find(wanted.Key).Entry;
         return wanted.Matches(copy) ? copy
             : context.Store.State.Pending.SelectMany(static batch => batch.Entries).FirstOrDefault(entry => wanted.Matches(entry))
-            ?? await context.KeptStores.ReadVersionAsync(wanted);
+            ?? await context.Quarantine.ReadVersionAsync(wanted);
     }
 }

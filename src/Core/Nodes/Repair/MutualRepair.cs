@@ -15,7 +15,7 @@ namespace Diststore.Core.Nodes.Repair;
 internal sealed class MutualRepair(NodeContext context, ViewTracker views, ClusterObserver observer, VersionReader versions)
 {
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan WholeMasterWait = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan IntactMasterWait = TimeSpan.FromSeconds(5);
 
     // After an error of this node's disk. Each attempt reads the whole store.
     private static readonly TimeSpan ErrorPause = TimeSpan.FromMinutes(1);
@@ -31,7 +31,7 @@ internal sealed class MutualRepair(NodeContext context, ViewTracker views, Clust
             {
                 waited = TimeSpan.Zero;
             }
-            else if (waited < WholeMasterWait)
+            else if (waited < IntactMasterWait)
             {
                 waited += Period;
             }
@@ -44,38 +44,38 @@ internal sealed class MutualRepair(NodeContext context, ViewTracker views, Clust
     }
 
     // A store whose id cannot be read is that of this node. Without a view, as after the restart of a lone node, the store remembers it.
-    private KeptStore? FindDamaged() => context.KeptStores.All.LastOrDefault(store =>
+    private QuarantinedStore? FindDamaged() => context.Quarantine.All.LastOrDefault(store =>
         store is { HasDamagedData: true, Repair: not { IsComplete: true } }
         && views.Newest?.InSyncSet.Any(master => store.StoreId == Guid.Empty ? master.Name == context.Self.Name : master.StoreId == store.StoreId) != false);
 
     // Returns the names of all nodes; null if one of them is a whole master, or does not answer.
-    private async Task<string[]?> FindHelpersAsync(KeptStore damaged)
+    private async Task<string[]?> FindHelpersAsync(QuarantinedStore damaged)
     {
         PingReply?[] replies = await context.PingOthersAsync();
-        return replies.Contains(null) || HasWholeMaster(damaged, replies) ? null
+        return replies.Contains(null) || HasIntactMaster(damaged, replies) ? null
             : [context.Self.Name, .. replies.Select(static reply => reply!.Id.Name).Order(StringComparer.Ordinal)];
     }
 
     // A master in sync is whole, unless its disk was rolled back: it then lacks writes that the damaged store had applied. If the position of
     // the damaged store cannot be read, only the registry may know that.
-    private bool HasWholeMaster(KeptStore damaged, PingReply?[] replies)
+    private bool HasIntactMaster(QuarantinedStore damaged, PingReply?[] replies)
     {
         bool IsInSync(MasterId node) => views.Newest?.InSyncSet.Any(master => master.StoreId == node.StoreId) == true;
         return observer.Now.Refusal != WriteRefusal.StoreIsOlder
             && (IsInSync(context.Self) || replies.Any(reply => reply?.Last >= damaged.Applied && IsInSync(reply.Id)));
     }
 
-    private async Task RepairAsync(KeptStore damaged, string[] nodes)
+    private async Task RepairAsync(QuarantinedStore damaged, string[] nodes)
     {
         context.Log.Repairing(damaged.Name, string.Join(", ", nodes));
         context.Events.Repairing();
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(context.Stopping);
-        Task<(RepairAttempt Attempt, bool IsUsed)> repair = context.KeptStores.RepairAsync(
+        Task<(RepairAttempt Attempt, bool IsUsed)> repair = context.Quarantine.RepairAsync(
             damaged, new RepairSource(context, versions, nodes, stop.Token), stop.Token);
         while (await Task.WhenAny(repair, Task.Delay(Period, context.Time)) != repair)
         {
             // A whole master may come back. Then this node syncs from it.
-            if (HasWholeMaster(damaged, await context.PingOthersAsync()))
+            if (HasIntactMaster(damaged, await context.PingOthersAsync()))
             {
                 stop.Cancel();
                 break;
@@ -98,7 +98,7 @@ internal sealed class MutualRepair(NodeContext context, ViewTracker views, Clust
 
             if (isUsed)
             {
-                context.Fail(new StoreKeptException($"the repaired store of {damaged.Name} replaces its empty one"));
+                context.Fail(new StoreQuarantinedException($"the repaired store of {damaged.Name} replaces its empty one"));
             }
         }
         catch (Exception e) when (!context.Stopping.IsCancellationRequested)

@@ -12,19 +12,19 @@ namespace Diststore.Core.Nodes.Repair;
 /// <param name="context">The node.</param>
 /// <param name="versions">Searches this node.</param>
 /// <param name="nodes">The names of the nodes, this one included.</param>
-/// <param name="cancellation">Stops all questions.</param>
-internal sealed class RepairSource(NodeContext context, VersionReader versions, string[] nodes, CancellationToken cancellation) : IRepairSource
+/// <param name="cancellationToken">Stops all questions.</param>
+internal sealed class RepairSource(NodeContext context, VersionReader versions, string[] nodes, CancellationToken cancellationToken) : IRepairSource
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(1);
 
-    private readonly TaskFactory _onScheduler = new(cancellation, TaskCreationOptions.None, TaskContinuationOptions.None, TaskScheduler.Current);
+    private readonly TaskFactory _onScheduler = new(cancellationToken, TaskCreationOptions.None, TaskContinuationOptions.None, TaskScheduler.Current);
 
     public IReadOnlyList<string> Nodes => nodes;
 
     public Task<IReadOnlyList<Entry?>> ReadVersionsAsync(IReadOnlyList<KeyVersion> wanted) => _onScheduler.StartNew(() => SearchAsync(wanted)).Unwrap();
 
     public Task<KeyVersion[]> ReadIndexAsync(string node, long after) => _onScheduler.StartNew(() =>
-        node == context.Self.Name ? versions.ReadKeptIndexAsync(after) : AskAsync(node, peer => peer.ReadKeptIndexAsync(after))).Unwrap();
+        node == context.Self.Name ? versions.ReadQuarantinedIndexAsync(after) : AskAsync(node, peer => peer.ReadQuarantinedIndexAsync(after))).Unwrap();
 
     // Asks one node after the other for what is still missing. Each answer may be shorter than the question, and so is the result.
     private async Task<IReadOnlyList<Entry?>> SearchAsync(IReadOnlyList<KeyVersion> wanted)
@@ -62,7 +62,7 @@ internal sealed class RepairSource(NodeContext context, VersionReader versions, 
     {
         while (true)
         {
-            cancellation.ThrowIfCancellationRequested();
+            cancellationToken.ThrowIfCancellationRequested();
             if (await context.CallAsync(node, call, context.Settings.ReplyTimeout) is { } answer)
             {
                 return answer;

@@ -16,7 +16,7 @@ namespace Diststore.Core.Nodes.Writes;
 /// harmless, so a failed page is retried.
 /// </remarks>
 internal sealed class PrefixDeletes(
-    NodeContext context, Partition partition, PrimaryLocator locator, ClusterObserver observer, InvalidationPoller poller, TimeSpan answerTimeout)
+    NodeContext context, RoleManager roleManager, PrimaryLocator locator, ClusterObserver observer, InvalidationPoller poller, TimeSpan answerTimeout)
 {
     private string Name => context.Settings.Name;
 
@@ -88,7 +88,7 @@ internal sealed class PrefixDeletes(
     private async Task<PrefixDeleteResult> FinishAsync(DeletedKeys deletedKeys, long deleted, LogPosition last)
     {
         await poller.RefreshAsync();
-        await partition.Copies.OnDeletedAsync(deletedKeys, last);
+        await roleManager.Copies.OnDeletedAsync(deletedKeys, last);
         return new PrefixDeleteResult(WriteOutcome.Done, deleted, deletedKeys.Through is not null, Name, DeletedRange: deletedKeys, Last: last);
     }
 
@@ -110,7 +110,7 @@ internal sealed class PrefixDeletes(
     {
         if (view.Primary == context.Self)
         {
-            await partition.Views.AdoptAndWaitAsync(view);
+            await roleManager.Views.AdoptAndWaitAsync(view);
         }
 
         try

@@ -22,7 +22,7 @@ namespace Diststore.Core.Nodes.Writes;
 /// <item>When all required masters have persisted it, the loop applies the batch and acknowledges the write.</item>
 /// </list>
 /// </remarks>
-internal sealed class WritePath(NodeContext context, Partition partition, PrimaryLocator locator, ClusterObserver observer)
+internal sealed class WritePath(NodeContext context, RoleManager roleManager, PrimaryLocator locator, ClusterObserver observer)
 {
     private readonly WriteForwardingLimiter _limiter = new(2 * context.Settings.ReplyTimeout, context.Time);
 
@@ -46,7 +46,7 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
         WriteReply? last;
         try
         {
-            last = await locator.CallPrimaryAsync<WriteReply>(TryOnceAsync, writer: Name, cancellation: clientGone);
+            last = await locator.CallPrimaryAsync<WriteReply>(TryOnceAsync, writer: Name, cancellationToken: clientGone);
         }
         catch (Exception e) when (unknown is not null && e is (OperationCanceledException or StoreFailedException))
         {
@@ -76,7 +76,7 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
             if (reply is null)
             {
                 locator.OnPrimaryFailed(view, null);
-                reply = new WriteReply(WriteOutcome.Unknown, default, partition.Views.Newest, observer.Now.NoAnswerReason);
+                reply = new WriteReply(WriteOutcome.Unknown, default, roleManager.Views.Newest, observer.Now.NoAnswerReason);
             }
 
             if (reply.Status == WriteOutcome.Unknown && transaction.IdempotencyToken is not null
@@ -108,8 +108,8 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
         try
         {
             // The primary may have been replaced during the wait. If it hangs, nothing would end this call early.
-            return partition.Views.Newest?.Primary != view.Primary
-                ? new WriteReply(WriteOutcome.NotPrimary, default, partition.Views.Newest)
+            return roleManager.Views.Newest?.Primary != view.Primary
+                ? new WriteReply(WriteOutcome.NotPrimary, default, roleManager.Views.Newest)
                 : await CallAsync(
                     view, () => context.Peer(view.Primary.Name).WriteOnPrimaryAsync(request, clientGone), clientGone);
         }
@@ -150,10 +150,10 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
 
     private async Task<WriteReply> WriteHereAsync(MasterView view, WriteRequest request, CancellationToken clientGone)
     {
-        await partition.Views.AdoptAndWaitAsync(view);
-        return partition.Primary is { } primary
+        await roleManager.Views.AdoptAndWaitAsync(view);
+        return roleManager.Primary is { } primary
             ? await primary.Writes.WriteAsync(request, clientGone)
-            : new WriteReply(WriteOutcome.NotPrimary, default, partition.Views.Newest);
+            : new WriteReply(WriteOutcome.NotPrimary, default, roleManager.Views.Newest);
     }
 
     // The next read of this client must see the write, also on this node. Whatever happens to this node's store meanwhile, the write is
@@ -161,10 +161,10 @@ internal sealed class WritePath(NodeContext context, Partition partition, Primar
     private async Task<WriteResult> OnReplyAsync(Transaction transaction, WriteReply reply, long sentAt)
     {
         WriteResult result = ToResult(reply, Name);
-        partition.Copies.OnWritten(transaction, result, context.Time.GetElapsedTime(sentAt));
-        if (result.IsAcknowledged && partition.Role == NodeRole.Secondary)
+        roleManager.Copies.OnWritten(transaction, result, context.Time.GetElapsedTime(sentAt));
+        if (result.IsAcknowledged && roleManager.Role == NodeRole.Secondary)
         {
-            await partition.Replication.OnAcknowledgedAsync(result.Version)
+            await roleManager.Replication.OnAcknowledgedAsync(result.Version)
                 .WaitAsync(context.Settings.ReplyTimeout, context.Time, context.Stopping)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
         }

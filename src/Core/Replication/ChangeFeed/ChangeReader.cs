@@ -64,9 +64,9 @@ internal sealed class ChangeReader
     private readonly NodeContext _context;
     private readonly ConcurrencyLimiter _reads;
     private readonly ConcurrencyLimiter _scans;
-    private readonly SharedCalls<long, ChangeScan?> _pages = new(); // by the sequence before them
-    private readonly SharedCalls<long, IndexPageSearch?> _indexes = new(); // by the sequence before them
-    private readonly SharedCalls<(long Since, ChangeFilter Filter), ChangeScan?> _found = new();
+    private readonly SingleFlight<long, ChangeScan?> _pages = new(); // by the sequence before them
+    private readonly SingleFlight<long, IndexPageSearch?> _indexes = new(); // by the sequence before them
+    private readonly SingleFlight<(long Since, ChangeFilter Filter), ChangeScan?> _found = new();
 
     public ChangeReader(NodeContext context)
     {

@@ -211,7 +211,7 @@ internal sealed class BatchBuilder(
     private string? GetProblem(Write operation) => operation.Kind switch
     {
         WriteKind.Touch when states[operation.Key].Live is null => "there is no such key",
-        WriteKind.Add => WholeNumber.TryAdd(states[operation.Key], operation.Increment, out _),
+        WriteKind.Add => IntegerValue.TryAdd(states[operation.Key], operation.Increment, out _),
         _ => null,
     };
 
@@ -241,8 +241,8 @@ internal sealed class BatchBuilder(
             case WriteKind.Touch:
                 return new OperationResult(stored, Add(operation.Key, state.Value, live!.ContentType, operation.ExpiryFrom(now)));
             case WriteKind.Add:
-                _ = WholeNumber.TryAdd(state, operation.Increment, out long number);
-                byte[] text = WholeNumber.Text(number);
+                _ = IntegerValue.TryAdd(state, operation.Increment, out long number);
+                byte[] text = IntegerValue.Text(number);
                 LogPosition version = live is null
                     ? Add(operation.Key, text, NumberType, operation.ExpiryFrom(now))
                     : Add(operation.Key, text, live.ContentType, live.ExpiresAt);

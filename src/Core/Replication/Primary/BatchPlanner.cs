@@ -116,7 +116,7 @@ internal static class BatchPlanner
             {
                 WriteKind.PutOrDelete => operation.Value?.Length ?? 0,
                 WriteKind.Touch => states[operation.Key].Live?.ValueBytes ?? 0,
-                _ => WholeNumber.MaxBytes,
+                _ => IntegerValue.MaxBytes,
             };
         }
 
@@ -136,7 +136,7 @@ internal static class BatchPlanner
             foreach (Write operation in isTooLarge ? [] : request.Operations)
             {
                 if (operation.Kind == WriteKind.Touch
-                    || (operation.Kind == WriteKind.Add && states[operation.Key].Live?.ValueBytes <= WholeNumber.MaxBytes))
+                    || (operation.Kind == WriteKind.Add && states[operation.Key].Live?.ValueBytes <= IntegerValue.MaxBytes))
                 {
                     yield return operation.Key;
                 }

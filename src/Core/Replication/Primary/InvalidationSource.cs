@@ -8,7 +8,7 @@ namespace Diststore.Core.Replication.Primary;
 /// Serves invalidations to the nodes that poll this primary. Their requests also report whether they hold
 /// local-only entries. Node scheduler only.
 /// </summary>
-internal sealed class InvalidationSource(NodeContext context, Partition partition, PrimaryRole primary)
+internal sealed class InvalidationSource(NodeContext context, RoleManager roleManager, PrimaryRole primary)
 {
     // Bytes of older changes that are read from the store. A node that needs more must drop all copies.
     private const int MaxReadBytes = 64 << 10;
@@ -20,7 +20,7 @@ internal sealed class InvalidationSource(NodeContext context, Partition partitio
 
     /// <summary>Returns the nodes that may hold local-only entries; <see langword="null"/> if too many.</summary>
     public string[]? NameLocalHolders() =>
-        _localHolders.GetPossibleHolders(context.Transport.Members, context.Settings.Name, partition.LocalEntries.CreateReport(default).HasAny);
+        _localHolders.GetPossibleHolders(context.Transport.Members, context.Settings.Name, roleManager.LocalEntries.CreateReport(default).HasAny);
 
     /// <summary>Returns the changes since a node's last poll, and their freshness.</summary>
     public async Task<InvalidationReply> HandleAsync(InvalidationRequest request)
@@ -41,11 +41,11 @@ internal sealed class InvalidationSource(NodeContext context, Partition partitio
         }
 
         // The secondary needs only the committed position.
-        LogPosition end = partition.Changes.End;
+        LogPosition end = roleManager.Changes.End;
         LogPosition? since = request.IsMaster ? end
             : request.History == primary.View.History && request.Since is { } known && primary.Log.Epochs.Contains(known, end) ? known
             : null;
-        InvalidationPage page = partition.Changes.PageAfter(since, partition.ReadSource.Age(context.Time));
+        InvalidationPage page = roleManager.Changes.PageAfter(since, roleManager.ReadSource.Age(context.Time));
         if (page.RequiresReset && since is { } old)
         {
             ChangePage stored = await context.Store.ReadChangesAsync(old.Sequence, MaxReadBytes);

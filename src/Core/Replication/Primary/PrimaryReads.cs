@@ -7,7 +7,7 @@ using Diststore.Core.Model.Stores;
 namespace Diststore.Core.Replication.Primary;
 
 /// <summary>Reads that only the primary can answer. Node scheduler only.</summary>
-internal sealed class PrimaryReads(NodeContext context, Partition partition, PrimaryRole primary)
+internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager, PrimaryRole primary)
 {
     // Attempts of one read. It repeats if it finds expired entries.
     internal const int MaxFetchRounds = 3;
@@ -23,7 +23,7 @@ internal sealed class PrimaryReads(NodeContext context, Partition partition, Pri
             bool isCurrent = requests.Any(request => request.IsStrong || context.Store.State.Applied.Sequence < request.MinSequence)
                 ? primary.IsReady && await primary.Verifier.VerifyAsync()
                 : await primary.Verifier.IsCurrentAsync(requests.Min(static request => request.MaxAge));
-            ReadSource source = partition.ReadSource;
+            ReadSource source = roleManager.ReadSource;
             Guid history = primary.View.History;
             LogPosition applied = context.Store.State.Applied;
             IReadOnlyList<Entry?> entries = isCurrent ? await ReadAsync(requests) : [];
@@ -63,7 +63,7 @@ internal sealed class PrimaryReads(NodeContext context, Partition partition, Pri
                 return SnapshotReply.Without(SnapshotStatus.Unknown, name, primary.Newest);
             }
 
-            ReadSource source = partition.ReadSource;
+            ReadSource source = roleManager.ReadSource;
             ManyEntries read = await context.Store.ReadSnapshotAsync(query.Keys, query.EntryBytes(MultiGetRequest.MaxValueBytes));
             if (primary.HasEnded)
             {

@@ -14,26 +14,26 @@ namespace Diststore.Core.Replication.Primary;
 internal sealed class PrimaryRole
 {
     private readonly NodeContext _context;
-    private readonly Partition _partition;
+    private readonly RoleManager _roleManager;
     private readonly Action<Batch> _onApplied;
     private bool _isHandingOver; // orders nothing more in this view
 
     /// <param name="context">The node's services.</param>
-    /// <param name="partition">The partition that this node is the primary of.</param>
+    /// <param name="roleManager">The partition that this node is the primary of.</param>
     /// <param name="view">The first view in which this node is the primary.</param>
     /// <param name="onApplied">Called with each batch that was applied.</param>
-    public PrimaryRole(NodeContext context, Partition partition, MasterView view, Action<Batch> onApplied)
+    public PrimaryRole(NodeContext context, RoleManager roleManager, MasterView view, Action<Batch> onApplied)
     {
-        (_context, _partition, _onApplied, View) = (context, partition, onApplied, view);
+        (_context, _roleManager, _onApplied, View) = (context, roleManager, onApplied, view);
         Log = new LogTail(context.Store.State);
         Writes = new WriteLoop(context, this, OnApplied);
-        OtherMaster = new ReplicaProgress(context, partition, this);
-        Verifier = new PrimaryVerifier(context, partition, this);
+        OtherMaster = new ReplicaProgress(context, roleManager, this);
+        Verifier = new PrimaryVerifier(context, roleManager, this);
         Expiry = new ExpirySweep(context, this);
         IdempotencyExpiry = new IdempotencyExpiry(context, this);
         Watchers = new WatchHandler(context, this);
-        Invalidations = new InvalidationSource(context, partition, this);
-        Reads = new PrimaryReads(context, partition, this);
+        Invalidations = new InvalidationSource(context, roleManager, this);
+        Reads = new PrimaryReads(context, roleManager, this);
         Listings = new PrimaryListings(context, this);
         Deletes = new PrimaryDeletes(context, this);
     }
@@ -75,7 +75,7 @@ internal sealed class PrimaryRole
     public MasterView View { get; private set; }
 
     /// <summary>The newest view that this node knows. Refused requests return it.</summary>
-    public MasterView? Newest => _partition.Views.Newest;
+    public MasterView? Newest => _roleManager.Views.Newest;
 
     /// <summary>Whether the role has ended. It never resumes.</summary>
     public bool HasEnded { get; private set; }
@@ -134,7 +134,7 @@ internal sealed class PrimaryRole
         if (!HasEnded)
         {
             IsReady = true;
-            _partition.OnPrimaryReady();
+            _roleManager.OnPrimaryReady();
         }
     }
 
@@ -192,7 +192,7 @@ internal sealed class PrimaryRole
         MasterView? stored = await _context.CallRegistryAsync(static r => r.ReadAsync());
         if (stored is not null)
         {
-            _partition.Views.Adopt(stored);
+            _roleManager.Views.Adopt(stored);
         }
 
         return stored?.Epoch == current.Epoch;
@@ -208,7 +208,7 @@ internal sealed class PrimaryRole
         {
             if (await _context.CallRegistryAsync(ask) is { } stored)
             {
-                _partition.Views.Adopt(stored);
+                _roleManager.Views.Adopt(stored);
             }
 
             if (Newest == current)
@@ -255,7 +255,7 @@ internal sealed class PrimaryRole
     private void OnApplied(Batch batch)
     {
         IdempotencyExpiry.OnApplied(batch);
-        _partition.OnApplied(batch);
+        _roleManager.OnApplied(batch);
         _onApplied(batch);
         Watchers.Wake();
         OtherMaster.Wake();

@@ -11,14 +11,14 @@ internal sealed class PrimaryVerifier
     private const int MaxRounds = 3;
 
     private readonly NodeContext _context;
-    private readonly Partition _partition;
+    private readonly RoleManager _roleManager;
     private readonly PrimaryRole _primary;
-    private readonly SharedCalls<bool> _round;
+    private readonly SingleFlight<bool> _round;
 
-    public PrimaryVerifier(NodeContext context, Partition partition, PrimaryRole primary)
+    public PrimaryVerifier(NodeContext context, RoleManager roleManager, PrimaryRole primary)
     {
-        (_context, _partition, _primary) = (context, partition, primary);
-        _round = new SharedCalls<bool>(VerifyOnceAsync);
+        (_context, _roleManager, _primary) = (context, roleManager, primary);
+        _round = new SingleFlight<bool>(VerifyOnceAsync);
     }
 
     /// <summary>
@@ -35,12 +35,12 @@ internal sealed class PrimaryVerifier
                 return true;
             }
 
-            if (_partition.Views.IsNewest(view) || _partition.Views.Newest is not { } newer)
+            if (_roleManager.Views.IsNewest(view) || _roleManager.Views.Newest is not { } newer)
             {
                 return false;
             }
 
-            await _partition.Views.AdoptAndWaitAsync(newer);
+            await _roleManager.Views.AdoptAndWaitAsync(newer);
         }
 
         return false;
@@ -51,13 +51,13 @@ internal sealed class PrimaryVerifier
     /// before. Verifies it if necessary.
     /// </summary>
     public async ValueTask<bool> IsCurrentAsync(TimeSpan bound) =>
-        _primary.IsReady && (_partition.ReadSource.Age(_context.Time) <= bound || await VerifyAsync());
+        _primary.IsReady && (_roleManager.ReadSource.Age(_context.Time) <= bound || await VerifyAsync());
 
     private async Task<bool> VerifyOnceAsync()
     {
         MasterView view = _primary.View;
         FreshnessTimestamp sent = FreshnessTimestamp.Now(_context.Time);
-        if (_primary.HasEnded || !_partition.Views.IsNewest(view))
+        if (_primary.HasEnded || !_roleManager.Views.IsNewest(view))
         {
             return false;
         }
@@ -73,7 +73,7 @@ internal sealed class PrimaryVerifier
         // Before that, acknowledged writes of earlier primaries may be missing here.
         if (_primary.IsReady)
         {
-            _partition.SetFreshAsOf(_primary.OtherMaster.RequiredAcknowledger is not null ? sent : FreshnessTimestamp.Always);
+            _roleManager.SetFreshAsOf(_primary.OtherMaster.RequiredAcknowledger is not null ? sent : FreshnessTimestamp.Always);
         }
 
         return true;

@@ -8,9 +8,9 @@ namespace Diststore.Core.Replication.Primary;
 
 /// <summary>The primary's state machine for the secondary or the learner. Node scheduler only.</summary>
 /// <param name="context">The node's services.</param>
-/// <param name="partition">Receives the views that the other master knows.</param>
+/// <param name="roleManager">Receives the views that the other master knows.</param>
 /// <param name="primary">The role, with the log that is replicated.</param>
-internal sealed class ReplicaProgress(NodeContext context, Partition partition, PrimaryRole primary)
+internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManager, PrimaryRole primary)
 {
     // Bytes of one sync page.
     private const int SyncPageBytes = 1 << 20;
@@ -49,7 +49,7 @@ internal sealed class ReplicaProgress(NodeContext context, Partition partition, 
         TransitionTo(ReplicaState.None);
         if (view.OtherInSync && view.Other is { } other)
         {
-            partition.EndAlwaysCurrent();
+            roleManager.EndAlwaysCurrent();
             _link = new PeerLink(context, view, other, primary.Log, this);
             TransitionTo(ReplicaState.InSync);
             context.RunInBackground(AlignAsync(_link, view));
@@ -169,7 +169,7 @@ internal sealed class ReplicaProgress(NodeContext context, Partition partition, 
 
         TransitionTo(ReplicaState.Streaming);
         _link = new PeerLink(context, View, request.From, primary.Log, this);
-        partition.EndAlwaysCurrent();
+        roleManager.EndAlwaysCurrent();
         _admissionSequence = primary.Log.Last.Sequence;
         KeepTombstonesAfter = long.MaxValue;
         _link.StartAt(request.Applied.Sequence);
@@ -196,7 +196,7 @@ internal sealed class ReplicaProgress(NodeContext context, Partition partition, 
     {
         if (theirs?.Epoch > View.Epoch)
         {
-            partition.Views.Adopt(theirs);
+            roleManager.Views.Adopt(theirs);
         }
         else if (link is not null)
         {

@@ -54,12 +54,12 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
     }
 
     /// <summary>Orders a write. Completes when it is acknowledged or refused, or its outcome is unknown.</summary>
-    public Task<WriteReply> WriteAsync(WriteRequest request, CancellationToken cancellation)
+    public Task<WriteReply> WriteAsync(WriteRequest request, CancellationToken cancellationToken)
     {
         var write = new WaitingWrite(request.Transaction, context.Instruments)
         {
             ArrivedAt = context.Time.GetTimestamp(),
-            Cancellation = cancellation,
+            Cancellation = cancellationToken,
             Trace = RequestTrace.Current is { } span ? new WriteTrace(span.Context, context.Time.GetUtcNow()) : null,
         };
         return request.Epoch == primary.View.Epoch ? EnqueueAsync(write) : write.Refuse(WriteOutcome.NotPrimary, primary.Newest);

@@ -11,7 +11,7 @@ namespace Diststore.Core.Replication.Secondary;
 /// Syncs a new master under one view: it pulls pages from the primary until it is fully synced, then receives new
 /// batches. The next view adds it to the in-sync set or replaces it. Node scheduler only.
 /// </summary>
-internal sealed class Learner(NodeContext context, Partition partition, MasterView view)
+internal sealed class Learner(NodeContext context, RoleManager roleManager, MasterView view)
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(50);
 
@@ -41,7 +41,7 @@ internal sealed class Learner(NodeContext context, Partition partition, MasterVi
     /// <summary>The number of entries and tombstones received from the primary's store.</summary>
     public long EntriesTaken { get; private set; }
 
-    private bool IsWanted => partition.Learner == this && partition.Views.IsNewest(view) && !context.Stopping.IsCancellationRequested;
+    private bool IsWanted => roleManager.Learner == this && roleManager.Views.IsNewest(view) && !context.Stopping.IsCancellationRequested;
 
     /// <summary>Runs until a newer view is known.</summary>
     public async Task RunAsync()
@@ -65,7 +65,7 @@ internal sealed class Learner(NodeContext context, Partition partition, MasterVi
     private async Task<LogPosition?> SyncAsync()
     {
         // The sync replaces what this store has.
-        if (!await partition.LostWrites.CheckAsync(view))
+        if (!await roleManager.LostWrites.CheckAsync(view))
         {
             return null;
         }
@@ -213,7 +213,7 @@ internal sealed class Learner(NodeContext context, Partition partition, MasterVi
         }
 
         context.Log.Synced(view.Primary, applied);
-        partition.Scrubber.Request(); // the last pass has not read what came with the sync
+        roleManager.Scrubber.Request(); // the last pass has not read what came with the sync
         _restarts.OnSuccess();
         while (IsWanted)
         {
@@ -243,7 +243,7 @@ internal sealed class Learner(NodeContext context, Partition partition, MasterVi
     {
         if (newer is not null)
         {
-            partition.Views.Adopt(newer);
+            roleManager.Views.Adopt(newer);
         }
     }
 }

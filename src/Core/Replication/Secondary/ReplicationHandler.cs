@@ -13,7 +13,7 @@ namespace Diststore.Core.Replication.Secondary;
 /// Each request names the intended incarnation and carries the primary's view. This node adopts a newer view before it
 /// decides; a refusal returns the newest view that it knows. Node scheduler only.
 /// </summary>
-internal sealed class ReplicationHandler(NodeContext context, Partition partition)
+internal sealed class ReplicationHandler(NodeContext context, RoleManager roleManager)
 {
     private Task _applying = Task.CompletedTask;
 
@@ -36,7 +36,7 @@ internal sealed class ReplicationHandler(NodeContext context, Partition partitio
     /// <summary>Drops pending batches that are not in the primary's log, and returns the end of this log.</summary>
     public async Task<ReplicateReply> AlignAsync(AlignRequest request)
     {
-        if (!await AdoptAndCheckAsync(request.View, request.To) || partition.Role != NodeRole.Secondary)
+        if (!await AdoptAndCheckAsync(request.View, request.To) || roleManager.Role != NodeRole.Secondary)
         {
             return RefusedBatch();
         }
@@ -51,7 +51,7 @@ internal sealed class ReplicationHandler(NodeContext context, Partition partitio
     /// with the next batch.
     /// </summary>
     public Task OnAcknowledgedAsync(LogPosition write) =>
-        partition.Views.Active is { } view && context.Store.State.Pending.Find(batch => batch.First <= write && write <= batch.Last) is { } batch
+        roleManager.Views.Active is { } view && context.Store.State.Pending.Find(batch => batch.First <= write && write <= batch.Last) is { } batch
             ? ApplyAsync(view, batch.Last)
             : Task.CompletedTask;
 
@@ -59,7 +59,7 @@ internal sealed class ReplicationHandler(NodeContext context, Partition partitio
     public async Task<MasterReply> ConfirmAsync(ConfirmRequest request) =>
         await AdoptAndCheckAsync(request.View, request.To) && AcceptsBatches()
             ? new MasterReply(true, null)
-            : new MasterReply(false, partition.Views.Newest);
+            : new MasterReply(false, roleManager.Views.Newest);
 
     /// <summary>
     /// Applies what the primary's reply to a poll shows as committed. This master's data is then current as of the time
@@ -75,11 +75,11 @@ internal sealed class ReplicationHandler(NodeContext context, Partition partitio
 
         (LogPosition committed, TimeSpan age) = (reply.Page!.Through, reply.Page.Age);
         await ApplyAsync(view, committed);
-        bool isCurrent = partition.Views.IsActiveIn(view) && context.Store.State.Applied.Sequence >= committed.Sequence;
+        bool isCurrent = roleManager.Views.IsActiveIn(view) && context.Store.State.Applied.Sequence >= committed.Sequence;
         if (isCurrent)
         {
-            partition.ExtendChangesTo(committed);
-            partition.SetFreshAsOf(sent.Minus(age, context.Time), reply.PrimaryClock is { } clock ? new PrimaryClockEstimate(clock, sent) : null);
+            roleManager.ExtendChangesTo(committed);
+            roleManager.SetFreshAsOf(sent.Minus(age, context.Time), reply.PrimaryClock is { } clock ? new PrimaryClockEstimate(clock, sent) : null);
         }
 
         return isCurrent;
@@ -93,12 +93,12 @@ internal sealed class ReplicationHandler(NodeContext context, Partition partitio
             return false;
         }
 
-        await partition.Views.AdoptAndWaitAsync(view);
-        return partition.Views.IsCurrentIn(view.Epoch);
+        await roleManager.Views.AdoptAndWaitAsync(view);
+        return roleManager.Views.IsCurrentIn(view.Epoch);
     }
 
     private bool AcceptsBatches() =>
-        context.Store.State.IsFullySynced && (partition.Role == NodeRole.Secondary || partition.IsStreaming);
+        context.Store.State.IsFullySynced && (roleManager.Role == NodeRole.Secondary || roleManager.IsStreaming);
 
     // Serialized. When this completes, all batches that the store has applied are among the recent changes.
     private Task ApplyAsync(MasterView view, LogPosition commit, AppliedDigest digest = default) =>
@@ -108,7 +108,7 @@ internal sealed class ReplicationHandler(NodeContext context, Partition partitio
     private async Task ApplyAsync(Task previous, MasterView view, LogPosition commit, AppliedDigest digest)
     {
         await previous.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
-        if (!partition.Views.IsActiveIn(view.Epoch))
+        if (!roleManager.Views.IsActiveIn(view.Epoch))
         {
             return;
         }
@@ -118,11 +118,11 @@ internal sealed class ReplicationHandler(NodeContext context, Partition partitio
         {
             ImmutableList<Batch> pending = state.Pending;
             state = await context.Store.ApplyAsync(commit);
-            pending.TakeWhile(batch => batch.Last.Sequence <= state.Applied.Sequence).ToList().ForEach(partition.OnApplied);
+            pending.TakeWhile(batch => batch.Last.Sequence <= state.Applied.Sequence).ToList().ForEach(roleManager.OnApplied);
         }
 
-        partition.Scrubber.Compare(digest, state);
+        roleManager.Scrubber.Compare(digest, state);
     }
 
-    private ReplicateReply RefusedBatch() => new(null, partition.Views.Newest);
+    private ReplicateReply RefusedBatch() => new(null, roleManager.Views.Newest);
 }

@@ -10,7 +10,7 @@ namespace Diststore.Core.Replication.Secondary;
 /// Scrubs this node's store in the background, and compares its digest with the primary's. If another master is whole, gives up a store that
 /// is not, and deletes damaged stores that the node has kept. Node scheduler only, except for members that are marked as thread-safe.
 /// </summary>
-internal sealed class Scrubber(NodeContext context, Partition partition)
+internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
 {
     // The part of one core's time that a pass takes. Ten million short entries then take about a quarter of an hour.
     private const double Share = 0.01;
@@ -48,7 +48,7 @@ internal sealed class Scrubber(NodeContext context, Partition partition)
                 yield return $"its store is not whole: {difference}; it syncs again as soon as a scrub finds another master in sync whole";
             }
 
-            if (_differs && partition.Role is NodeRole.Secondary or NodeRole.Learner)
+            if (_differs && roleManager.Role is NodeRole.Secondary or NodeRole.Learner)
             {
                 yield return "its data differs from the primary's; a scrub of both shows which one is wrong";
             }
@@ -67,8 +67,8 @@ internal sealed class Scrubber(NodeContext context, Partition partition)
             ScrubResult result = await ScrubAsync(context.Store, context.Time, context.Delay);
             if (result.Difference is { } difference)
             {
-                context.Log.NotWhole(result.Applied, difference);
-                context.Events.NotWhole(difference);
+                context.Log.NotIntact(result.Applied, difference);
+                context.Events.NotIntact(difference);
             }
             else
             {
@@ -96,7 +96,7 @@ internal sealed class Scrubber(NodeContext context, Partition partition)
 
         bool differed = _differs;
         _differs = primary.Digest != mine.Digest;
-        if (_differs && !differed && partition.Views.Active is { } view)
+        if (_differs && !differed && roleManager.Views.Active is { } view)
         {
             context.Log.Differs(view.Primary.Name, mine.Position);
             context.Events.Differs(view.Primary.Name);
@@ -126,7 +126,7 @@ internal sealed class Scrubber(NodeContext context, Partition partition)
         long passedAt = context.Time.GetTimestamp();
         while (!_isRequested && context.Time.GetElapsedTime(passedAt) < Period)
         {
-            if (difference is not null && await FindWholeMasterAsync() is { } master)
+            if (difference is not null && await FindIntactMasterAsync() is { } master)
             {
                 await GiveUpStoreAsync(difference, master);
             }
@@ -141,29 +141,29 @@ internal sealed class Scrubber(NodeContext context, Partition partition)
     private async Task DeleteDamagedStoresAsync()
     {
         Guid history = context.Store.State.History;
-        KeptStore[] damaged = history == Guid.Empty ? []
-            : [.. context.KeptStores.All.Where(store => store.Reason == KeptReason.Damaged && store.History == history)];
-        if (damaged.Length == 0 || partition.Role is not (NodeRole.Primary or NodeRole.Secondary))
+        QuarantinedStore[] damaged = history == Guid.Empty ? []
+            : [.. context.Quarantine.All.Where(store => store.Reason == QuarantineReason.Damaged && store.History == history)];
+        if (damaged.Length == 0 || roleManager.Role is not (NodeRole.Primary or NodeRole.Secondary))
         {
             _inSyncAt = null;
             return;
         }
 
         _inSyncAt ??= context.Store.State.Applied;
-        if (await FindWholeMasterAsync(_inSyncAt.Value) is { } master)
+        if (await FindIntactMasterAsync(_inSyncAt.Value) is { } master)
         {
-            foreach (KeptStore store in damaged)
+            foreach (QuarantinedStore store in damaged)
             {
-                context.Log.DeletingKeptStore(store.Name, master.Name);
-                context.KeptStores.Delete(store);
+                context.Log.DeletingQuarantinedStore(store.Name, master.Name);
+                context.Quarantine.Delete(store);
             }
         }
     }
 
     // Returns another in-sync master that its own last pass found whole, with writes after that position.
-    private async Task<MasterId?> FindWholeMasterAsync(LogPosition after = default)
+    private async Task<MasterId?> FindIntactMasterAsync(LogPosition after = default)
     {
-        MasterView? view = partition.Views.Active;
+        MasterView? view = roleManager.Views.Active;
         foreach (MasterId master in view?.InSyncSet ?? [])
         {
             if (master.StoreId != context.Self.StoreId && view!.History == context.Store.State.History
@@ -180,16 +180,16 @@ internal sealed class Scrubber(NodeContext context, Partition partition)
     // The node starts again without this data, and syncs from the other master. A primary hands over its role first.
     private async Task GiveUpStoreAsync(string difference, MasterId whole)
     {
-        if (partition.Primary is { } primary)
+        if (roleManager.Primary is { } primary)
         {
             await primary.HandOverAsync();
         }
 
-        if (partition.Role != NodeRole.Primary && partition.Views.Active?.InSyncSet.Contains(whole) == true)
+        if (roleManager.Role != NodeRole.Primary && roleManager.Views.Active?.InSyncSet.Contains(whole) == true)
         {
             context.Log.GivingUpStore(whole.Name, difference);
             context.Events.GivingUpStore(whole.Name);
-            context.KeepStore(KeptReason.Damaged, difference);
+            context.KeepStore(QuarantineReason.Damaged, difference);
         }
     }
 

@@ -18,10 +18,10 @@ internal static class ClusterTls
 {
     private const byte ClientHello = 0x16; // the type of the first record, RFC 8446, section 5.1
 
-    private static readonly Lazy<SslStreamCertificateContext> s_certificate = new(CreateCertificate);
+    private static readonly Lazy<SslStreamCertificateContext> Certificate = new(CreateCertificate);
 
     /// <summary>The SHA-256 of this process's certificate.</summary>
-    public static byte[] OwnHash => s_certificate.Value.TargetCertificate.GetCertHash(HashAlgorithmName.SHA256);
+    public static byte[] OwnHash => Certificate.Value.TargetCertificate.GetCertHash(HashAlgorithmName.SHA256);
 
     /// <summary>Returns the SHA-256 of the certificate that the server of a connection has shown.</summary>
     public static byte[] ServerHash(ConnectionContext connection) =>
@@ -35,7 +35,7 @@ internal static class ClusterTls
             await RequireTlsAsync(connection.Transport.Input, OpeningConnection.Of(connection).Timeout);
             await next(connection);
         });
-        SslStreamCertificateContext certificate = s_certificate.Value;
+        SslStreamCertificateContext certificate = Certificate.Value;
         builder.UseServerTls(new TlsOptions
         {
             LocalCertificate = certificate.TargetCertificate,
@@ -66,9 +66,9 @@ internal static class ClusterTls
         },
     });
 
-    private static async Task RequireTlsAsync(PipeReader reader, CancellationToken cancellation)
+    private static async Task RequireTlsAsync(PipeReader reader, CancellationToken cancellationToken)
     {
-        ReadResult read = await reader.ReadAsync(cancellation);
+        ReadResult read = await reader.ReadAsync(cancellationToken);
         bool isTls = !read.Buffer.IsEmpty && read.Buffer.FirstSpan[0] == ClientHello;
         reader.AdvanceTo(read.Buffer.Start);
         if (!isTls)

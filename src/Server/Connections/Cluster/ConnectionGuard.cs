@@ -25,7 +25,7 @@ public sealed partial class ConnectionGuard
 
     private const int MaxLogged = 1000; // lines in a period; further problems are only counted
     private const int MaxLoggedOfAddress = 5; // a problem can contain the peer's own text, which it can vary
-    private static readonly TimeSpan s_logPeriod = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan LogPeriod = TimeSpan.FromMinutes(1);
 
     private readonly string _clusterId;
     private readonly TimeProvider _time;
@@ -169,7 +169,7 @@ public sealed partial class ConnectionGuard
         IPAddress address = AddressOf(connection);
         lock (_lock)
         {
-            (IPAddress, string)[] old = [.. _logged.Where(entry => _time.GetElapsedTime(entry.Value) >= s_logPeriod).Select(static entry => entry.Key)];
+            (IPAddress, string)[] old = [.. _logged.Where(entry => _time.GetElapsedTime(entry.Value) >= LogPeriod).Select(static entry => entry.Key)];
             Array.ForEach(old, entry => _logged.Remove(entry));
             bool isFull = _logged.Count == MaxLogged || _logged.Keys.Count(entry => entry.Item1.Equals(address)) == MaxLoggedOfAddress;
             return !isFull && _logged.TryAdd((address, problem), _time.GetTimestamp()) ? address : null;

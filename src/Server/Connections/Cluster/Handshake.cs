@@ -50,40 +50,40 @@ internal static class Handshake
     /// <summary>Opens a connection as the client.</summary>
     /// <exception cref="HandshakeException">The server refuses, or does not have the key.</exception>
     public static async Task ConnectAsync(
-        IDuplexPipe transport, ClusterPort port, PeerIdentity identity, ReadOnlyMemory<byte> context, CancellationToken cancellation)
+        IDuplexPipe transport, ClusterPort port, PeerIdentity identity, ReadOnlyMemory<byte> context, CancellationToken cancellationToken)
     {
         const string NoReply = "closed the connection: it has another cluster key, or did not wait. See its log";
         byte[] hello = WriteHello(port, identity);
-        await WriteAsync(transport.Output, hello, cancellation);
-        byte[] reply = await ReadAsync(transport.Input, NonceBytes + HashBytes, NoReply, cancellation);
+        await WriteAsync(transport.Output, hello, cancellationToken);
+        byte[] reply = await ReadAsync(transport.Input, NonceBytes + HashBytes, NoReply, cancellationToken);
         byte[] transcript = [.. hello, .. reply.AsSpan(0, NonceBytes), .. context.Span];
         if (!IsMac(identity.Key, "server"u8, transcript, reply.AsSpan(NonceBytes)))
         {
             throw new HandshakeException("does not have the cluster key, belongs to a cluster of another name, or another process answers for it");
         }
 
-        await WriteAsync(transport.Output, Mac(identity.Key, "client"u8, transcript), cancellation);
+        await WriteAsync(transport.Output, Mac(identity.Key, "client"u8, transcript), cancellationToken);
     }
 
     /// <summary>Accepts a connection as the server. Returns the name of the client.</summary>
     /// <exception cref="HandshakeException">The client does not have a key for this port.</exception>
     public static async Task<string> AcceptAsync(
-        IDuplexPipe transport, ClusterPort port, IReadOnlyList<string> clusterKeys, ReadOnlyMemory<byte> context, CancellationToken cancellation)
+        IDuplexPipe transport, ClusterPort port, IReadOnlyList<string> clusterKeys, ReadOnlyMemory<byte> context, CancellationToken cancellationToken)
     {
-        byte[] header = await ReadAsync(transport.Input, HeaderBytes, NoHello, cancellation);
+        byte[] header = await ReadAsync(transport.Input, HeaderBytes, NoHello, cancellationToken);
         int length = BinaryPrimitives.ReadUInt16BigEndian(header.AsSpan(Magic.Length));
         if (!header.AsSpan().StartsWith(Magic) || length is < FixedBytes or > FixedBytes + ClusterKey.MaxNameBytes)
         {
             throw new HandshakeException(NoHello);
         }
 
-        byte[] hello = [.. header, .. await ReadAsync(transport.Input, length, "broke off the handshake", cancellation)];
+        byte[] hello = [.. header, .. await ReadAsync(transport.Input, length, "broke off the handshake", cancellationToken)];
         (string name, ReadOnlyMemory<byte> key) = FindKey(hello, port, clusterKeys);
         byte[] nonce = RandomNumberGenerator.GetBytes(NonceBytes);
         byte[] transcript = [.. hello, .. nonce, .. context.Span];
-        await WriteAsync(transport.Output, [.. nonce, .. Mac(key, "server"u8, transcript)], cancellation);
+        await WriteAsync(transport.Output, [.. nonce, .. Mac(key, "server"u8, transcript)], cancellationToken);
         const string NoProof = "broke off the handshake: it did not wait, its cluster has another name, or another process answers for it";
-        byte[] proof = await ReadAsync(transport.Input, HashBytes, NoProof, cancellation);
+        byte[] proof = await ReadAsync(transport.Input, HashBytes, NoProof, cancellationToken);
         return IsMac(key, "client"u8, transcript, proof) ? name : throw new HandshakeException(NoProof);
     }
 
@@ -141,21 +141,21 @@ internal static class Handshake
     private static bool IsMac(ReadOnlyMemory<byte> key, ReadOnlySpan<byte> label, ReadOnlySpan<byte> message, ReadOnlySpan<byte> mac) =>
         CryptographicOperations.FixedTimeEquals(Mac(key, label, message), mac);
 
-    private static async Task WriteAsync(PipeWriter writer, byte[] bytes, CancellationToken cancellation)
+    private static async Task WriteAsync(PipeWriter writer, byte[] bytes, CancellationToken cancellationToken)
     {
-        FlushResult flushed = await writer.WriteAsync(bytes, cancellation);
+        FlushResult flushed = await writer.WriteAsync(bytes, cancellationToken);
         if (flushed.IsCompleted)
         {
             throw new HandshakeException("broke off the handshake");
         }
     }
 
-    private static async ValueTask<byte[]> ReadAsync(PipeReader reader, int length, string reasonAtEnd, CancellationToken cancellation)
+    private static async ValueTask<byte[]> ReadAsync(PipeReader reader, int length, string reasonAtEnd, CancellationToken cancellationToken)
     {
         ReadResult read;
         try
         {
-            read = await reader.ReadAtLeastAsync(length, cancellation);
+            read = await reader.ReadAtLeastAsync(length, cancellationToken);
         }
         catch (IOException exception)
         {

@@ -24,7 +24,7 @@ internal sealed class HostCheck
 
     public HostCheck(IReadOnlyList<string> allowed)
     {
-        if (allowed.Count == 0 || allowed.Contains(DiststoreHttpOptions.AnyHost))
+        if (allowed.Count == 0 || allowed.Contains(ServerOptions.AnyHost))
         {
             return;
         }
@@ -43,7 +43,7 @@ internal sealed class HostCheck
             }
         }
 
-        _allowsLoopback = _names.Contains(DiststoreHttpOptions.Localhost);
+        _allowsLoopback = _names.Contains(ServerOptions.Localhost);
     }
 
     /// <summary>Returns why a request is denied, or null.</summary>

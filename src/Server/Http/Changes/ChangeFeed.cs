@@ -8,7 +8,7 @@ namespace Diststore.Server.Http.Changes;
 /// Reads changes for all streams of this process. Streams at the same position share one read and its page. A stream
 /// holds a page only while it sends it. The <see cref="ChangePageCache"/> limits the memory of all pages.
 /// </summary>
-internal sealed class ChangeFeed(IDiststore diststore, DiststoreHttpOptions options, TimeProvider time, CancellationToken stopping)
+internal sealed class ChangeFeed(IDiststore diststore, ServerOptions options, TimeProvider time, CancellationToken stopping)
 {
     private static readonly ChangesResult Busy =
         new(ChangesOutcome.Busy, [], "", "slow clients hold all memory that this process has for changes; try again later");
@@ -26,7 +26,7 @@ internal sealed class ChangeFeed(IDiststore diststore, DiststoreHttpOptions opti
     /// <paramref name="watcher"/> holds the page until <see cref="Release"/>.
     /// </summary>
     public async ValueTask<FeedPage?> ReadAsync(
-        ChangeWatcher watcher, ResumeToken since, TimeSpan wait, TimeSpan timeout, CancellationToken cancellation)
+        ChangeWatcher watcher, ResumeToken since, TimeSpan wait, TimeSpan timeout, CancellationToken cancellationToken)
     {
         bool isLongPoll = wait > TimeSpan.Zero;
         var from = new FeedPoint(since, watcher.Filter);
@@ -55,7 +55,7 @@ internal sealed class ChangeFeed(IDiststore diststore, DiststoreHttpOptions opti
                 _ = RunAsync(read, from, isLongPoll ? wait : TimeSpan.Zero, watcher.HasSeenAll);
             }
 
-            FeedPage? page = await JoinAsync(read, watcher, timeout, cancellation);
+            FeedPage? page = await JoinAsync(read, watcher, timeout, cancellationToken);
 
             // The shared read may have started before this call. If it found nothing, read again.
             if (isNew || isLongPoll || isRetry || page is not { Result.IsEmptyPage: true })
@@ -68,12 +68,12 @@ internal sealed class ChangeFeed(IDiststore diststore, DiststoreHttpOptions opti
     /// <summary>Releases the watcher's page, if it holds one.</summary>
     public void Release(ChangeWatcher watcher) => _pageCache.Release(watcher);
 
-    private async ValueTask<FeedPage?> JoinAsync(SharedRead read, ChangeWatcher watcher, TimeSpan timeout, CancellationToken cancellation)
+    private async ValueTask<FeedPage?> JoinAsync(SharedRead read, ChangeWatcher watcher, TimeSpan timeout, CancellationToken cancellationToken)
     {
         bool isDone = false;
         try
         {
-            FeedPage page = await read.Done.Task.WaitAsync(timeout, time, cancellation);
+            FeedPage page = await read.Done.Task.WaitAsync(timeout, time, cancellationToken);
             isDone = true;
             return page;
         }

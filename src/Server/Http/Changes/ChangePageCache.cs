@@ -7,7 +7,7 @@ namespace Diststore.Server.Http.Changes;
 /// Shares pages of changes between streams and limits their memory. A read without memory waits in a queue.
 /// Meanwhile the streams that have held a page longest are ended.
 /// </summary>
-internal sealed class ChangePageCache(DiststoreHttpOptions options, TimeProvider time, CancellationToken stopping)
+internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, CancellationToken stopping)
 {
     /// <summary>The usual maximum of <see cref="FeedPage.Bytes"/>, reserved before a read.</summary>
     public const long ReadBytes = 4L * ChangesQuery.MaxBytes;

@@ -4,7 +4,7 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Server.Http.Changes;
 
 /// <summary>The position of one stream of changes, and its reads.</summary>
-internal sealed class ChangeSource(IDiststore diststore, ChangeFeed feed, ChangeWatcher watcher, ResumeToken since, CancellationToken cancellation)
+internal sealed class ChangeSource(IDiststore diststore, ChangeFeed feed, ChangeWatcher watcher, ResumeToken since, CancellationToken cancellationToken)
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
@@ -28,7 +28,7 @@ internal sealed class ChangeSource(IDiststore diststore, ChangeFeed feed, Change
         feed.Release(watcher);
         try
         {
-            FeedPage? page = await feed.ReadAsync(watcher, Position, wait, timeout, cancellation);
+            FeedPage? page = await feed.ReadAsync(watcher, Position, wait, timeout, cancellationToken);
             watcher.HasSeenAll = page is null ? watcher.HasSeenAll
                 : page.Result is { Outcome: ChangesOutcome.Page } read && read.ReadAt != LogPosition.Zero && read.Through >= read.ReadAt;
             return page;
@@ -46,11 +46,11 @@ internal sealed class ChangeSource(IDiststore diststore, ChangeFeed feed, Change
     /// <summary>Returns the end of the primary's log, or the maximum position if no primary responds.</summary>
     public async ValueTask<LogPosition> GetEndAsync()
     {
-        ListResult keys = await diststore.ListAsync(new ListQuery("", null, 1), cancellation);
+        ListResult keys = await diststore.ListAsync(new ListQuery("", null, 1), cancellationToken);
         return keys.IsAvailable ? keys.Position : new LogPosition(long.MaxValue, long.MaxValue);
     }
 
     /// <summary>Waits before a retry, or until the stream ends.</summary>
     public async Task PauseAsync(TimeProvider time) =>
-        await Task.Delay(RetryPause, time, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.Delay(RetryPause, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 }

@@ -7,7 +7,7 @@ namespace Diststore.Server.Http.Changes;
 
 /// <summary>Sends changes to one client.</summary>
 internal sealed partial class ChangeStream(
-    ChangeSource source, ChangeFormat format, StreamSink sink, DiststoreHttpOptions options, TimeProvider time, ILogger logger)
+    ChangeSource source, ChangeFormat format, StreamSink sink, ServerOptions options, TimeProvider time, ILogger logger)
 {
     // If a long poll returns an empty page faster than this, the server has not waited.
     private static readonly TimeSpan MinWait = TimeSpan.FromMilliseconds(50);
@@ -18,7 +18,7 @@ internal sealed partial class ChangeStream(
     /// Sends changes up to a position, or without an end if <paramref name="until"/> is null. Returns false if it could
     /// not reach the position.
     /// </summary>
-    public async Task<bool> RunAsync(LogPosition? until, CancellationToken cancellation)
+    public async Task<bool> RunAsync(LogPosition? until, CancellationToken cancellationToken)
     {
         bool isLive = until is null;
         long respondedAt = time.GetTimestamp();
@@ -41,7 +41,7 @@ internal sealed partial class ChangeStream(
 
             // A slow response counts too. Only the time without any response is limited.
             respondedAt = isResponse ? time.GetTimestamp() : respondedAt;
-            if (cancellation.IsCancellationRequested || time.GetElapsedTime(respondedAt) > options.ChangeSourceTimeout)
+            if (cancellationToken.IsCancellationRequested || time.GetElapsedTime(respondedAt) > options.ChangeSourceTimeout)
             {
                 return isLive;
             }

@@ -20,7 +20,7 @@ namespace Diststore.Server.Http.Endpoints;
 /// </summary>
 internal sealed partial class ChangeRoutes(
     IDiststore diststore,
-    DiststoreHttpOptions options,
+    ServerOptions options,
     ConnectionLimit connections,
     TimeProvider time,
     ILogger<ChangeRoutes> logger,
@@ -132,7 +132,7 @@ internal sealed partial class ChangeRoutes(
         }
     }
 
-    private async Task ServeAsync(HttpContext context, ChangeSource source, bool isLive, CancellationToken cancellation)
+    private async Task ServeAsync(HttpContext context, ChangeSource source, bool isLive, CancellationToken cancellationToken)
     {
         // The first page decides the status. The stream reads it again from the cache.
         ChangesResult first = (await source.ReadAsync(TimeSpan.Zero, Timeout.InfiniteTimeSpan))!.Result;
@@ -148,11 +148,11 @@ internal sealed partial class ChangeRoutes(
                 ResponseWriter.WriteUnavailable(context, ProblemType.NotKnown, first.Detail ?? "no primary responds", first.Node),
             ChangesOutcome.Busy =>
                 ResponseWriter.WriteUnavailable(context, ProblemType.Busy, first.Detail ?? "too many reads of changes are running", first.Node),
-            _ => StreamAsync(context, source, first.Node, isLive, cancellation),
+            _ => StreamAsync(context, source, first.Node, isLive, cancellationToken),
         });
     }
 
-    private async Task StreamAsync(HttpContext context, ChangeSource source, string node, bool isLive, CancellationToken cancellation)
+    private async Task StreamAsync(HttpContext context, ChangeSource source, string node, bool isLive, CancellationToken cancellationToken)
     {
         ChangeFormat format = ChangeFormat.Of(context.Request);
         ResponseWriter.SetStreamHeaders(context, format.ContentType, node);
@@ -162,13 +162,13 @@ internal sealed partial class ChangeRoutes(
         }
 
         ResumeToken start = source.Position;
-        var sink = new StreamSink(context.Response.BodyWriter, options.ChangeReadTimeout, time, cancellation);
+        var sink = new StreamSink(context.Response.BodyWriter, options.ChangeReadTimeout, time, cancellationToken);
         try
         {
             // Send the headers now, even if no change follows.
             await sink.FlushAsync();
             LogPosition? until = isLive ? null : await source.GetEndAsync();
-            if (!await new ChangeStream(source, format, sink, options, time, logger).RunAsync(until, cancellation))
+            if (!await new ChangeStream(source, format, sink, options, time, logger).RunAsync(until, cancellationToken))
             {
                 // A clean end would mean that the client has all changes.
                 context.Abort();

@@ -18,7 +18,7 @@ internal sealed class HealthRoutes(INodeAccess nodes) : IHealthCheck
     /// <inheritdoc/>
     public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken)
     {
-        if (nodes.NotReadyBecause is { } reason)
+        if (nodes.NotReadyReason is { } reason)
         {
             return Task.FromResult(HealthCheckResult.Unhealthy(reason));
         }

@@ -9,7 +9,7 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.Server.Http.Endpoints;
 
 /// <summary><c>GET /v1/kv/{key}</c>: returns the raw value with its media type.</summary>
-internal sealed class KeyRoutes(IDiststore diststore, DiststoreHttpOptions options)
+internal sealed class KeyRoutes(IDiststore diststore, ServerOptions options)
 {
     private readonly ReadResponseWriter _responses = new(options);
 

@@ -13,7 +13,7 @@ using Microsoft.AspNetCore.Http.Features;
 namespace Diststore.Server.Http.Endpoints;
 
 /// <summary><c>PUT</c>, <c>DELETE</c>, <c>PATCH</c> and <c>POST /v1/kv/{key}</c>: writes of one key.</summary>
-internal sealed class KeyWriteRoutes(IdempotentWriter writer, DiststoreHttpOptions options, MemoryLimiter memory)
+internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions options, MemoryLimiter memory)
 {
     public Task InvokeAsync(HttpContext context, RequestTarget target)
     {
@@ -97,7 +97,7 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, DiststoreHttpOptio
         {
             if (result.Results is [{ Number: { } number }])
             {
-                return ResponseWriter.WriteBodyAsync(context, KnownHeaders.PlainText, WholeNumberText(number));
+                return ResponseWriter.WriteBodyAsync(context, KnownHeaders.PlainText, IntegerText(number));
             }
 
             bool creates = context.Request.IsPut() && result.Outcome == WriteOutcome.Created;
@@ -106,5 +106,5 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, DiststoreHttpOptio
         });
     }
 
-    private static byte[] WholeNumberText(long number) => System.Text.Encoding.ASCII.GetBytes(number.ToString(CultureInfo.InvariantCulture));
+    private static byte[] IntegerText(long number) => System.Text.Encoding.ASCII.GetBytes(number.ToString(CultureInfo.InvariantCulture));
 }

@@ -14,7 +14,7 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.Server.Http.Endpoints;
 
 /// <summary><c>POST /v1/read</c>: reads many keys.</summary>
-internal sealed class MultiGetRoutes(IDiststore diststore, RequestActivity activity, DiststoreHttpOptions options, MemoryLimiter memory)
+internal sealed class MultiGetRoutes(IDiststore diststore, RequestStats activity, ServerOptions options, MemoryLimiter memory)
 {
     // JSON of an entry without its key, media type and value.
     private const int EntryOverheadBytes = 160;

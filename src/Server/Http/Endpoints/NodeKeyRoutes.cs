@@ -17,7 +17,7 @@ namespace Diststore.Server.Http.Endpoints;
 /// Each page reserves memory in the <see cref="MemoryLimiter"/>, which disconnects slow clients when memory is scarce.
 /// </summary>
 internal sealed class NodeKeyRoutes(
-    INodeAccess nodes, DiststoreHttpOptions options, MemoryLimiter memory, TimeProvider time, IHostApplicationLifetime lifetime)
+    INodeAccess nodes, ServerOptions options, MemoryLimiter memory, TimeProvider time, IHostApplicationLifetime lifetime)
 {
     // Memory for a page of 1 MiB of keys: 2 MiB of strings, and the lines made of them.
     private const long PageBytes = 3 << 20;
@@ -91,12 +91,12 @@ internal sealed class NodeKeyRoutes(
 
     // Sends one page and returns where the next one begins.
     private async Task<(bool IsSent, string? Node, string? Next)> ServePageAsync(
-        HttpContext context, StreamSink sink, MemoryLease lease, string? node, string? after, CancellationToken cancellation)
+        HttpContext context, StreamSink sink, MemoryLease lease, string? node, string? after, CancellationToken cancellationToken)
     {
         string? prefix = RequestAccess.PrefixOf(context);
         KeysResult page = after is null
-            ? await ReadAsync(node, null, prefix, cancellation)
-            : await ReadWithRetriesAsync(node, after, prefix, cancellation);
+            ? await ReadAsync(node, null, prefix, cancellationToken)
+            : await ReadWithRetriesAsync(node, after, prefix, cancellationToken);
         if (page.Outcome != KeysOutcome.Page)
         {
             // Aborts a response that has started.
@@ -105,7 +105,7 @@ internal sealed class NodeKeyRoutes(
                 : ResponseWriter.WriteUnavailable(
                     context,
                     page.Outcome == KeysOutcome.Busy ? ProblemType.Busy : ProblemType.NotKnown,
-                    page.Detail ?? nodes.NotReadyBecause ?? "the node does not respond"));
+                    page.Detail ?? nodes.NotReadyReason ?? "the node does not respond"));
             return (false, null, null);
         }
 
@@ -145,25 +145,25 @@ internal sealed class NodeKeyRoutes(
     }
 
     // Retries while the node is busy. Otherwise new listings would break off those that have started.
-    private async ValueTask<KeysResult> ReadWithRetriesAsync(string? node, string after, string? prefix, CancellationToken cancellation)
+    private async ValueTask<KeysResult> ReadWithRetriesAsync(string? node, string after, string? prefix, CancellationToken cancellationToken)
     {
         long started = time.GetTimestamp();
         KeysResult page;
-        while ((page = await ReadAsync(node, after, prefix, cancellation)).Outcome == KeysOutcome.Busy
+        while ((page = await ReadAsync(node, after, prefix, cancellationToken)).Outcome == KeysOutcome.Busy
             && time.GetElapsedTime(started) < options.NodeListingRetryTime)
         {
-            await Task.Delay(BusyPause, time, cancellation);
+            await Task.Delay(BusyPause, time, cancellationToken);
         }
 
         return page;
     }
 
     // Leaves out keys without the prefix, and ends the listing after it. A page may be empty although more keys follow.
-    private async ValueTask<KeysResult> ReadAsync(string? node, string? after, string? prefix, CancellationToken cancellation)
+    private async ValueTask<KeysResult> ReadAsync(string? node, string? after, string? prefix, CancellationToken cancellationToken)
     {
         // A call to another node can ignore the token.
         string? start = after ?? (prefix is null ? null : TextBefore(prefix));
-        KeysResult page = await nodes.GetKeysAsync(node, start, cancellation).AsTask().WaitAsync(cancellation);
+        KeysResult page = await nodes.GetKeysAsync(node, start, cancellationToken).AsTask().WaitAsync(cancellationToken);
         return prefix is null ? page : page with
         {
             Keys = Array.FindAll(page.Keys, key => key.StartsWith(prefix, StringComparison.Ordinal)),

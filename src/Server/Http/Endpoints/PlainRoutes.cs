@@ -13,7 +13,7 @@ namespace Diststore.Server.Http.Endpoints;
 
 /// <summary>The routes outside <c>/v1</c> that read and write values.</summary>
 internal sealed class PlainRoutes(
-    IDiststore diststore, IdempotentWriter writer, INodeAccess nodes, DiststoreHttpOptions options, MemoryLimiter memory)
+    IDiststore diststore, IdempotentWriter writer, INodeAccess nodes, ServerOptions options, MemoryLimiter memory)
 {
     private static readonly byte[] Stored = "stored\n"u8.ToArray();
 

@@ -53,7 +53,7 @@ internal static class Routes
         noKeys.MapPrometheusScrapingEndpoint("/metrics").WithMetadata(new HttpMethodMetadata(GetOrHead));
 
         // These describe the whole cluster, so tokens with a prefix cannot use them.
-        ActivityRoutes activity = Create<ActivityRoutes>(reads);
+        StatsRoutes activity = Create<StatsRoutes>(reads);
         reads.MapMethods("/v1/activity", GetOrHead, activity.ShowProcessesAsync);
         reads.MapMethods("/v1/hot", GetOrHead, activity.ShowHotKeysAsync);
         reads.MapMethods("/v1/events", GetOrHead, Create<EventRoutes>(reads).InvokeAsync);
@@ -90,8 +90,8 @@ internal static class Routes
         open.MapHealthChecks("/health/live", HealthRoutes.Liveness).WithMetadata(new HttpMethodMetadata(GetOrHead));
         open.MapHealthChecks("/health/ready", HealthRoutes.Readiness).WithMetadata(new HttpMethodMetadata(GetOrHead));
         open.MapMethods("/openapi/v1.json", GetOrHead, ServiceRoutes.OpenApiAsync);
-        open.MapMethods("/", GetOrHead, PageRoutes.RedirectBrowserAsync);
-        open.MapMethods("/ui/{**key}", GetOrHead, PageRoutes.CreateFileServer(open));
+        open.MapMethods("/", GetOrHead, DashboardRoutes.RedirectBrowserAsync);
+        open.MapMethods("/ui/{**key}", GetOrHead, DashboardRoutes.CreateFileServer(open));
     }
 
     private static T Create<T>(IEndpointRouteBuilder routes) =>

@@ -49,7 +49,7 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
     {
         ClusterStatus status = await found;
         await (status.Nodes.Length == 0
-            ? ResponseWriter.WriteUnavailable(context, ProblemType.NotKnown, nodes.NotReadyBecause ?? "no node responds")
+            ? ResponseWriter.WriteUnavailable(context, ProblemType.NotKnown, nodes.NotReadyReason ?? "no node responds")
             : ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, write(status), status.Node, isFree: true));
     }
 

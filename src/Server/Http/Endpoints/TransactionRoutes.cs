@@ -12,7 +12,7 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.Server.Http.Endpoints;
 
 /// <summary><c>POST /v1/transaction</c>: applies several operations atomically if all conditions hold.</summary>
-internal sealed class TransactionRoutes(IdempotentWriter writer, DiststoreHttpOptions options, MemoryLimiter memory)
+internal sealed class TransactionRoutes(IdempotentWriter writer, ServerOptions options, MemoryLimiter memory)
 {
     public Task InvokeAsync(HttpContext context, RequestTarget target) =>
         target.TryGetNoParameters(out string? problem) && IdempotencyKeys.TryRead(context.Request.Headers, out string? idempotencyKey, out problem)

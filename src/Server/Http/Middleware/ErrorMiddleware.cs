@@ -13,7 +13,7 @@ namespace Diststore.Server.Http.Middleware;
 /// a response.
 /// </summary>
 internal sealed partial class ErrorMiddleware(
-    RequestDelegate next, DiststoreHttpOptions options, ILogger<ErrorMiddleware> logger)
+    RequestDelegate next, ServerOptions options, ILogger<ErrorMiddleware> logger)
 {
     public async Task InvokeAsync(HttpContext context)
     {

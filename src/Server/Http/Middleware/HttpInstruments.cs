@@ -18,7 +18,7 @@ internal sealed class HttpInstruments
     private readonly KeyValuePair<string, object?> _node;
     private readonly Histogram<double> _duration;
 
-    public HttpInstruments(DiststoreHttpOptions options, IMeterFactory meters, ConnectionLimit connections, RequestActivity activity)
+    public HttpInstruments(ServerOptions options, IMeterFactory meters, ConnectionLimit connections, RequestStats activity)
     {
         string node = options.Name;
         _node = NodeMeters.TagOf(node);

@@ -9,7 +9,7 @@ using Microsoft.Extensions.Primitives;
 namespace Diststore.Server.Http.Middleware;
 
 /// <summary>Refuses a request for its target, its transfer coding, its host or its origin, on every route.</summary>
-internal sealed class RequestCheckMiddleware(RequestDelegate next, DiststoreHttpOptions options)
+internal sealed class RequestCheckMiddleware(RequestDelegate next, ServerOptions options)
 {
     private static readonly ApiProblem UnknownCoding = new(
         StatusCodes.Status501NotImplemented,

@@ -9,7 +9,7 @@ using Microsoft.AspNetCore.Http.Features;
 namespace Diststore.Server.Http.Middleware;
 
 /// <summary>Marks the connection as busy during a request, and counts the request.</summary>
-internal sealed class TrackingMiddleware(RequestDelegate next, RequestActivity activity, HttpInstruments instruments, TimeProvider time)
+internal sealed class TrackingMiddleware(RequestDelegate next, RequestStats activity, HttpInstruments instruments, TimeProvider time)
 {
     public Task InvokeAsync(HttpContext context)
     {

@@ -28,13 +28,13 @@ internal sealed class IdempotentWriter(IDiststore diststore, TimeProvider time)
             : WriteWithOwnPositionAsync(transaction, context.RequestAborted);
     }
 
-    private async ValueTask<WriteResult> WriteWithOwnPositionAsync(Transaction transaction, CancellationToken cancellation)
+    private async ValueTask<WriteResult> WriteWithOwnPositionAsync(Transaction transaction, CancellationToken cancellationToken)
     {
         CommittedPosition? position = _position.Value;
         WriteResult result = default;
         for (int attempt = 0; attempt < MaxAttempts; attempt++)
         {
-            result = await diststore.WriteAsync(transaction.WithPosition(position), cancellation);
+            result = await diststore.WriteAsync(transaction.WithPosition(position), cancellationToken);
             _position.Update(result);
             if (result.Outcome != WriteOutcome.Outdated)
             {

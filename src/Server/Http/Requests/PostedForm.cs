@@ -20,7 +20,7 @@ internal sealed record PostedForm(string Key, byte[] Value, string ContentType, 
 {
     /// <summary>Reads a form. Returns it or the error. <paramref name="lease"/> holds its memory.</summary>
     public static async ValueTask<(PostedForm? Form, ApiProblem? Error)> ReadAsync(
-        HttpRequest request, DiststoreHttpOptions options, MemoryLease lease)
+        HttpRequest request, ServerOptions options, MemoryLease lease)
     {
         _ = MediaTypeHeaderValue.TryParse(request.ContentType, out MediaTypeHeaderValue? type);
         bool isMultipart = type?.MediaType.Equals("multipart/form-data", StringComparison.OrdinalIgnoreCase) == true;

@@ -10,7 +10,7 @@ using Microsoft.Net.Http.Headers;
 namespace Diststore.Server.Http.Responses;
 
 /// <summary>Writes responses to reads of single keys.</summary>
-internal sealed class ReadResponseWriter(DiststoreHttpOptions options)
+internal sealed class ReadResponseWriter(ServerOptions options)
 {
     // HTTP caches must revalidate by ETag instead of guessing a lifetime. Shared caches must not store responses that
     // require a token (RFC 9111, sections 4.2.2 and 5.2.2).

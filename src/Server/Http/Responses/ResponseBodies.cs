@@ -9,7 +9,7 @@ namespace Diststore.Server.Http.Responses;
 
 /// <summary>The JSON responses without values. <c>openapi.json</c> describes their members.</summary>
 [JsonSerializable(typeof(AccessResponse))]
-[JsonSerializable(typeof(ActivityResponse))]
+[JsonSerializable(typeof(StatsResponse))]
 [JsonSerializable(typeof(ClusterResponse))]
 [JsonSerializable(typeof(CountResponse))]
 [JsonSerializable(typeof(DeleteResponse))]
@@ -66,7 +66,7 @@ internal sealed record NodeBody(
     string? Url,
     string? Version);
 
-internal sealed record ActivityResponse(string Node, IEnumerable<ProcessBody> Processes);
+internal sealed record StatsResponse(string Node, IEnumerable<ProcessBody> Processes);
 
 internal sealed record ProcessBody(
     string Name,

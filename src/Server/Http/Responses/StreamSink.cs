@@ -7,7 +7,7 @@ namespace Diststore.Server.Http.Responses;
 /// Streams a response to one client. Writes wait while the client is behind, and fail if it reads nothing for
 /// <paramref name="timeout"/>. Not thread-safe.
 /// </summary>
-internal sealed class StreamSink(PipeWriter writer, TimeSpan timeout, TimeProvider time, CancellationToken cancellation)
+internal sealed class StreamSink(PipeWriter writer, TimeSpan timeout, TimeProvider time, CancellationToken cancellationToken)
 {
     // Bytes that are collected before they are sent.
     private const int BufferBytes = 16 * 1024;
@@ -56,7 +56,7 @@ internal sealed class StreamSink(PipeWriter writer, TimeSpan timeout, TimeProvid
     {
         try
         {
-            return await flush.WaitAsync(timeout, time, cancellation);
+            return await flush.WaitAsync(timeout, time, cancellationToken);
         }
         catch (TimeoutException) when (!flush.IsFaulted)
         {

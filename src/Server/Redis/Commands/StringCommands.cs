@@ -146,7 +146,7 @@ internal static class StringCommands
             return error;
         }
 
-        call.Update(WholeNumber.Text(sum), NumberType);
+        call.Update(IntegerValue.Text(sum), NumberType);
         return call.Integer(sum);
     }
 

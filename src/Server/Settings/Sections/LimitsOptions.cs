@@ -26,6 +26,6 @@ public sealed record LimitsOptions
     /// <summary>
     /// Concurrent watchers of changes, at most half of Limits:MaxConnections. Above it, new ones get 503.
     /// </summary>
-    [Range(1, DiststoreHttpOptions.MaxStreamsUpperBound)]
+    [Range(1, ServerOptions.MaxStreamsUpperBound)]
     public int MaxStreams { get; set; } = 1000;
 }

@@ -10,7 +10,7 @@ namespace Diststore.Server.Settings.Values;
 [TypeConverter(typeof(Converter))]
 public readonly record struct ByteSize(long Bytes) : IComparable
 {
-    private static readonly (string Name, int Shift)[] s_units = [("GiB", 30), ("MiB", 20), ("KiB", 10), ("", 0)];
+    private static readonly (string Name, int Shift)[] Units = [("GiB", 30), ("MiB", 20), ("KiB", 10), ("", 0)];
 
     /// <summary>Returns a size of so many mebibytes.</summary>
     public static ByteSize FromMiB(long count) => new(count << 20);
@@ -22,7 +22,7 @@ public readonly record struct ByteSize(long Bytes) : IComparable
     public override string ToString()
     {
         long bytes = Bytes;
-        (string name, int shift) = s_units.First(unit => bytes % (1L << unit.Shift) == 0);
+        (string name, int shift) = Units.First(unit => bytes % (1L << unit.Shift) == 0);
         return bytes == 0 ? "0" : $"{bytes >> shift} {name}".TrimEnd();
     }
 
@@ -31,7 +31,7 @@ public readonly record struct ByteSize(long Bytes) : IComparable
         protected override object Parse(string text)
         {
             (string name, int shift) =
-                s_units.First(unit => text.EndsWith(unit.Name, StringComparison.OrdinalIgnoreCase));
+                Units.First(unit => text.EndsWith(unit.Name, StringComparison.OrdinalIgnoreCase));
             string digits = text[..^name.Length].Trim();
             if (!long.TryParse(digits, NumberStyles.None, null, out long count) || count > long.MaxValue >> shift)
             {

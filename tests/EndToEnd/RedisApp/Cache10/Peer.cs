@@ -43,9 +43,9 @@ internal static class Peer
         app.MapPost("/set/{key}/{value}", async (string key, string value) => await cache.SetAsync(key, value));
         app.MapPost("/remove/{key}", async (string key) => await cache.RemoveAsync(key));
         app.MapPost("/get/{key}", async (string key) => await cache.GetOrDefaultAsync(key, "nothing"));
-        app.MapPost("/create/{key}", async (string key) => await cache.GetOrSetAsync(key, static async cancellation =>
+        app.MapPost("/create/{key}", async (string key) => await cache.GetOrSetAsync(key, static async cancellationToken =>
         {
-            await Task.Delay(500, cancellation); // polls: simulates a slow database
+            await Task.Delay(500, cancellationToken); // polls: simulates a slow database
             return $"{Environment.ProcessId}";
         }));
 

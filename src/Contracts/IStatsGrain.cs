@@ -1,0 +1,43 @@
+using Diststore.Core.Model;
+using Diststore.Core.Model.Monitoring;
+using Diststore.Core.Model.Protocol;
+
+namespace Diststore.Contracts;
+
+/// <summary>
+/// The activity of a node, for other nodes. It is the same grain as <see cref="INodeGrain"/>. Gateways may not call it.
+/// </summary>
+[Alias("diststore.IActivityGrain")]
+public interface IStatsGrain : IGrainWithStringKey
+{
+    /// <summary>Returns the activity of this node, and what gateways have reported to it.</summary>
+    [Alias("Read"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<NodeStats> ReadStatsAsync(bool withKeys);
+
+    /// <summary>Returns for each of at most <see cref="ProcessStats.MaxKeys"/> keys whether this node holds it.</summary>
+    [Alias("Holds"), ResponseTimeout(CallTimeouts.Limit)]
+    Task<bool[]> HoldsAsync(string[] keys);
+}
+
+/// <summary>The reply of a node about itself and its gateways.</summary>
+/// <param name="Activity">The requests of this node's own clients.</param>
+/// <param name="Gateways">The reports of gateways.</param>
+/// <param name="Role">This node's role.</param>
+/// <param name="Keys">The number of keys that it holds.</param>
+/// <param name="Sync">Its progress if it is a learner.</param>
+/// <param name="Disk">Its disk.</param>
+[GenerateSerializer, Immutable, Alias("diststore.nodeactivity")]
+public sealed record NodeStats(
+    [property: Id(0)] ProcessStats Activity,
+    [property: Id(1)] GatewayReport[] Gateways,
+    [property: Id(2)] NodeRole Role,
+    [property: Id(3)] long Keys,
+    [property: Id(4)] SyncEstimate? Sync,
+    [property: Id(5)] DiskStats Disk);
+
+/// <summary>The last report of a gateway.</summary>
+/// <param name="Id">Identifies the process of the gateway.</param>
+/// <param name="Activity">The requests of its clients.</param>
+/// <param name="Age">The time since the node received the report.</param>
+[GenerateSerializer, Immutable, Alias("diststore.gatewayreport")]
+public sealed record GatewayReport([property: Id(0)] Guid Id, [property: Id(1)] ProcessStats Activity, [property: Id(2)] TimeSpan Age);

@@ -1,0 +1,134 @@
+using System.Diagnostics.CodeAnalysis;
+using Diststore.Core.Model.Entries;
+
+namespace Diststore.Core.Caching;
+
+/// <summary>
+/// The copies that a node holds in memory: bounded in bytes, each for a limited time. Reads are thread-safe, take no
+/// lock and allocate nothing. Callers must serialize writes.
+/// </summary>
+internal sealed class CacheTable
+{
+    private const long Never = long.MaxValue;
+
+    private readonly SieveTable<Copy> _copies;
+    private readonly TimeProvider _time;
+    private readonly long _maxBytes;
+    private readonly long _timeToLive; // in timestamps of the clock
+
+    /// <summary>Creates an empty table.</summary>
+    /// <param name="maxBytes">The limit for the sum of <see cref="Entry.SizeBytes"/>.</param>
+    /// <param name="timeToLive">How long a copy is served; at most about 30 years.</param>
+    /// <param name="time">The clock. The table reads its timestamps, never its wall clock.</param>
+    public CacheTable(long maxBytes, TimeSpan timeToLive, TimeProvider time)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(maxBytes);
+        ArgumentOutOfRangeException.ThrowIfLessThan(timeToLive, TimeSpan.Zero);
+        _copies = new SieveTable<Copy>(maxBytes);
+        _maxBytes = maxBytes;
+        _time = time;
+        _timeToLive = Timestamps(timeToLive);
+    }
+
+    /// <summary>The number of copies, including expired ones that still take memory. Thread-safe.</summary>
+    public int Count => _copies.Count;
+
+    /// <summary>The sum of <see cref="Entry.SizeBytes"/>. Thread-safe.</summary>
+    public long Bytes => _copies.Bytes;
+
+    /// <summary>The keys of all copies that have not expired, in no order. Thread-safe.</summary>
+    public IEnumerable<string> Keys
+    {
+        get
+        {
+            long now = _time.GetTimestamp();
+            return _copies.Slots.Where(copy => now < copy.ExpiresAt).Select(static copy => copy.Entry.Key);
+        }
+    }
+
+    /// <summary>
+    /// Returns whether there is a copy that has not expired. Does not count as a read of the copy. Thread-safe.
+    /// </summary>
+    public bool Contains(string key) => _copies.TryGet(key, out Copy? copy) && _time.GetTimestamp() < copy.ExpiresAt;
+
+    /// <summary>
+    /// Finds a copy that has not expired, and the entry's remaining time to live: <see langword="null"/> if the entry
+    /// does not expire. Thread-safe.
+    /// </summary>
+    public bool TryGet(string key, [MaybeNullWhen(false)] out Entry entry, out TimeSpan? timeToLive)
+    {
+        timeToLive = null;
+        if (_copies.TryGet(key, out Copy? copy) && _time.GetTimestamp() is var now && now < copy.ExpiresAt)
+        {
+            if (copy.EntryExpiresAt != Never)
+            {
+                timeToLive = TimeSpan.FromSeconds((double)(copy.EntryExpiresAt - now) / _time.TimestampFrequency);
+            }
+
+            copy.MarkRead();
+            entry = copy.Entry;
+            return true;
+        }
+
+        entry = null;
+        return false;
+    }
+
+    /// <summary>
+    /// Adds or renews a copy. Returns false for an entry that is older than the copy, for a tombstone, and for an entry
+    /// that has expired or exceeds the limit. The last three remove an older copy.
+    /// </summary>
+    /// <param name="entry">The entry.</param>
+    /// <param name="timeToLive">The entry's remaining time to live, if it is known.</param>
+    public bool TryAdd(Entry entry, TimeSpan? timeToLive = null)
+    {
+        DropExpired();
+        if (_copies.TryGet(entry.Key, out Copy? copy) && copy.Entry.Version > entry.Version)
+        {
+            return false;
+        }
+
+        if (entry.IsTombstone || timeToLive <= TimeSpan.Zero || entry.SizeBytes > _maxBytes)
+        {
+            _copies.Remove(entry.Key);
+            return false;
+        }
+
+        // If an entry expires at an unknown time, report the copy's own time to live.
+        long now = _time.GetTimestamp();
+        long entryExpiresAt = timeToLive is { } known ? now + Timestamps(known) : entry.ExpiresAt is null ? Never : now + _timeToLive;
+        _copies.Set(new Copy(entry, Math.Min(now + _timeToLive, entryExpiresAt), entryExpiresAt));
+        return true;
+    }
+
+    /// <summary>Removes the copy of a key if it is older than <paramref name="version"/>.</summary>
+    public bool DropOlderThan(string key, LogPosition version) =>
+        _copies.TryGet(key, out Copy? copy) && copy.Entry.Version < version && _copies.Remove(key);
+
+    /// <summary>
+    /// Removes expired copies, beginning with the oldest. Stops at the first other one, so a copy of an entry with a
+    /// short time to live can stay longer.
+    /// </summary>
+    public void DropExpired()
+    {
+        long now = _time.GetTimestamp();
+        while (_copies.Oldest is { } oldest && oldest.ExpiresAt <= now)
+        {
+            _copies.Remove(oldest.Entry.Key);
+        }
+    }
+
+    /// <summary>Removes all copies.</summary>
+    public void Clear() => _copies.Clear();
+
+    // At most half of the range, so that adding it to a timestamp never overflows.
+    private long Timestamps(TimeSpan span) => (long)Math.Min(span.TotalSeconds * _time.TimestampFrequency, long.MaxValue / 2.0);
+
+    private sealed class Copy(Entry entry, long expiresAt, long entryExpiresAt) : SieveSlot(entry)
+    {
+        public readonly long ExpiresAt = expiresAt;
+
+        // Entry.ExpiresAt is not comparable: it is a time of the primary's clock.
+        public readonly long EntryExpiresAt = entryExpiresAt;
+    }
+}

@@ -1,0 +1,68 @@
+namespace Diststore.Core.Concurrency;
+
+/// <summary>
+/// Shares calls among callers with the same key. A key has at most one running call, and one that waits for it. A call
+/// runs on the scheduler of the caller that started it, and must end on its own. Thread-safe.
+/// </summary>
+internal class SingleFlight<TKey, T>
+    where TKey : notnull
+{
+    private readonly Dictionary<TKey, (Task<T> Running, Task<T>? Next)> _calls = []; // guarded by itself
+
+    /// <summary>Joins the running call, or starts one.</summary>
+    /// <param name="key">The key.</param>
+    /// <param name="call">Starts a call.</param>
+    /// <param name="isJoined">Whether the call began earlier. Its result can then be older than this request.</param>
+    public Task<T> JoinAsync(TKey key, Func<Task<T>> call, out bool isJoined)
+    {
+        lock (_calls)
+        {
+            isJoined = _calls.TryGetValue(key, out (Task<T> Running, Task<T>? Next) calls);
+            return isJoined ? calls.Running : (_calls[key] = (RunAsync(key, call, null), null)).Running;
+        }
+    }
+
+    /// <summary>Returns the result of a call that begins now or later.</summary>
+    public Task<T> NextAsync(TKey key, Func<Task<T>> call)
+    {
+        lock (_calls)
+        {
+            if (!_calls.TryGetValue(key, out (Task<T> Running, Task<T>? Next) calls))
+            {
+                return JoinAsync(key, call, out _);
+            }
+
+            Task<T> next = calls.Next ?? RunAsync(key, call, calls.Running);
+            _calls[key] = (calls.Running, next);
+            return next;
+        }
+    }
+
+    private async Task<T> RunAsync(TKey key, Func<Task<T>> call, Task? previous)
+    {
+        // Always yields. Otherwise the call could end before it is in the dictionary. A failure of the previous call goes to its own callers.
+        await (previous ?? Task.CompletedTask).ConfigureAwait(
+            ConfigureAwaitOptions.ForceYielding | ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        try
+        {
+            return await call();
+        }
+        finally
+        {
+            lock (_calls)
+            {
+                if (_calls.Remove(key, out (Task<T> Running, Task<T>? Next) calls) && calls.Next is { } next)
+                {
+                    _calls[key] = (next, null);
+                }
+            }
+        }
+    }
+}
+
+/// <summary>Shares the calls of one operation.</summary>
+internal sealed class SingleFlight<T>(Func<Task<T>> call) : SingleFlight<ValueTuple, T>
+{
+    /// <summary>Returns the result of a call that begins now or later.</summary>
+    public Task<T> NextAsync() => NextAsync(default, call);
+}

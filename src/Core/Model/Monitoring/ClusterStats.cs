@@ -1,0 +1,80 @@
+namespace Diststore.Core.Model.Monitoring;
+
+/// <summary>The activity of all nodes and gateways.</summary>
+/// <param name="Node">The node that collected it; empty if none answered.</param>
+/// <param name="Members">One element for each process.</param>
+[GenerateSerializer, Immutable, Alias("diststore.clusteractivity")]
+public sealed record ClusterStats([property: Id(0)] string Node, [property: Id(1)] MemberStats[] Members);
+
+/// <summary>The activity of one node or gateway.</summary>
+/// <param name="Activity">Its activity. All numbers are zero if it did not answer.</param>
+/// <param name="IsGateway">Whether it is a gateway.</param>
+/// <param name="IsReachable">Whether it answered.</param>
+/// <param name="Sync">Its progress if it is a learner.</param>
+/// <param name="Disk">The disk of a node; <see langword="null"/> for a gateway or a silent node.</param>
+[GenerateSerializer, Immutable, Alias("diststore.memberactivity")]
+public sealed record MemberStats(
+    [property: Id(0)] ProcessStats Activity,
+    [property: Id(1)] bool IsGateway,
+    [property: Id(2)] bool IsReachable,
+    [property: Id(3)] SyncEstimate? Sync = null,
+    [property: Id(4)] DiskStats? Disk = null);
+
+/// <summary>How far a learner is with its sync.</summary>
+/// <param name="Done">The part that it has received, 0 to 1.</param>
+/// <param name="SecondsLeft">The remaining time in seconds; <see langword="null"/> while it is unknown.</param>
+[GenerateSerializer, Immutable, Alias("diststore.syncestimate")]
+public sealed record SyncEstimate([property: Id(0)] double Done, [property: Id(1)] double? SecondsLeft);
+
+/// <summary>What a learner has received.</summary>
+/// <param name="IsFullSync">Whether it receives all entries, not only changes.</param>
+/// <param name="Entries">Entries received since <paramref name="Elapsed"/> began.</param>
+/// <param name="Through">The sequence through which it has all changes, if it receives only changes.</param>
+/// <param name="Elapsed">The time since the node became a learner.</param>
+/// <param name="IsComplete">Whether it has had everything once.</param>
+internal sealed record SyncProgress(bool IsFullSync, long Entries, long Through, TimeSpan Elapsed, bool IsComplete)
+{
+    /// <summary>Estimates the rest of the sync from the state of the primary.</summary>
+    /// <param name="primaryKeys">The number of the primary's keys.</param>
+    /// <param name="primarySequence">The sequence of its last applied write.</param>
+    public SyncEstimate Estimate(long primaryKeys, long primarySequence)
+    {
+        long left = IsComplete ? 0 : Math.Max(0, IsFullSync ? primaryKeys - Entries : primarySequence - Through);
+        return left == 0 ? new SyncEstimate(1, 0)
+            : Entries == 0 ? new SyncEstimate(0, null)
+            : new SyncEstimate((double)Entries / (Entries + left), Elapsed.TotalSeconds * left / Entries);
+    }
+}
+
+/// <summary>The keys that clients read most.</summary>
+/// <param name="Node">The node that collected them; empty if none answered.</param>
+/// <param name="ReadsPerSecond">The reads of all keys.</param>
+/// <param name="Keys">The keys with the most reads, in that order; at most <see cref="MaxKeys"/>.</param>
+/// <param name="Ranks">How many nodes hold a key, by the rank of the key.</param>
+[GenerateSerializer, Immutable, Alias("diststore.hotkeys")]
+public sealed record HotKeys(
+    [property: Id(0)] string Node,
+    [property: Id(1)] double ReadsPerSecond,
+    [property: Id(2)] HotKey[] Keys,
+    [property: Id(3)] RankHolders[] Ranks)
+{
+    /// <summary>The maximum number of keys.</summary>
+    public const int MaxKeys = 100;
+
+    /// <summary>The time that the numbers describe, in seconds.</summary>
+    public const int WindowSeconds = 60;
+}
+
+/// <summary>A key that clients read often.</summary>
+/// <param name="Key">The key.</param>
+/// <param name="ReadsPerSecond">Its reads at all nodes and gateways, estimated from a sample.</param>
+/// <param name="Nodes">The nodes that hold it: in-sync masters, and nodes with a copy.</param>
+[GenerateSerializer, Immutable, Alias("diststore.hotkey")]
+public sealed record HotKey([property: Id(0)] string Key, [property: Id(1)] double ReadsPerSecond, [property: Id(2)] string[] Nodes);
+
+/// <summary>How many nodes hold a key of certain ranks. The key with the most reads has rank 1.</summary>
+/// <param name="From">The first rank.</param>
+/// <param name="To">The last rank.</param>
+/// <param name="Nodes">The average number of nodes.</param>
+[GenerateSerializer, Immutable, Alias("diststore.rankholders")]
+public readonly record struct RankHolders([property: Id(0)] long From, [property: Id(1)] long To, [property: Id(2)] double Nodes);

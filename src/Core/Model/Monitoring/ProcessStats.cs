@@ -1,0 +1,57 @@
+namespace Diststore.Core.Model.Monitoring;
+
+/// <summary>Numbers of requests, or rates of them per second.</summary>
+/// <param name="Reads">Keys that were read, and listings.</param>
+/// <param name="Hits">Those of them that the process answered without calling another one.</param>
+/// <param name="Writes">Requests that write.</param>
+/// <param name="Errors">Reads and writes that failed with a status of 500 or above.</param>
+/// <param name="Bytes">Bytes of responses and of request bodies.</param>
+[GenerateSerializer, Immutable, Alias("diststore.requestcounts")]
+public readonly record struct RequestCounts(
+    [property: Id(0)] double Reads,
+    [property: Id(1)] double Hits,
+    [property: Id(2)] double Writes,
+    [property: Id(3)] double Errors,
+    [property: Id(4)] double Bytes)
+{
+    /// <summary>Returns the sum of these numbers and others.</summary>
+    public RequestCounts Plus(in RequestCounts other) =>
+        new(Reads + other.Reads, Hits + other.Hits, Writes + other.Writes, Errors + other.Errors, Bytes + other.Bytes);
+
+    /// <summary>Returns these numbers, each multiplied by a factor.</summary>
+    public RequestCounts Times(double factor) => new(Reads * factor, Hits * factor, Writes * factor, Errors * factor, Bytes * factor);
+}
+
+/// <summary>A key and how often clients read it.</summary>
+/// <param name="Key">The key.</param>
+/// <param name="Reads">Its reads per second, estimated from a sample.</param>
+[GenerateSerializer, Immutable, Alias("diststore.keyactivity")]
+public readonly record struct KeyStats([property: Id(0)] string Key, [property: Id(1)] double Reads);
+
+/// <summary>What clients do with one node or gateway now.</summary>
+/// <param name="Name">The name of the process.</param>
+/// <param name="Rates">All requests per second.</param>
+/// <param name="ReadSeconds">The 99th percentile of the reads' latencies; <see langword="null"/> without reads.</param>
+/// <param name="WriteSeconds">The same of the writes.</param>
+/// <param name="Connections">Open connections of clients.</param>
+/// <param name="KeyReads">Reads per second of all keys, over the same time as <paramref name="Keys"/>.</param>
+/// <param name="Keys">The keys with the most reads, if requested; at most <see cref="MaxKeys"/>.</param>
+[GenerateSerializer, Immutable, Alias("diststore.processactivity")]
+public sealed record ProcessStats(
+    [property: Id(0)] string Name,
+    [property: Id(1)] RequestCounts Rates,
+    [property: Id(2)] double? ReadSeconds,
+    [property: Id(3)] double? WriteSeconds,
+    [property: Id(4)] int Connections,
+    [property: Id(5)] double KeyReads,
+    [property: Id(6)] KeyStats[] Keys)
+{
+    /// <summary>The maximum number of keys.</summary>
+    public const int MaxKeys = 1023;
+
+    /// <summary>The maximum sum of the keys' lengths, in characters. Further keys are left out.</summary>
+    public const int MaxKeyCharacters = 128 * 1024;
+
+    /// <summary>Returns the activity of a process without any requests.</summary>
+    public static ProcessStats None(string name) => new(name, default, null, null, 0, 0, []);
+}

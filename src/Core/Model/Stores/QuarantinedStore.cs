@@ -1,0 +1,66 @@
+using System.Globalization;
+using Diststore.Core.Model.Entries;
+
+namespace Diststore.Core.Model.Stores;
+
+/// <summary>The reason why a store was kept.</summary>
+public enum QuarantineReason
+{
+    /// <summary>Some of its data cannot be read.</summary>
+    Damaged = 0,
+
+    /// <summary>It has acknowledged writes that the primary lacks.</summary>
+    LostWrites = 1,
+
+    /// <summary>A repaired or restored store takes its place. It is deleted at once, except for its local-only entries.</summary>
+    Replaced = 2,
+}
+
+/// <summary>A store that a node has set aside.</summary>
+/// <param name="Name">The name of its folder: the time at which it was set aside.</param>
+/// <param name="Reason">The reason, for programs.</param>
+/// <param name="Text">The reason as a sentence without a full stop.</param>
+/// <param name="At">The time at which the reason was found.</param>
+/// <param name="StoreId">The store's id; empty if it cannot be read. The other fields are then unknown, too.</param>
+/// <param name="History">The history of its data.</param>
+/// <param name="Applied">Its last applied position.</param>
+/// <param name="Last">The end of its log.</param>
+/// <param name="Keys">The number of its keys, without local-only entries.</param>
+/// <param name="Bytes">The space that it occupies, in bytes.</param>
+/// <param name="Repair">The last repair; <see langword="null"/> if there was none.</param>
+[GenerateSerializer, Immutable, Alias("diststore.keptstore")]
+public sealed record QuarantinedStore(
+    [property: Id(0)] string Name,
+    [property: Id(1)] QuarantineReason Reason,
+    [property: Id(2)] string Text,
+    [property: Id(3)] DateTimeOffset At,
+    [property: Id(4)] Guid StoreId,
+    [property: Id(5)] Guid History,
+    [property: Id(6)] LogPosition Applied,
+    [property: Id(7)] LogPosition Last,
+    [property: Id(8)] long Keys,
+    [property: Id(9)] long Bytes,
+    [property: Id(10)] RepairAttempt? Repair = null)
+{
+    /// <summary>Whether the store is damaged and may hold replicated entries, so that a repair can bring them back.</summary>
+    public bool HasDamagedData => Reason == QuarantineReason.Damaged && (StoreId == Guid.Empty || Last != LogPosition.Zero || Keys > 0);
+
+    /// <summary>The warning for operators.</summary>
+    public string Warning => string.Create(
+        CultureInfo.InvariantCulture,
+        $"{(Reason == QuarantineReason.Damaged ? "a damaged store" : "a store with lost writes")} is kept in the folder kept/{Name} of the data directory "
+        + $"({(StoreId == Guid.Empty ? "" : $"{Keys:N0} keys, ")}{Math.Max(1, Bytes >> 20):N0} MiB): {Text.TrimEnd('.')}{Advice}");
+
+    private string Advice =>
+        Reason != QuarantineReason.Damaged ? "; the runbook 'Acknowledged writes were lost' brings them back"
+        : Repair is { IsComplete: false } ? Repair.Warning
+        : History == Guid.Empty ? "; check the disk; nothing shows whose data it is, so delete the folder yourself once two masters are in sync"
+        : "; check the disk; unless an election was forced, delete the folder once two masters are in sync, or the node does so after a daily scrub";
+
+    /// <summary>Describes a store that is about to be kept.</summary>
+    public static QuarantinedStore Of(QuarantineReason reason, string text, DateTimeOffset at, Guid storeId, StoreState state)
+    {
+        ArgumentNullException.ThrowIfNull(state);
+        return new QuarantinedStore("", reason, text, at, storeId, state.History, state.Applied, state.Last, state.Entries, Bytes: 0);
+    }
+}

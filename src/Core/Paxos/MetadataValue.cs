@@ -1,0 +1,82 @@
+using System.Text.Json.Serialization;
+
+namespace Diststore.Core.Paxos;
+
+/// <summary>The documents of the register.</summary>
+public enum DocumentKind
+{
+    /// <summary>Orleans' membership table.</summary>
+    Membership = 0,
+
+    /// <summary>The masters' view.</summary>
+    View = 1,
+}
+
+/// <summary>A document of the register.</summary>
+/// <param name="Tag">A random id of this content, for compare-and-swap.</param>
+/// <param name="Content">The content.</param>
+public sealed record MetadataDocument(Guid Tag, byte[] Content)
+{
+    /// <summary>The maximum size of the content, in bytes. Two documents fit into a call and into a voter's file.</summary>
+    public const int MaxBytes = 1 << 20;
+
+    /// <summary>A document that was never stored.</summary>
+    public static MetadataDocument None { get; } = new(Guid.Empty, []);
+}
+
+/// <summary>The one value that the voters keep.</summary>
+/// <param name="Register">A random id that was drawn with the first value.</param>
+/// <param name="Voters">The voters that keep it.</param>
+/// <param name="Membership">Orleans' membership table.</param>
+/// <param name="View">The masters' view.</param>
+public sealed record MetadataValue(Guid Register, VoterSet Voters, MetadataDocument Membership, MetadataDocument View)
+{
+    /// <summary>Returns a document.</summary>
+    public MetadataDocument Get(DocumentKind kind) => kind == DocumentKind.View ? View : Membership;
+
+    /// <summary>Returns a value with one document replaced.</summary>
+    public MetadataValue With(DocumentKind kind, MetadataDocument document) =>
+        kind == DocumentKind.View ? this with { View = document } : this with { Membership = document };
+}
+
+/// <summary>A change of the register. It can be repeated: the tag tells whether it was done.</summary>
+/// <param name="Tag">A random id that the caller draws for this change.</param>
+[JsonDerivedType(typeof(DocumentChange), "document")]
+[JsonDerivedType(typeof(VotersChange), "voters")]
+public abstract record MetadataChange(Guid Tag)
+{
+    /// <summary>Returns the changed value, the same one if it was changed already, or null if the condition fails.</summary>
+    internal abstract MetadataValue? Apply(MetadataValue value);
+}
+
+/// <summary>Replaces a document.</summary>
+/// <param name="Tag">The tag of the new content.</param>
+/// <param name="Kind">The document.</param>
+/// <param name="Expected">The tag of the content to replace.</param>
+/// <param name="Content">The new content.</param>
+public sealed record DocumentChange(Guid Tag, DocumentKind Kind, Guid Expected, byte[] Content) : MetadataChange(Tag)
+{
+    internal override MetadataValue? Apply(MetadataValue value)
+    {
+        if (Content.Length > MetadataDocument.MaxBytes)
+        {
+            return null;
+        }
+
+        Guid stored = value.Get(Kind).Tag;
+        return stored == Tag ? value : stored == Expected ? value.With(Kind, new MetadataDocument(Tag, Content)) : null;
+    }
+}
+
+/// <summary>Replaces the voters.</summary>
+/// <param name="Tag">The tag of this change.</param>
+/// <param name="Expected">The number of the set of voters to replace.</param>
+/// <param name="Members">The new voters. The change begins only if a majority of them answers with these ids.</param>
+public sealed record VotersChange(Guid Tag, long Expected, VoterId[] Members) : MetadataChange(Tag)
+{
+    internal override MetadataValue? Apply(MetadataValue value) =>
+        value.Voters.Members.SequenceEqual(Members) ? value
+        : Members.DistinctBy(static voter => voter.Id).Count() < Members.Length ? null // a voter with two seats would be a majority alone
+        : value.Voters.Number == Expected ? value with { Voters = new VoterSet(Expected + 1, Members, value.Voters.Members) }
+        : null;
+}

@@ -1,0 +1,76 @@
+using Diststore.Core.Model.Views;
+
+namespace Diststore.Core.Registry;
+
+/// <summary>
+/// Chooses the node on which the registry runs, by pure functions. On a master, the registry would fail together with
+/// it, and writes would wait for the membership too. But it leaves the masters only for a node that has just reached
+/// both. Otherwise the two ends of a cut link would take the registry in turn, and replace each other as masters.
+/// </summary>
+internal static class RegistryHostSelector
+{
+    // The membership removes a failed node within this time. So a member that is silent for longer is cut off.
+    private static readonly TimeSpan CutOffAfter = TimeSpan.FromSeconds(5);
+
+    /// <summary>Returns the name of the node to which the registry moves, or <paramref name="current"/>.</summary>
+    /// <param name="current">The name of the node on which it runs.</param>
+    /// <param name="view">The newest view.</param>
+    /// <param name="detector">The registry's observations.</param>
+    public static string Choose(string current, MasterView view, FailureDetector detector)
+    {
+        if (view.IsContested)
+        {
+            return current;
+        }
+
+        return view is { OtherInSync: true, Other: { } secondary }
+            ? ChooseForTwoMasters(current, view.Primary, secondary, detector)
+            : ChooseForOneMaster(current, view, detector);
+    }
+
+    private static string ChooseForTwoMasters(
+        string current, MasterId primary, MasterId secondary, FailureDetector detector)
+    {
+        if (current != primary.Name && current != secondary.Name)
+        {
+            return current;
+        }
+
+        // A new activation counts missed pings from zero, so a move would delay a failover.
+        if (!HasReplied(primary, detector) || !HasReplied(secondary, detector))
+        {
+            return current;
+        }
+
+        return FindNodeThatReached([primary, secondary], detector) ?? secondary.Name;
+    }
+
+    // No failover is possible, so the registry moves only if a cut link keeps it from adding a second master.
+    private static string ChooseForOneMaster(string current, MasterView view, FailureDetector detector)
+    {
+        if (detector.SilenceDuration < CutOffAfter)
+        {
+            return current;
+        }
+
+        if (!detector.IsResponsive(view.Primary.Name))
+        {
+            return FindNodeThatReached([view.Primary], detector) ?? current;
+        }
+
+        // The primary may reach the silent node, which may be the only one that can be the learner.
+        bool hasLearner = view.Other is { } learner && detector.IsAlive(learner);
+        bool needsLearner = !hasLearner && view.Reservation is null;
+        return needsLearner && HasReplied(view.Primary, detector) ? view.Primary.Name : current;
+    }
+
+    private static string? FindNodeThatReached(MasterId[] masters, FailureDetector detector) =>
+        detector.Replies.Values
+            .Where(reply => !masters.Contains(reply.Id) && !reply.IsStarting && !reply.IsLeaving)
+            .Where(reply => masters.All(reply.HasReached))
+            .Select(static reply => reply.Id.Name)
+            .Min(StringComparer.Ordinal);
+
+    private static bool HasReplied(MasterId master, FailureDetector detector) =>
+        detector.Replies.GetValueOrDefault(master.Name)?.Id == master;
+}

@@ -1,0 +1,257 @@
+using Diststore.Core.Caching;
+using Diststore.Core.Model;
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Protocol;
+using Diststore.Core.Model.Views;
+using Diststore.Core.Replication.Primary;
+using Diststore.Core.Replication.Secondary;
+using Microsoft.Extensions.Logging;
+
+namespace Diststore.Core.Replication;
+
+/// <summary>
+/// One pair of masters as this node sees it: the view, the node's role, the work of that role, and the source of its
+/// reads. There is one partition, number 0. Node scheduler only, except for members that are marked as thread-safe.
+/// </summary>
+internal sealed class RoleManager
+{
+    private readonly NodeContext _context;
+    private readonly Action<Batch> _onApplied;
+    private volatile ReadSource _source = ReadSource.None;
+    private volatile Learner? _learner;
+    private bool _hasStopped;
+    private FreshnessTimestamp _enteredAt; // when this node began to act in its view
+    private (string Name, FreshnessTimestamp AliveAt)? _lostPrimary; // set until this node is ready to replace it
+
+    /// <param name="context">The node's services.</param>
+    /// <param name="copies">The node's copies. They are dropped when the node joins or leaves the in-sync set.</param>
+    /// <param name="locals">The node's local-only entries.</param>
+    /// <param name="onApplied">Called at the primary with each committed and applied batch.</param>
+    public RoleManager(NodeContext context, LocalCache copies, LocalOnlyEntries locals, Action<Batch> onApplied)
+    {
+        _context = context;
+        _onApplied = onApplied;
+        Copies = copies;
+        LocalEntries = locals;
+        Views = new ViewTracker(context, Act);
+        Replication = new ReplicationHandler(context, this);
+        LostWrites = new LostWritesCheck(context, Views);
+        Scrubber = new Scrubber(context, this);
+    }
+
+    /// <summary>The known views and the one that this node acts in.</summary>
+    public ViewTracker Views { get; }
+
+    /// <summary>This node's role in the view that it acts in.</summary>
+    public NodeRole Role => Views.Role;
+
+    /// <summary>The work of the primary; <see langword="null"/> in any other role.</summary>
+    public PrimaryRole? Primary { get; private set; }
+
+    /// <summary>The work of a learner; <see langword="null"/> in any other role. Thread-safe.</summary>
+    public Learner? Learner { get => _learner; private set => _learner = value; }
+
+    /// <summary>Handles the primary's replication requests.</summary>
+    public ReplicationHandler Replication { get; }
+
+    /// <summary>Finds out whether writes that this node had applied were lost.</summary>
+    public LostWritesCheck LostWrites { get; }
+
+    /// <summary>Checks whether the node's store is whole.</summary>
+    public Scrubber Scrubber { get; }
+
+    /// <summary>Whether this node is a learner that receives new batches.</summary>
+    public bool IsStreaming => Role == NodeRole.Learner && Learner is { IsStreaming: true };
+
+    /// <summary>The copies of a node that is not in sync.</summary>
+    public LocalCache Copies { get; }
+
+    /// <summary>The node's local-only entries. The primary tracks which nodes have some.</summary>
+    public LocalOnlyEntries LocalEntries { get; }
+
+    /// <summary>The source of reads and its freshness. Thread-safe.</summary>
+    public ReadSource ReadSource => _source;
+
+    /// <summary>The latest changes of the data that this node serves.</summary>
+    public RecentChanges Changes { get; } = new();
+
+    /// <summary>Called after the data that this node serves may have changed.</summary>
+    public Action? OnDataChanged { get; set; }
+
+    /// <summary>Called after this node has begun to act in a new view.</summary>
+    public Action? OnViewEntered { get; set; }
+
+    private static bool IsInSyncMaster(NodeRole role) => role is NodeRole.Primary or NodeRole.Secondary;
+
+    /// <summary>Serves reads as the primary, after it has applied the whole log that it took over.</summary>
+    public void OnPrimaryReady()
+    {
+        if (_lostPrimary is { } lost)
+        {
+            TimeSpan waited = lost.AliveAt.Age(_context.Time);
+            _context.Log.TookOver(lost.Name, waited);
+            _context.Events.TookOver(lost.Name, waited);
+            _lostPrimary = null;
+        }
+
+        UpdateReadSource(_source.CurrentAsOf);
+    }
+
+    /// <summary>Records that this master's data was current at that time.</summary>
+    public void SetFreshAsOf(FreshnessTimestamp timestamp, PrimaryClockEstimate? clock = null)
+    {
+        if (timestamp.IsLaterThan(_source.CurrentAsOf))
+        {
+            UpdateReadSource(timestamp, clock);
+        }
+    }
+
+    /// <summary>Starts to limit the freshness of a primary that another master can replace now.</summary>
+    public void EndAlwaysCurrent()
+    {
+        if (_source.CurrentAsOf == FreshnessTimestamp.Always)
+        {
+            UpdateReadSource(FreshnessTimestamp.Now(_context.Time));
+        }
+    }
+
+    /// <summary>Drops copies according to a page of the primary's invalidations.</summary>
+    public void OnInvalidations(LocalCache.CopyState requested, InvalidationPage page, FreshnessTimestamp sent)
+    {
+        switch (Copies.Advance(requested, page, sent))
+        {
+            case LocalCache.AdvanceResult.Advanced:
+                Changes.Add(page.Changes, page.Through);
+                break;
+            case LocalCache.AdvanceResult.Reset:
+                Changes.Reset(page.History, page.Through);
+                break;
+            default:
+                return;
+        }
+
+        if (page.RequiresReset || !page.Changes.IsEmpty)
+        {
+            OnDataChanged?.Invoke();
+        }
+    }
+
+    /// <summary>Records an applied batch. A learner ignores it, because it still serves copies.</summary>
+    public void OnApplied(Batch batch)
+    {
+        if (IsInSyncMaster(Role))
+        {
+            Changes.Add(batch);
+            OnDataChanged?.Invoke();
+        }
+    }
+
+    /// <summary>Restarts the recent changes at the applied position if they end before it.</summary>
+    public void ExtendChangesTo(LogPosition applied)
+    {
+        if (Changes.End.Sequence < applied.Sequence)
+        {
+            Changes.Reset(Views.Active!.History, _context.Store.State.Applied);
+        }
+    }
+
+    /// <summary>Stops to serve reads and ends the primary's work, so that its callers get an answer.</summary>
+    public void Stop()
+    {
+        _hasStopped = true;
+        Primary?.End();
+        UpdateReadSource(FreshnessTimestamp.Never);
+    }
+
+    private void Act(MasterView? former)
+    {
+        MasterView view = Views.Active!;
+        NodeRole formerRole = former?.RoleOf(_context.Self) ?? NodeRole.Copies, role = Role;
+        bool isNewHistory = former is not null && former.History != view.History;
+        _context.Log.Acting(role, view);
+        if (role == NodeRole.Secondary && Learner is { } learner)
+        {
+            _context.Log.InSync(view.Primary.Name, learner.Age, learner.EntriesTaken);
+            _context.Events.InSync(learner.EntriesTaken, learner.Age);
+        }
+        else if (role == NodeRole.Primary && formerRole is (NodeRole.Secondary or NodeRole.Learner))
+        {
+            OnReplacement(former!.Primary, view);
+        }
+
+        _enteredAt = FreshnessTimestamp.Now(_context.Time);
+        Learner = null;
+        if (role != NodeRole.Primary)
+        {
+            Primary?.End();
+            Primary = null;
+            _lostPrimary = null;
+        }
+
+        if (isNewHistory || IsInSyncMaster(formerRole) != IsInSyncMaster(role))
+        {
+            // Drop the copies before the new source serves reads.
+            Copies.Clear();
+            Changes.Reset(view.History, _context.Store.State.Applied);
+            UpdateReadSource(FreshnessTimestamp.Never);
+        }
+        else
+        {
+            UpdateReadSource(_source.CurrentAsOf);
+        }
+
+        if (role == NodeRole.Learner)
+        {
+            Learner = new Learner(_context, this, view);
+            _context.RunInBackground(Learner.RunAsync());
+        }
+        else if (role == NodeRole.Primary)
+        {
+            ActAsPrimary(view);
+        }
+        else if (role == NodeRole.Copies)
+        {
+            _context.RunInBackground(LostWrites.RunAsync(view));
+        }
+
+        OnViewEntered?.Invoke();
+        OnDataChanged?.Invoke();
+    }
+
+    private void OnReplacement(MasterId former, MasterView view)
+    {
+        if (view.InSyncSet.Contains(former))
+        {
+            _context.Log.ReceivedRole(former.Name);
+            _context.Events.ReceivedRole(former.Name);
+        }
+        else
+        {
+            _lostPrimary = (former.Name, FreshnessTimestamp.Later(_source.CurrentAsOf, _enteredAt));
+        }
+    }
+
+    private void ActAsPrimary(MasterView view)
+    {
+        if (Primary is null)
+        {
+            ExtendChangesTo(_context.Store.State.Applied);
+            Primary = new PrimaryRole(_context, this, view, _onApplied);
+            Primary.Start();
+        }
+        else
+        {
+            Primary.Enter(view);
+        }
+    }
+
+    // Without a clock the former estimate is dropped: it was valid only in the view that it was received in.
+    private void UpdateReadSource(FreshnessTimestamp currentAsOf, PrimaryClockEstimate? clock = null)
+    {
+        ReadSourceKind kind = _hasStopped ? ReadSourceKind.None
+            : !IsInSyncMaster(Role) || !_context.Store.State.IsFullySynced ? ReadSourceKind.Copies
+            : Primary is { IsReady: true } ? ReadSourceKind.StoreAsPrimary
+            : ReadSourceKind.Store;
+        _source = new ReadSource(kind, Views.Active?.History ?? Guid.Empty, currentAsOf, clock);
+    }
+}

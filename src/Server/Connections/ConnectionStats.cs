@@ -1,0 +1,43 @@
+using Diststore.Core.Model.Monitoring;
+
+namespace Diststore.Server.Connections;
+
+/// <summary>The numbers of requests of one connection. Thread-safe, because HTTP/2 serves several at once.</summary>
+internal sealed class ConnectionStats
+{
+    private long _reads;
+    private long _forwarded;
+    private long _writes;
+    private long _errors;
+    private long _bytes;
+    private RequestCounts _collected; // guarded by the lock of RequestStats
+
+    /// <summary>The name of the last request's token; null without one. Written under the lock of RequestStats.</summary>
+    public string? Token { get; set; }
+
+    /// <summary>Counts read keys.</summary>
+    public void AddReads(int keys) => Interlocked.Add(ref _reads, keys);
+
+    /// <summary>Counts read keys for which another process was called.</summary>
+    public void AddForwarded(int keys) => Interlocked.Add(ref _forwarded, keys);
+
+    /// <summary>Counts a request that writes.</summary>
+    public void AddWrite() => Interlocked.Increment(ref _writes);
+
+    /// <summary>Counts a request that has failed.</summary>
+    public void AddError() => Interlocked.Increment(ref _errors);
+
+    /// <summary>Counts bytes that were sent or received.</summary>
+    public void AddBytes(long bytes) => Interlocked.Add(ref _bytes, bytes);
+
+    /// <summary>Returns the counts since the last call. Callers hold the lock of <see cref="RequestStats"/>.</summary>
+    public RequestCounts Collect()
+    {
+        long reads = Volatile.Read(ref _reads);
+        var counts = new RequestCounts(
+            reads, reads - Volatile.Read(ref _forwarded), Volatile.Read(ref _writes), Volatile.Read(ref _errors), Volatile.Read(ref _bytes));
+        RequestCounts added = counts.Plus(_collected.Times(-1));
+        _collected = counts;
+        return added;
+    }
+}

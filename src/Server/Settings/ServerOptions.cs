@@ -1,0 +1,119 @@
+using System.Net;
+using Diststore.Server.Access;
+using Diststore.Server.Limits;
+
+namespace Diststore.Server.Settings;
+
+/// <summary>Settings of the HTTP API.</summary>
+public sealed class ServerOptions
+{
+    /// <summary>Allows any host in <see cref="AllowedHosts"/>.</summary>
+    public const string AnyHost = "*";
+
+    /// <summary>The upper bound of <see cref="MaxChangeStreams"/>.</summary>
+    public const int MaxStreamsUpperBound = MemoryLimiter.MaxWaiting;
+
+    internal const string Localhost = "localhost";
+
+    private const int MaxHosts = 64;
+
+    /// <summary>The name of this node or gateway. Its results carry the same name.</summary>
+    public string Name { get; set; } = "";
+
+    /// <summary>The maximum length of a value in bytes; default 4 MiB. A longer value returns 413.</summary>
+    public int MaxValueBytes { get; set; } = 4 * 1024 * 1024;
+
+    /// <summary>
+    /// Bearer tokens (RFC 6750) with all rights. If there are any, here or in <see cref="TokensFile"/>, requests without
+    /// one return 401. Only <c>/health/*</c> and <c>/openapi/*</c> need none.
+    /// </summary>
+    public IReadOnlyList<string> Tokens { get; set; } = [];
+
+    /// <summary>A file of bearer tokens with roles. Changes of the file take effect without a restart.</summary>
+    public TokensFile? TokensFile { get; set; }
+
+    /// <summary>Whether the audit log has a line for each written key; default false.</summary>
+    public bool AuditsWrites { get; set; }
+
+    /// <summary>
+    /// The names and addresses of this server, without ports. Requests for another host return 421. <c>localhost</c>
+    /// includes the loopback addresses. <see cref="AnyHost"/> or an empty list (the default) allows any host.
+    /// </summary>
+    public IReadOnlyList<string> AllowedHosts { get; set; } = [];
+
+    /// <summary>
+    /// The maximum number of connections; default 10,000. At the limit the connection that has been idle longest is
+    /// closed, or the new one if none is idle.
+    /// </summary>
+    public int MaxConnections { get; set; } = 10_000;
+
+    /// <summary>
+    /// The maximum memory for request bodies and responses, in bytes; default 256 MiB. Beyond it requests return 503.
+    /// It must be at least four times <see cref="MaxValueBytes"/>.
+    /// </summary>
+    public long MaxBytesInFlight { get; set; } = 256L * 1024 * 1024;
+
+    /// <summary>The maximum number of streams of changes; default 1,000. Further ones return 503.</summary>
+    public int MaxChangeStreams { get; set; } = 1000;
+
+    /// <summary>
+    /// The maximum memory for changes that are being sent, in bytes; default 64 MiB. At the limit the slowest streams
+    /// are ended. A single page can exceed the limit.
+    /// </summary>
+    public long MaxWatchedBytes { get; set; } = 64L << 20;
+
+    /// <summary>Whether requests need a token.</summary>
+    internal bool HasTokens => Tokens.Count > 0 || TokensFile is not null;
+
+    /// <summary>How long a TLS handshake can take.</summary>
+    internal TimeSpan TlsHandshakeTimeout { get; set; } = TimeSpan.FromSeconds(5);
+
+    /// <summary>The maximum number of listings of a node's keys (<c>/list</c>). Further ones return 503.</summary>
+    internal int MaxNodeListings { get; set; } = 256;
+
+    /// <summary>How long a running listing retries while the node is busy.</summary>
+    internal TimeSpan NodeListingRetryTime { get; set; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>How long a stream can hold a page while others wait for memory.</summary>
+    internal TimeSpan ChangeHoldGrace { get; set; } = TimeSpan.FromSeconds(1);
+
+    /// <summary>How long a stream waits for memory.</summary>
+    internal TimeSpan ChangeMemoryTimeout { get; set; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>The maximum time between two messages of a stream.</summary>
+    internal TimeSpan ChangeHeartbeat { get; set; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>How long a client can read nothing before its stream is ended.</summary>
+    internal TimeSpan ChangeReadTimeout { get; set; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>How long a stream continues without a response from the primary.</summary>
+    internal TimeSpan ChangeSourceTimeout { get; set; } = TimeSpan.FromSeconds(30);
+
+    /// <summary>The maximum length of a form in bytes. Percent-encoding can triple the length of a value.</summary>
+    internal long MaxFormBytes => (3L * MaxValueBytes) + (64 * 1024);
+
+    /// <summary>
+    /// Returns <see cref="AllowedHosts"/> for a server. Its own address is always allowed: health checks use it. By
+    /// default a server on a loopback address allows <c>localhost</c> and its node's name. Others allow any host.
+    /// </summary>
+    public static IReadOnlyList<string> HostsOf(IPAddress listening, string node, IReadOnlyList<string>? allowed = null)
+    {
+        ArgumentNullException.ThrowIfNull(listening);
+        return allowed is not null ? [.. allowed, listening.ToString()]
+            : IPAddress.IsLoopback(listening) ? [Localhost, node]
+            : [AnyHost];
+    }
+
+    /// <summary>Parses up to 64 names or addresses, separated by commas, or <see cref="AnyHost"/>.</summary>
+    public static bool TryParseHosts(string text, out IReadOnlyList<string> hosts)
+    {
+        ArgumentNullException.ThrowIfNull(text);
+        string[] parts = text.Split(',', StringSplitOptions.TrimEntries);
+        hosts = parts;
+        return parts.Length is >= 1 and <= MaxHosts && (parts is [AnyHost] || parts.All(IsHost));
+    }
+
+    private static bool IsHost(string host) =>
+        IPAddress.TryParse(host.Trim('[', ']'), out _)
+        || (host.Length > 0 && host.All(static c => char.IsAsciiLetterOrDigit(c) || c is '.' or '-' or '_'));
+}

@@ -1,0 +1,23 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+
+namespace Diststore.Tests.Common;
+
+/// <summary>The kept stores of a <see cref="MemoryStore"/>, which is never damaged or set aside.</summary>
+internal sealed class NoQuarantine : IQuarantine
+{
+    public IReadOnlyList<QuarantinedStore> All => [];
+
+    public ValueTask<Entry?> ReadVersionAsync(KeyVersion wanted) => new((Entry?)null);
+
+    public ValueTask<KeyVersion[]> ReadIndexAsync(long after) => new([]);
+
+    public void Keep(QuarantineReason reason, string text) => throw new NotSupportedException(text);
+
+    public void Describe(QuarantinedStore store) => throw new NotSupportedException();
+
+    public void Delete(QuarantinedStore store) => throw new NotSupportedException();
+
+    public Task<(RepairAttempt Attempt, bool IsUsed)> RepairAsync(
+        QuarantinedStore damaged, IRepairSource source, CancellationToken cancellationToken) => throw new NotSupportedException();
+}

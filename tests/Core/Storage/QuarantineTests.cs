@@ -1,0 +1,153 @@
+using Diststore.Core.Model.Entries;
+using Diststore.Core.Model.Stores;
+using Diststore.Storage;
+using Diststore.Storage.Files;
+
+namespace Diststore.Core.Tests.Storage;
+
+/// <summary>Stores that a data directory sets aside.</summary>
+public sealed class QuarantineTests : IDisposable
+{
+    private readonly TestFolder _folder = new();
+
+    private Quarantine Kept => new(_folder.Options);
+
+    public void Dispose() => _folder.Dispose();
+
+    [Fact]
+    public async Task A_marked_store_is_set_aside_at_the_next_opening_and_still_opens()
+    {
+        (Guid id, StoreState state) = await MarkAsync("a");
+
+        await using (RocksStore empty = _folder.Open())
+        {
+            Assert.NotEqual(id, empty.Id);
+            Assert.Equal(0, empty.State.Entries);
+            QuarantinedStore kept = Assert.Single(((IQuarantine)empty).All);
+            Assert.Equal((QuarantineReason.LostWrites, "a reason", id, state.Applied, 1L), (kept.Reason, kept.Text, kept.StoreId, kept.Applied, kept.Keys));
+            Assert.True(kept.Bytes > 0);
+            Assert.False(empty.IsMarkedForQuarantine);
+        }
+
+        await using RocksStore old = RocksStore.Open(_folder.Options with { Path = Kept.PathOf(Kept.All[0]) });
+        Assert.Equal((id, "1"), (old.Id, (await old.ReadAsync("a")).Text()));
+    }
+
+    [Fact]
+    public async Task An_interrupted_move_continues()
+    {
+        (Guid id, _) = await MarkAsync("a");
+        string marker = Path.GetFileName(Directory.EnumerateFiles(_folder.Options.Path, "diststore.keep-*").Single());
+        string target = Directory.CreateDirectory(Path.Combine(_folder.Options.Path, "kept", marker["diststore.keep-".Length..])).FullName;
+        File.Move(Path.Combine(_folder.Options.Path, "CURRENT"), Path.Combine(target, "CURRENT"));
+        Assert.Empty(Kept.All);
+
+        await using RocksStore empty = _folder.Open();
+        Assert.Equal(id, Assert.Single(Kept.All).StoreId);
+        Assert.Empty(Directory.EnumerateFiles(_folder.Options.Path, "diststore.keep*"));
+        await using RocksStore old = RocksStore.Open(_folder.Options with { Path = target });
+        Assert.Equal(id, old.Id);
+    }
+
+    [Fact]
+    public async Task A_fifth_store_is_not_set_aside_and_nothing_opens()
+    {
+        for (int i = 0; i < 5; i++)
+        {
+            await MarkAsync($"{i}");
+        }
+
+        StoreOpenException refusal = Assert.Throws<StoreOpenException>(_folder.Open);
+        Assert.Equal(StoreOpenProblem.Unusable, refusal.Problem);
+        Assert.Contains("has 4 stores already", refusal.Message, StringComparison.Ordinal);
+
+        File.WriteAllText(Path.Combine(Kept.PathOf(Kept.All[0]), "kept.json"), "?");
+        Assert.Contains("cannot be read", Kept.All[0].Text, StringComparison.Ordinal);
+        Kept.Delete(Kept.All[0]);
+        await using RocksStore empty = _folder.Open();
+        Assert.Equal(4, Kept.All.Count);
+        Assert.Equal(0, empty.State.Entries);
+    }
+
+    [Fact]
+    public async Task Local_only_entries_move_to_the_new_store_once()
+    {
+        await using (RocksStore store = _folder.Open())
+        {
+            for (int i = 0; i < 600; i++)
+            {
+                await store.PutLocalOnlyAsync(new Entry($"{i}", new byte[100], "text/plain", LogPosition.Zero));
+            }
+
+            ((IQuarantine)store).Keep(QuarantineReason.LostWrites, "a reason");
+        }
+
+        await using RocksStore empty = _folder.Open();
+        Assert.Equal(600, Kept.CopyLocalEntries(empty));
+        Assert.Equal((600L, 100), (empty.State.LocalEntries, (await empty.ReadLocalOnlyAsync("599"))!.Value!.Length));
+        Assert.Equal(0, Kept.CopyLocalEntries(empty));
+        Assert.Single(Kept.All);
+    }
+
+    [Fact]
+    public async Task Local_only_entries_that_cannot_be_parsed_stay_behind()
+    {
+        await using (RocksStore store = _folder.Open())
+        {
+            await store.PutLocalOnlyAsync(new Entry("a", [1], null, LogPosition.Zero));
+            ((IQuarantine)store).Keep(QuarantineReason.Damaged, "a reason");
+        }
+
+        using (RocksDbSharp.RocksDb db = _folder.OpenDatabase())
+        {
+            db.Put("b"u8.ToArray(), new byte[] { 1 }, db.GetColumnFamily(EngineOptions.Name(ColumnFamily.Local)));
+        }
+
+        await using RocksStore empty = _folder.Open();
+        Assert.Equal(1, Kept.CopyLocalEntries(empty));
+    }
+
+    [Fact]
+    public async Task A_node_goes_on_if_it_cannot_delete_a_kept_store()
+    {
+        await MarkAsync("a");
+        await using RocksStore store = _folder.Open();
+        QuarantinedStore kept = Assert.Single(Kept.All);
+        Directory.Delete(Kept.PathOf(kept), recursive: true); // by an operator at the same time
+
+        ((IQuarantine)store).Delete(kept);
+    }
+
+    [Fact]
+    public async Task A_store_that_does_not_open_is_kept_with_what_can_be_read()
+    {
+        Guid id;
+        await using (RocksStore store = _folder.Open())
+        {
+            await store.WriteAsync(("a", "1"));
+            id = store.Id;
+        }
+
+        File.WriteAllText(Path.Combine(_folder.Options.Path, "diststore.damaged"), "a reason");
+        Assert.True(Assert.Throws<StoreOpenException>(_folder.Open).IsDamaged);
+        Kept.KeepDamaged("a reason");
+        await using (RocksStore empty = _folder.Open())
+        {
+            Assert.Equal((QuarantineReason.Damaged, id, 1L), (Kept.All[0].Reason, Kept.All[0].StoreId, Kept.All[0].Keys));
+        }
+
+        File.Delete(Path.Combine(_folder.Options.Path, "CURRENT"));
+        Kept.KeepDamaged("another reason");
+        await using RocksStore next = _folder.Open();
+        Assert.Equal((2, Guid.Empty, true), (Kept.All.Count, Kept.All[1].StoreId, Kept.All[1].HasDamagedData));
+    }
+
+    private async Task<(Guid Id, StoreState State)> MarkAsync(string key)
+    {
+        await using RocksStore store = _folder.Open();
+        await store.WriteAsync((key, "1"));
+        ((IQuarantine)store).Keep(QuarantineReason.LostWrites, "a reason");
+        Assert.True(store.IsMarkedForQuarantine);
+        return (store.Id, store.State);
+    }
+}

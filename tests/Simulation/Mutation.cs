@@ -1,0 +1,114 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
+
+namespace Diststore.Simulation;
+
+/// <summary>
+/// Selects the active planted bug. Only the patches in <c>Mutations/</c> query it, so unpatched code has no planted bugs.
+/// </summary>
+internal static class Mutation
+{
+    private static volatile string? _name;
+
+    public static bool Is(string name) => _name == name;
+
+    /// <summary>
+    /// Runs seeds with one planted bug until a seed detects it. Returns that seed and its failure, or null. <paramref
+    /// name="knownSeed"/> runs first, alone. Throws if the seed also fails without the bug, because it then proves nothing.
+    /// <see cref="PatchedCopy"/> calls this method by reflection.
+    /// </summary>
+    public static (int Seed, string Message)? Search(string name, int knownSeed, int seeds, TimeSpan timeLimit)
+    {
+        long began = Stopwatch.GetTimestamp();
+        _name = name;
+        (int Seed, string Message)? found = FindFailure(name, knownSeed);
+        if (found is null)
+        {
+            Parallel.ForEach(Partitioner.Create(Enumerable.Range(0, seeds), EnumerablePartitionerOptions.NoBuffering), (seed, loop) =>
+            {
+                if (FindFailure(name, seed) is { } failure)
+                {
+                    found = failure;
+                    loop.Stop();
+                }
+
+                if (Stopwatch.GetElapsedTime(began) > timeLimit)
+                {
+                    loop.Stop();
+                }
+            });
+        }
+
+        _name = null;
+        return found is { } one && FindFailure(name, one.Seed) is { } other
+            ? throw new SimulationException($"seed {one.Seed} also fails without {name}: {other.Message}")
+            : found;
+    }
+
+    private static (int Seed, string Message)? FindFailure(string name, int seed)
+    {
+        try
+        {
+            Run(name, seed);
+            return null;
+        }
+        catch (SimulationException e) when (e.InnerException is not NullReferenceException)
+        {
+            // A NullReferenceException is a bug of the simulation itself.
+            return (seed, e.ToString());
+        }
+    }
+
+    private static void Run(string name, int seed)
+    {
+        Action scenario = name switch
+        {
+            "FirstMissesCount" => () => new SimCluster(seed).RunRestartingRegistries(times: 10),
+            "ShareRunningVerification" or "StrongWithoutConfirmation" => () => new SimCluster(seed).RunReplacingSlowPrimary(),
+            "IgnoreEpochOnReplicate" => () => new SimCluster(seed).RunReturningFormerPrimary(),
+            "CommittedReadAfterLog" => () => CommittedPositionScenarios.ElectDuringWrites(seed),
+            "CommittedFromLogEnds" => () => CommittedPositionScenarios.ElectWithoutPendingWrite(seed),
+            "CommittedWithoutEpochs" => () => CommittedPositionScenarios.RollBackToLongerLog(seed),
+            "HistoryIgnoredByKeep" => () => ForcedElectionScenario.DeliverValuesLate(seed),
+            "LossNotCompared" or "LossComparedLate" => () => new SimCluster(seed).RunRollingBackDisks(rounds: 3),
+            "ScrubTrustsUnverified" => () => new SimCluster(seed).RunCorruptingDisks(both: true),
+            "ScrubKeepsWrongStore" => () => new SimCluster(seed).RunCorruptingDisks(both: false),
+            "LateAttemptDoneAgain" => () => new SimCluster(seed).RunLongPauses(TimeSpan.FromSeconds(20)),
+            "RepairAlwaysComplete" => () => new SimCluster(seed).RunDamagingSameKeys(),
+            "RepairTakesAnyVersion" => () => new SimCluster(seed).RunDamagingDisks(),
+            _ when name.StartsWith("Commands", StringComparison.Ordinal) => () => new SimCluster(seed).RunCommands(TimeSpan.FromSeconds(20)),
+            _ when name.StartsWith("Voters", StringComparison.Ordinal) => () => new SimMetadata(seed).Run(TimeSpan.FromSeconds(20)),
+            _ => () => RunLoad(name, seed),
+        };
+        scenario();
+    }
+
+    // Most bugs need only the basic load. Other clients would slow down the search.
+    private static void RunLoad(string name, int seed)
+    {
+        bool rollsBackDisk = name.StartsWith("Committed", StringComparison.Ordinal);
+        var cluster = new SimCluster(seed, new SimOptions
+        {
+            Restores = name == "RestoreKeepsEpochs",
+            RollsBackDisk = rollsBackDisk,
+        });
+        cluster.Clients.ExpiringShare = name is "OwnClockAtSecondary" or "FetchedCopyForgetsLife" ? 0.6 : 0.03;
+        if (name is "CountAgeFromAnswer" or "GatewayCountsAgeFromAnswer")
+        {
+            // Replies arrive late, so their content is old by then.
+            cluster.Network.SlowHost = name == "CountAgeFromAnswer" ? cluster.Nodes[seed % cluster.Nodes.Count].Name : cluster.Gateway.Name;
+        }
+
+        if (name == "RequestsForgottenByWallClock")
+        {
+            cluster.JumpClocks(every: TimeSpan.FromMilliseconds(700));
+        }
+
+        bool needsBank = name is "SplitTransaction" or "SnapshotKeyByKey" or "LearnerForgetsRequests" or "RequestsForgottenByWallClock";
+        cluster.Run(
+            rollsBackDisk ? SimFaults.RollbackDuration : TimeSpan.FromSeconds(20),
+            bankClients: needsBank ? SimCluster.BankClientCount : 0,
+            localClients: name == "AcknowledgeLocalAtOnce" ? SimCluster.LocalClientCount : 0,
+            gatewayClients: name.StartsWith("Gateway", StringComparison.Ordinal) ? SimCluster.GatewayClientCount : 0);
+    }
+}
