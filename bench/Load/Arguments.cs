@@ -23,7 +23,8 @@ internal sealed class Arguments
     public string[] All(string name) => [.. _values[name]];
 
     /// <summary>Returns the value of a required name.</summary>
-    public string One(string name) => _values[name].LastOrDefault() ?? throw new ArgumentException($"--{name} is missing");
+    public string One(string name) =>
+        _values[name].LastOrDefault() ?? throw new ArgumentException($"--{name} is missing");
 
     /// <summary>Returns the number of a name, or the default.</summary>
     public int Number(string name, int defaultValue) =>

@@ -10,11 +10,18 @@ internal sealed class Connections(Arguments arguments)
     private readonly ConcurrentDictionary<int, long> _unexpected = new();
 
     /// <summary>Runs the action on every connection, and waits for all.</summary>
-    public Task RunAsync(Func<RawHttpClient, Task> action) => Task.WhenAll(Enumerable.Range(0, _count).Select(number => Task.Run(async () =>
-    {
-        using var client = new RawHttpClient(_urls[number % _urls.Length]);
-        await action(client);
-    })));
+    public Task RunAsync(Func<RawHttpClient, Task> action) =>
+        Task.WhenAll(
+            Enumerable
+                .Range(0, _count)
+                .Select(number =>
+                    Task.Run(async () =>
+                    {
+                        using var client = new RawHttpClient(_urls[number % _urls.Length]);
+                        await action(client);
+                    })
+                )
+        );
 
     /// <summary>Counts a response with an unexpected status.</summary>
     public void AddUnexpected(int status) => _unexpected.AddOrUpdate(status, 1, static (_, count) => count + 1);

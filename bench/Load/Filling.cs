@@ -8,7 +8,9 @@ internal static class Filling
     /// <summary>Stores the entries from number <c>--from</c> to <c>--to</c>, exclusive.</summary>
     public static async Task<int> FillAsync(Arguments arguments)
     {
-        int next = arguments.Number("from", 0) - 1, end = arguments.Number("to", 0), bytes = arguments.Number("bytes", 100);
+        int next = arguments.Number("from", 0) - 1,
+            end = arguments.Number("to", 0),
+            bytes = arguments.Number("bytes", 100);
         var connections = new Connections(arguments);
         await connections.RunAsync(async client =>
         {
@@ -28,7 +30,8 @@ internal static class Filling
     /// <summary>Reads <c>--count</c> random entries out of the first <c>--of</c>, and compares their values.</summary>
     public static async Task<int> ReadAsync(Arguments arguments)
     {
-        int left = arguments.Number("count", 0), of = arguments.Number("of", 0);
+        int left = arguments.Number("count", 0),
+            of = arguments.Number("of", 0);
         byte[] expected = new byte[arguments.Number("bytes", 100)];
         var connections = new Connections(arguments);
         await connections.RunAsync(async client =>

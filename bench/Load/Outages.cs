@@ -20,12 +20,13 @@ internal sealed class Outages
     private readonly Func<string, PutRequest> _createRequest;
     private readonly Lock _lock = new();
     private long _lastAt = Stopwatch.GetTimestamp(); // Guarded by _lock.
-    private long _longest;                           // Guarded by _lock.
-    private long _acknowledged;                      // Guarded by _lock.
-    private TaskCompletionSource _next = new();      // Guarded by _lock. Completes with the next acknowledgement.
+    private long _longest; // Guarded by _lock.
+    private long _acknowledged; // Guarded by _lock.
+    private TaskCompletionSource _next = new(); // Guarded by _lock. Completes with the next acknowledgement.
     private long _failed;
 
-    private Outages(string[] urls, Func<string, PutRequest> createRequest) => (_urls, _createRequest) = (urls, createRequest);
+    private Outages(string[] urls, Func<string, PutRequest> createRequest) =>
+        (_urls, _createRequest) = (urls, createRequest);
 
     /// <summary>
     /// Writes until the end of standard input. For each input line, prints the statistics since the previous one: the
@@ -40,7 +41,8 @@ internal sealed class Outages
         using var stopping = new CancellationTokenSource();
         Task[] writers =
         [
-            .. Enumerable.Range(0, arguments.Number("connections", 64))
+            .. Enumerable
+                .Range(0, arguments.Number("connections", 64))
                 .Select(number => Task.Run(() => outages.WriteAsync(number, stopping.Token))),
         ];
         while (await Console.In.ReadLineAsync() is not null)
@@ -79,7 +81,10 @@ internal sealed class Outages
             PutRequest request = _createRequest(client.Host);
             while (!stopping.IsCancellationRequested)
             {
-                int status = await client.SendAsync(request.Of(number)).AsTask().WaitAsync(Timeout, CancellationToken.None);
+                int status = await client
+                    .SendAsync(request.Of(number))
+                    .AsTask()
+                    .WaitAsync(Timeout, CancellationToken.None);
                 if (status is < 200 or > 299)
                 {
                     break;
@@ -126,7 +131,10 @@ internal sealed class Outages
         lock (_lock)
         {
             double longest = Stopwatch.GetElapsedTime(0, _longest).TotalMilliseconds;
-            string statistics = string.Create(CultureInfo.InvariantCulture, $"{longest:0} {_acknowledged} {Interlocked.Exchange(ref _failed, 0)}");
+            string statistics = string.Create(
+                CultureInfo.InvariantCulture,
+                $"{longest:0} {_acknowledged} {Interlocked.Exchange(ref _failed, 0)}"
+            );
             (_longest, _acknowledged) = (0, 0);
             return statistics;
         }

@@ -9,7 +9,8 @@ internal static class Posts
     /// <summary>Measures for <c>--seconds</c> after a warm-up.</summary>
     public static async Task<int> RunAsync(Arguments arguments)
     {
-        int seconds = arguments.Number("seconds", 5), bytes = arguments.Number("bytes", 100);
+        int seconds = arguments.Number("seconds", 5),
+            bytes = arguments.Number("bytes", 100);
         Func<string, int, PutRequest> createRequest = PutRequest.For(arguments.One("api"));
         var connections = new Connections(arguments);
         long start = Stopwatch.GetTimestamp() + (arguments.Number("warm-up", 1) * Stopwatch.Frequency);
@@ -19,7 +20,7 @@ internal static class Posts
         {
             PutRequest request = createRequest(client.Host, bytes);
             List<double> own = [];
-            for (long now = 0; now < end;)
+            for (long now = 0; now < end; )
             {
                 long sent = Stopwatch.GetTimestamp();
                 int status = await client.SendAsync(request.Of((ulong)Random.Shared.NextInt64()));
@@ -46,10 +47,15 @@ internal static class Posts
         }
 
         microseconds.Sort();
-        double median = microseconds[microseconds.Count / 2], p99 = microseconds[microseconds.Count * 99 / 100];
+        double median = microseconds[microseconds.Count / 2],
+            p99 = microseconds[microseconds.Count * 99 / 100];
         double p999 = microseconds[(int)(microseconds.Count * 999L / 1000)];
-        Console.WriteLine(string.Create(
-            CultureInfo.InvariantCulture, $"{microseconds.Count / (double)seconds:0} {median:0} {p99:0} {p999:0} {connections.UnexpectedCount}"));
+        Console.WriteLine(
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"{microseconds.Count / (double)seconds:0} {median:0} {p99:0} {p999:0} {connections.UnexpectedCount}"
+            )
+        );
         return 0;
     }
 }

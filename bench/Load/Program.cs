@@ -59,8 +59,15 @@ try
         _ => throw new ArgumentException($"unknown command {args[0]}\n{Usage}"),
     };
 }
-catch (Exception e) when (e is ArgumentException or HttpRequestException or IOException or SocketException
-    or InvalidDataException or DiststoreException)
+catch (Exception e)
+    when (e
+            is ArgumentException
+                or HttpRequestException
+                or IOException
+                or SocketException
+                or InvalidDataException
+                or DiststoreException
+    )
 {
     Console.Error.WriteLine(e.Message);
     return 1;

@@ -9,7 +9,9 @@ namespace Diststore.Load;
 /// </summary>
 internal sealed class PutRequest
 {
-    private const string KeyPlaceholder = "{key}", ValuePlaceholder = "{value}", LengthPlaceholder = "{length}";
+    private const string KeyPlaceholder = "{key}",
+        ValuePlaceholder = "{value}",
+        LengthPlaceholder = "{length}";
 
     private readonly byte[] _request;
     private readonly bool _isBase64;
@@ -22,9 +24,15 @@ internal sealed class PutRequest
     {
         _isBase64 = isBase64;
         _value = new byte[valueBytes];
-        string key = new('k', Encoded(_key.Length)), value = new('v', Encoded(valueBytes));
-        body = body.Replace(KeyPlaceholder, key, StringComparison.Ordinal).Replace(ValuePlaceholder, value, StringComparison.Ordinal);
-        head = head.Replace(LengthPlaceholder, body.Length.ToString(CultureInfo.InvariantCulture), StringComparison.Ordinal)
+        string key = new('k', Encoded(_key.Length)),
+            value = new('v', Encoded(valueBytes));
+        body = body.Replace(KeyPlaceholder, key, StringComparison.Ordinal)
+            .Replace(ValuePlaceholder, value, StringComparison.Ordinal);
+        head = head.Replace(
+                LengthPlaceholder,
+                body.Length.ToString(CultureInfo.InvariantCulture),
+                StringComparison.Ordinal
+            )
             .Replace(KeyPlaceholder, key, StringComparison.Ordinal);
         _request = Encoding.ASCII.GetBytes(head + body);
         _keyAt = (head + body).IndexOf(key, StringComparison.Ordinal);
@@ -32,26 +40,31 @@ internal sealed class PutRequest
     }
 
     /// <summary>Returns the factory for an API. It takes the host and the length of the values in bytes.</summary>
-    public static Func<string, int, PutRequest> For(string api) => api switch
-    {
-        "v1" => V1,
-        "etcd" => Etcd,
-        _ => throw new ArgumentException($"--api takes v1 or etcd, not {api}"),
-    };
+    public static Func<string, int, PutRequest> For(string api) =>
+        api switch
+        {
+            "v1" => V1,
+            "etcd" => Etcd,
+            _ => throw new ArgumentException($"--api takes v1 or etcd, not {api}"),
+        };
 
     /// <summary>Creates a request for Diststore's own API.</summary>
-    public static PutRequest V1(string host, int valueBytes) => new(
-        $"PUT /v1/kv/{KeyPlaceholder} HTTP/1.1\r\nHost: {host}\r\nContent-Length: {LengthPlaceholder}\r\n\r\n",
-        ValuePlaceholder,
-        valueBytes,
-        isBase64: false);
+    public static PutRequest V1(string host, int valueBytes) =>
+        new(
+            $"PUT /v1/kv/{KeyPlaceholder} HTTP/1.1\r\nHost: {host}\r\nContent-Length: {LengthPlaceholder}\r\n\r\n",
+            ValuePlaceholder,
+            valueBytes,
+            isBase64: false
+        );
 
     /// <summary>Creates a request for etcd's JSON gateway, which takes keys and values in Base64.</summary>
-    public static PutRequest Etcd(string host, int valueBytes) => new(
-        $"POST /v3/kv/put HTTP/1.1\r\nHost: {host}\r\nContent-Type: application/json\r\nContent-Length: {LengthPlaceholder}\r\n\r\n",
-        $$"""{"key":"{{KeyPlaceholder}}","value":"{{ValuePlaceholder}}"}""",
-        valueBytes,
-        isBase64: true);
+    public static PutRequest Etcd(string host, int valueBytes) =>
+        new(
+            $"POST /v3/kv/put HTTP/1.1\r\nHost: {host}\r\nContent-Type: application/json\r\nContent-Length: {LengthPlaceholder}\r\n\r\n",
+            $$"""{"key":"{{KeyPlaceholder}}","value":"{{ValuePlaceholder}}"}""",
+            valueBytes,
+            isBase64: true
+        );
 
     /// <summary>Returns the request that stores an entry. It is valid until the next call.</summary>
     public ReadOnlyMemory<byte> Of(ulong number)

@@ -11,7 +11,10 @@ namespace Diststore.Load;
 /// </summary>
 internal sealed class RawHttpClient : IDisposable
 {
-    private readonly Socket _socket = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+    private readonly Socket _socket = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp)
+    {
+        NoDelay = true,
+    };
     private readonly byte[] _buffer = new byte[64 * 1024];
     private Range _body;
 
@@ -33,7 +36,9 @@ internal sealed class RawHttpClient : IDisposable
     public ValueTask<int> SendAsync(string method, string target, byte[] body)
     {
         string length = body.Length > 0 ? $"Content-Length: {body.Length}\r\n" : "";
-        return SendAsync((byte[])[.. Encoding.ASCII.GetBytes($"{method} {target} HTTP/1.1\r\nHost: {Host}\r\n{length}\r\n"), .. body]);
+        return SendAsync(
+            (byte[])[.. Encoding.ASCII.GetBytes($"{method} {target} HTTP/1.1\r\nHost: {Host}\r\n{length}\r\n"), .. body]
+        );
     }
 
     /// <summary>Sends a serialized request, reads the response and returns its status.</summary>

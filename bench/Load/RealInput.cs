@@ -24,7 +24,11 @@ internal sealed class RealInput : IDisposable
     public static async Task<int> RunAsync(Arguments arguments)
     {
         string[] roots = arguments.All("root");
-        string[] files = SourceFiles.Find(roots, arguments.Number("max-bytes", 4 << 20), arguments.Number("limit", int.MaxValue));
+        string[] files = SourceFiles.Find(
+            roots,
+            arguments.Number("max-bytes", 4 << 20),
+            arguments.Number("limit", int.MaxValue)
+        );
         if (files.Length == 0)
         {
             throw new ArgumentException("no file was found below the roots");
@@ -40,7 +44,8 @@ internal sealed class RealInput : IDisposable
 
         Console.WriteLine(
             $"real input: {files.Length} files, {bytes >> 10} KiB, stored, listed and read back from {run._nodes.Length} nodes "
-            + $"in {run._clock.Elapsed.TotalSeconds:0.0} s, all equal");
+                + $"in {run._clock.Elapsed.TotalSeconds:0.0} s, all equal"
+        );
         return 0;
     }
 
@@ -75,7 +80,9 @@ internal sealed class RealInput : IDisposable
             string? actual = i < listed.Count ? listed[i] : null;
             if (expected != actual)
             {
-                throw new InvalidDataException($"key {i} of the listing is {actual ?? "missing"}, expected {expected ?? "none"}");
+                throw new InvalidDataException(
+                    $"key {i} of the listing is {actual ?? "missing"}, expected {expected ?? "none"}"
+                );
             }
         }
     }
@@ -86,10 +93,13 @@ internal sealed class RealInput : IDisposable
         await ForEachAsync($"read from {node}", files, async file =>
         {
             byte[] expected = await File.ReadAllBytesAsync(file);
-            DiststoreEntry actual = await client.GetAsync(file) ?? throw new InvalidDataException($"{node} has no {file}");
+            DiststoreEntry actual = await client.GetAsync(file)
+                ?? throw new InvalidDataException($"{node} has no {file}");
             if (!actual.Value.Span.SequenceEqual(expected))
             {
-                throw new InvalidDataException($"{node} returned {actual.Value.Length} other bytes for {file}, which has {expected.Length}");
+                throw new InvalidDataException(
+                    $"{node} returned {actual.Value.Length} other bytes for {file}, which has {expected.Length}"
+                );
             }
         });
     }
@@ -97,15 +107,19 @@ internal sealed class RealInput : IDisposable
     private async Task ForEachAsync(string step, string[] files, Func<string, Task> action)
     {
         int done = 0;
-        await Parallel.ForEachAsync(files, new ParallelOptions { MaxDegreeOfParallelism = _parallel }, async (file, _) =>
-        {
-            await action(file);
-            int now = Interlocked.Increment(ref done);
-            if (now % 500 == 0 || now == files.Length)
+        await Parallel.ForEachAsync(
+            files,
+            new ParallelOptions { MaxDegreeOfParallelism = _parallel },
+            async (file, _) =>
             {
-                Progress(step, now, files.Length);
+                await action(file);
+                int now = Interlocked.Increment(ref done);
+                if (now % 500 == 0 || now == files.Length)
+                {
+                    Progress(step, now, files.Length);
+                }
             }
-        });
+        );
     }
 
     // Updates one line on a terminal. A log gets only the end of each step.
@@ -113,11 +127,13 @@ internal sealed class RealInput : IDisposable
     {
         if (!Console.IsOutputRedirected)
         {
-            Console.Write($"\r{_clock.Elapsed.TotalSeconds,6:0.0} s  {step}: {done} of {all} files   {(done == all ? "\n" : "")}");
+            Console.Write(
+                $"\r{_clock.Elapsed.TotalSeconds, 6:0.0} s  {step}: {done} of {all} files   {(done == all ? "\n" : "")}"
+            );
         }
         else if (done == all)
         {
-            Console.WriteLine($"{_clock.Elapsed.TotalSeconds,6:0.0} s  {step}: {done} of {all} files");
+            Console.WriteLine($"{_clock.Elapsed.TotalSeconds, 6:0.0} s  {step}: {done} of {all} files");
         }
     }
 }

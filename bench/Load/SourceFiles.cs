@@ -21,7 +21,8 @@ internal static class SourceFiles
         };
         string[] all =
         [
-            .. roots.SelectMany(root => new DirectoryInfo(root).EnumerateFiles("*", everywhere))
+            .. roots
+                .SelectMany(root => new DirectoryInfo(root).EnumerateFiles("*", everywhere))
                 .Where(file => file.Length <= maxBytes && IsRegular(file))
                 .Select(static file => file.FullName)
                 .Where(static path => !path.Contains('\uFFFD') && Encoding.UTF8.GetByteCount(path) <= MaxKeyBytes)
@@ -32,7 +33,11 @@ internal static class SourceFiles
             string[] odd = [.. all.Where(HasOddName).Take(limit)];
             string[] plain = [.. all.Where(static path => !HasOddName(path)).Order(Utf8Order.Instance)];
             int wanted = limit - odd.Length;
-            all = [.. odd, .. Enumerable.Range(0, wanted).Select(number => plain[(int)((long)number * plain.Length / wanted)])];
+            all =
+            [
+                .. odd,
+                .. Enumerable.Range(0, wanted).Select(number => plain[(int)((long)number * plain.Length / wanted)]),
+            ];
         }
 
         Array.Sort(all, Utf8Order.Instance);
@@ -64,5 +69,6 @@ internal sealed class Utf8Order : IComparer<string>
 
     // Independent of the store's own comparer, so that a bug there is found.
     /// <inheritdoc/>
-    public int Compare(string? x, string? y) => Encoding.UTF8.GetBytes(x!).AsSpan().SequenceCompareTo(Encoding.UTF8.GetBytes(y!));
+    public int Compare(string? x, string? y) =>
+        Encoding.UTF8.GetBytes(x!).AsSpan().SequenceCompareTo(Encoding.UTF8.GetBytes(y!));
 }

@@ -25,7 +25,11 @@ internal static class Streams
             var options = new WatchOptions { Since = arguments.One("since") };
             await foreach (Change change in client.WatchAsync(options, end.Token))
             {
-                if (change.Kind == ChangeKind.Delete && change.Key.StartsWith(arguments.One("prefix"), StringComparison.Ordinal) && ++count == wanted)
+                if (
+                    change.Kind == ChangeKind.Delete
+                    && change.Key.StartsWith(arguments.One("prefix"), StringComparison.Ordinal)
+                    && ++count == wanted
+                )
                 {
                     break;
                 }
@@ -52,28 +56,35 @@ internal static class Streams
         using var end = new CancellationTokenSource(TimeSpan.FromSeconds(arguments.Number("seconds", 60)));
         var uri = new Uri(arguments.One("get"));
         byte[] request = Encoding.ASCII.GetBytes($"GET {target} HTTP/1.1\r\nHost: {uri.Authority}\r\n\r\n");
-        await Task.WhenAll(Enumerable.Range(0, arguments.Number("count", 1000)).Select(async _ =>
-        {
-            using var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { ReceiveBufferSize = 64 * 1024 };
-            byte[] buffer = new byte[16 * 1024];
-            try
-            {
-                await socket.ConnectAsync(new IPEndPoint(IPAddress.Parse(uri.Host), uri.Port), end.Token);
-                await socket.SendAsync(request, end.Token);
-                for (int read; (read = await socket.ReceiveAsync(buffer, end.Token)) > 0;)
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, arguments.Number("count", 1000))
+                .Select(async _ =>
                 {
-                    Interlocked.Add(ref bytes, read);
-                }
-            }
-            catch (OperationCanceledException)
-            {
-                Interlocked.Increment(ref open);
-            }
-            catch (SocketException)
-            {
-                // The server may close connections at its limit.
-            }
-        }));
+                    using var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp)
+                    {
+                        ReceiveBufferSize = 64 * 1024,
+                    };
+                    byte[] buffer = new byte[16 * 1024];
+                    try
+                    {
+                        await socket.ConnectAsync(new IPEndPoint(IPAddress.Parse(uri.Host), uri.Port), end.Token);
+                        await socket.SendAsync(request, end.Token);
+                        for (int read; (read = await socket.ReceiveAsync(buffer, end.Token)) > 0; )
+                        {
+                            Interlocked.Add(ref bytes, read);
+                        }
+                    }
+                    catch (OperationCanceledException)
+                    {
+                        Interlocked.Increment(ref open);
+                    }
+                    catch (SocketException)
+                    {
+                        // The server may close connections at its limit.
+                    }
+                })
+        );
         Console.WriteLine($"{open} {bytes >> 20}");
         return 0;
     }
@@ -90,28 +101,33 @@ internal static class Streams
         var uri = new Uri(arguments.One("get"));
         byte[] head = Encoding.ASCII.GetBytes(
             $"POST / HTTP/1.1\r\nHost: {uri.Authority}\r\nContent-Type: application/x-www-form-urlencoded\r\n"
-            + $"Content-Length: {arguments.Number("bytes", 12_000_000)}\r\n\r\nkey=slow&value=");
+                + $"Content-Length: {arguments.Number("bytes", 12_000_000)}\r\n\r\nkey=slow&value="
+        );
         byte[] piece = new byte[arguments.Number("rate", 300)];
         piece.AsSpan().Fill((byte)'v');
-        await Task.WhenAll(Enumerable.Range(0, arguments.Number("count", 400)).Select(async _ =>
-        {
-            using var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
-            try
-            {
-                await socket.ConnectAsync(new IPEndPoint(IPAddress.Parse(uri.Host), uri.Port));
-                await socket.SendAsync(head);
-                for (; Stopwatch.GetElapsedTime(began) < duration; await Task.Delay(TimeSpan.FromSeconds(1)))
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, arguments.Number("count", 400))
+                .Select(async _ =>
                 {
-                    await socket.SendAsync(piece);
-                }
+                    using var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
+                    try
+                    {
+                        await socket.ConnectAsync(new IPEndPoint(IPAddress.Parse(uri.Host), uri.Port));
+                        await socket.SendAsync(head);
+                        for (; Stopwatch.GetElapsedTime(began) < duration; await Task.Delay(TimeSpan.FromSeconds(1)))
+                        {
+                            await socket.SendAsync(piece);
+                        }
 
-                Interlocked.Increment(ref open);
-            }
-            catch (SocketException)
-            {
-                // The server may disconnect slow clients.
-            }
-        }));
+                        Interlocked.Increment(ref open);
+                    }
+                    catch (SocketException)
+                    {
+                        // The server may disconnect slow clients.
+                    }
+                })
+        );
         Console.WriteLine(open);
         return 0;
     }

@@ -14,7 +14,12 @@ internal static class Volume
     public static Task<int> LongKeysAsync(Arguments arguments)
     {
         int bytes = arguments.Number("key-bytes", 1000);
-        return EachAsync(arguments, number => ("PUT", $"/v1/kv/{$"long/{number:000000000}".PadRight(bytes, 'k')}", [1]), 201, 204);
+        return EachAsync(
+            arguments,
+            number => ("PUT", $"/v1/kv/{$"long/{number:000000000}".PadRight(bytes, 'k')}", [1]),
+            201,
+            204
+        );
     }
 
     /// <summary>Stores <c>--count</c> entries <c>large/000000000</c> of <c>--bytes</c> bytes.</summary>
@@ -44,13 +49,17 @@ internal static class Volume
                 int timeToLive = Math.Max(1, seconds - (int)Stopwatch.GetElapsedTime(began).TotalSeconds);
                 return ("PUT", $"/v1/kv/mortal/{number:000000000}?ttl={timeToLive}", [1]);
             },
-            201);
+            201
+        );
     }
 
     /// <summary>Streams a node's <c>/list</c>. Prints the number of keys that start with <c>--prefix</c>.</summary>
     public static async Task<int> NamesAsync(Arguments arguments)
     {
-        using var client = new HttpClient(new SocketsHttpHandler { UseProxy = false }) { Timeout = Timeout.InfiniteTimeSpan };
+        using var client = new HttpClient(new SocketsHttpHandler { UseProxy = false })
+        {
+            Timeout = Timeout.InfiniteTimeSpan,
+        };
         using var lines = new StreamReader(await client.GetStreamAsync(new Uri(arguments.One("get"))), Encoding.UTF8);
         string prefix = arguments.One("prefix");
         int count = 0;
@@ -72,25 +81,33 @@ internal static class Volume
         int left = arguments.Number("count", 50);
         var counts = new HashSet<int>();
         using DiststoreClient client = PatientClient.Create(arguments.One("get"));
-        await Task.WhenAll(Enumerable.Range(0, arguments.Number("connections", 8)).Select(async _ =>
-        {
-            while (Interlocked.Decrement(ref left) >= 0)
-            {
-                int count = await client.ListAsync(arguments.One("prefix")).CountAsync();
-                lock (counts)
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, arguments.Number("connections", 8))
+                .Select(async _ =>
                 {
-                    counts.Add(count);
-                }
-            }
-        }));
+                    while (Interlocked.Decrement(ref left) >= 0)
+                    {
+                        int count = await client.ListAsync(arguments.One("prefix")).CountAsync();
+                        lock (counts)
+                        {
+                            counts.Add(count);
+                        }
+                    }
+                })
+        );
         Console.WriteLine(string.Join(' ', counts));
         return counts.Count == 1 ? 0 : 1;
     }
 
     private static async Task<int> EachAsync(
-        Arguments arguments, Func<int, (string Method, string Target, byte[] Body)> request, params int[] expected)
+        Arguments arguments,
+        Func<int, (string Method, string Target, byte[] Body)> request,
+        params int[] expected
+    )
     {
-        int next = -1, count = arguments.Number("count", 0);
+        int next = -1,
+            count = arguments.Number("count", 0);
         var connections = new Connections(arguments);
         await connections.RunAsync(async client =>
         {

@@ -3,7 +3,8 @@ using Diststore.Client;
 
 const string Prefix = "flags/";
 
-string[] nodes = Environment.GetEnvironmentVariable("DISTSTORE_URL")?.Split(',') ?? ["http://127.0.0.1:8181", "http://127.0.0.1:8182"];
+string[] nodes = Environment.GetEnvironmentVariable("DISTSTORE_URL")?.Split(',')
+    ?? ["http://127.0.0.1:8181", "http://127.0.0.1:8182"];
 using var client = new DiststoreClient(nodes);
 
 var flags = new SortedDictionary<string, string>(StringComparer.Ordinal);
@@ -31,6 +32,8 @@ await foreach (Change change in client.FollowAsync(new WatchOptions { Prefix = P
 
     if (isComplete)
     {
-        Console.WriteLine(flags.Count == 0 ? "no flags" : string.Join(", ", flags.Select(flag => $"{flag.Key} is {flag.Value}")));
+        Console.WriteLine(
+            flags.Count == 0 ? "no flags" : string.Join(", ", flags.Select(flag => $"{flag.Key} is {flag.Value}"))
+        );
     }
 }

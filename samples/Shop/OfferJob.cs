@@ -12,14 +12,23 @@ internal sealed partial class OfferJob(DiststoreClient store, ILogger<OfferJob> 
     {
         while (!stoppingToken.IsCancellationRequested)
         {
-            await using DiststoreLease lease = await store.AcquireLeaseAsync("shop/jobs/offer", TimeSpan.FromSeconds(5), stoppingToken);
+            await using DiststoreLease lease = await store.AcquireLeaseAsync(
+                "shop/jobs/offer",
+                TimeSpan.FromSeconds(5),
+                stoppingToken
+            );
             using var end = CancellationTokenSource.CreateLinkedTokenSource(lease.Lost, stoppingToken);
             LogStarted(lease.FencingToken);
             try
             {
                 await ChooseAsync(lease, end.Token);
             }
-            catch (Exception e) when (e is OperationCanceledException or DiststoreUnavailableException or DiststoreOutcomeUnknownException)
+            catch (Exception e)
+                when (e
+                        is OperationCanceledException
+                            or DiststoreUnavailableException
+                            or DiststoreOutcomeUnknownException
+                )
             {
                 // The lease is lost, the store is away, or the shop stops.
                 LogEnded(e.Message);

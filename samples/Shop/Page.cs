@@ -31,11 +31,13 @@ internal static class Page
         foreach ((string product, string price) in Products.All.Zip(prices))
         {
             string name = product == offer ? $"<td class=\"offer\">{product} (offer)</td>" : $"<td>{product}</td>";
-            rows.Append($"""
+            rows.Append(
+                $"""
                 <tr>{name}<td class="n">{WebUtility.HtmlEncode(price)}</td>
                 <td class="n" id="{product}">{(cart is null ? "?" : cart.GetInt32(product) ?? 0)}</td>
                 <td><form method="post" action="/cart/{product}"><button>Add</button></form></td></tr>
-                """);
+                """
+            );
         }
 
         return $"""

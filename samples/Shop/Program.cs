@@ -26,10 +26,12 @@ builder.Services.AddStackExchangeRedisCache(options =>
     options.InstanceName = "shop/cache/";
 });
 builder.Services.AddSession();
-builder.Services.AddDataProtection()
+builder
+    .Services.AddDataProtection()
     .SetApplicationName("shop")
     .PersistKeysToStackExchangeRedis(redis, "shop/data-protection");
-builder.Services.AddFusionCache()
+builder
+    .Services.AddFusionCache()
     .WithDefaultEntryOptions(options => options.Duration = TimeSpan.FromMinutes(5))
     .WithSystemTextJsonSerializer(new JsonSerializerOptions { IncludeFields = true })
     .WithRegisteredDistributedCache()
@@ -37,14 +39,17 @@ builder.Services.AddFusionCache()
 builder.Services.AddRateLimiter(options =>
 {
     options.RejectionStatusCode = StatusCodes.Status429TooManyRequests;
-    options.AddPolicy("orders", context => RedisRateLimitPartition.GetFixedWindowRateLimiter(
-        $"orders/{context.Connection.RemoteIpAddress}",
-        _ => new RedisFixedWindowRateLimiterOptions
-        {
-            ConnectionMultiplexerFactory = () => redis,
-            PermitLimit = 10,
-            Window = TimeSpan.FromHours(1),
-        }));
+    options.AddPolicy("orders", context =>
+        RedisRateLimitPartition.GetFixedWindowRateLimiter(
+            $"orders/{context.Connection.RemoteIpAddress}",
+            _ => new RedisFixedWindowRateLimiterOptions
+            {
+                ConnectionMultiplexerFactory = () => redis,
+                PermitLimit = 10,
+                Window = TimeSpan.FromHours(1),
+            }
+        )
+    );
 });
 builder.Services.AddProblemDetails();
 
@@ -56,7 +61,8 @@ app.MapHealthChecks("/health");
 
 // A disconnected instance has missed the messages of the backplane, so it expires its own entries.
 IFusionCache cache = app.Services.GetRequiredService<IFusionCache>();
-FusionCacheEntryOptions onlyHere = cache.CreateEntryOptions(duration: TimeSpan.FromDays(10))
+FusionCacheEntryOptions onlyHere = cache
+    .CreateEntryOptions(duration: TimeSpan.FromDays(10))
     .SetSkipBackplaneNotifications(true)
     .SetSkipDistributedCacheWrite(true, true);
 redis.ConnectionRestored += (_, _) => cache.Clear(allowFailSafe: true, onlyHere);
@@ -80,12 +86,13 @@ app.MapPost("/cart/{product}", async (string product, HttpContext context) =>
 });
 
 app.MapPost("/orders", async (HttpContext context) =>
-{
-    await context.Session.LoadAsync();
-    context.Session.Clear();
-    await context.Session.CommitAsync();
-    return Results.Redirect("/");
-}).RequireRateLimiting("orders");
+    {
+        await context.Session.LoadAsync();
+        context.Session.Clear();
+        await context.Session.CommitAsync();
+        return Results.Redirect("/");
+    })
+    .RequireRateLimiting("orders");
 
 app.MapPost("/products/{product}", async (string product, decimal price, DiststoreClient store) =>
 {

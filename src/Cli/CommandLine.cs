@@ -65,9 +65,12 @@ internal static class CommandLine
     /// <summary>Returns the error in a command line, or null if there is none or help was requested.</summary>
     public static string? FindError(ParseResult parsed) =>
         parsed.Action is not ParseErrorAction && parsed.Action != parsed.CommandResult.Command.Action ? null
-        : FindUnknownOption(parsed) is { } word ? $"'{word}' is not an option of this command. Put keys and values that begin with a dash after --."
-        : parsed.CommandResult.Command is RootCommand && parsed.UnmatchedTokens is [var unknown, ..] ? $"There is no command or option '{unknown}'."
-        : parsed.Errors is [var first, ..] ? first.Message : null;
+        : FindUnknownOption(parsed) is { } word
+            ? $"'{word}' is not an option of this command. Put keys and values that begin with a dash after --."
+        : parsed.CommandResult.Command is RootCommand && parsed.UnmatchedTokens is [var unknown, ..]
+            ? $"There is no command or option '{unknown}'."
+        : parsed.Errors is [var first, ..] ? first.Message
+        : null;
 
     /// <summary>Returns the program with all commands, or only with the first argument's one.</summary>
     public static RootCommand Root(Terminal terminal, string? first = null)
@@ -95,7 +98,11 @@ internal static class CommandLine
                 break;
             }
 
-            if (token.Value is ['-', var second, ..] && (second == '-' || char.IsAsciiLetter(second)) && parsed.CommandResult.Tokens.Contains(token))
+            if (
+                token.Value is ['-', var second, ..]
+                && (second == '-' || char.IsAsciiLetter(second))
+                && parsed.CommandResult.Tokens.Contains(token)
+            )
             {
                 return token.Value;
             }

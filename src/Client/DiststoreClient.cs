@@ -28,14 +28,27 @@ public sealed class DiststoreClient : IDisposable
 
     /// <summary>Creates a client. No request is sent yet.</summary>
     /// <exception cref="ArgumentException">An option is invalid.</exception>
-    [SuppressMessage("Reliability", "CA2000:Dispose objects before losing scope", Justification = "The runner disposes of the handler.")]
-    public DiststoreClient(DiststoreClientOptions options, ILoggerFactory? loggerFactory = null, IMeterFactory? meterFactory = null)
+    [SuppressMessage(
+        "Reliability",
+        "CA2000:Dispose objects before losing scope",
+        Justification = "The runner disposes of the handler."
+    )]
+    public DiststoreClient(
+        DiststoreClientOptions options,
+        ILoggerFactory? loggerFactory = null,
+        IMeterFactory? meterFactory = null
+    )
     {
         ArgumentNullException.ThrowIfNull(options);
         _options = options.Validated();
         _instruments = new ClientInstruments(meterFactory, _options.TimeProvider);
         ILogger logger = (loggerFactory ?? NullLoggerFactory.Instance).CreateLogger<DiststoreClient>();
-        _runner = new CallRunner(_options, _options.CreateHandler?.Invoke() ?? CreateHandler(_options), _instruments, logger);
+        _runner = new CallRunner(
+            _options,
+            _options.CreateHandler?.Invoke() ?? CreateHandler(_options),
+            _instruments,
+            logger
+        );
         _leases = new Leases(this, _options.TimeProvider, _runner.Backoff);
         (_reads, _writes, _listings, _watches) = CreateParts();
     }
@@ -43,9 +56,7 @@ public sealed class DiststoreClient : IDisposable
     /// <summary>Creates a client for the servers at the given addresses.</summary>
     /// <exception cref="UriFormatException">An address is not an absolute URI.</exception>
     public DiststoreClient(params string[] addresses)
-        : this(new DiststoreClientOptions().AddAddresses(addresses))
-    {
-    }
+        : this(new DiststoreClientOptions().AddAddresses(addresses)) { }
 
     private DiststoreClient(DiststoreClient client, Session session)
     {
@@ -77,8 +88,11 @@ public sealed class DiststoreClient : IDisposable
 
     /// <summary>Reads a key. Returns null if the key does not exist.</summary>
     /// <exception cref="DiststoreException">The read failed.</exception>
-    public Task<DiststoreEntry?> GetAsync(string key, ReadOptions? options = null, CancellationToken cancellationToken = default) =>
-        _reads.GetAsync(EntryReads.KeyPath, key, options, cancellationToken);
+    public Task<DiststoreEntry?> GetAsync(
+        string key,
+        ReadOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => _reads.GetAsync(EntryReads.KeyPath, key, options, cancellationToken);
 
     /// <summary>Reads a key and deserializes its value from JSON. Returns null if the key does not exist.</summary>
     /// <param name="key">The key.</param>
@@ -88,42 +102,64 @@ public sealed class DiststoreClient : IDisposable
     /// <exception cref="JsonException">The value is not valid JSON for this type, or is null.</exception>
     /// <exception cref="DiststoreException">The read failed.</exception>
     public async Task<DiststoreEntry<T>?> GetJsonAsync<T>(
-        string key, JsonTypeInfo<T> type, ReadOptions? options = null, CancellationToken cancellationToken = default)
+        string key,
+        JsonTypeInfo<T> type,
+        ReadOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
         where T : notnull
     {
         ArgumentNullException.ThrowIfNull(type);
         return await GetAsync(key, options, cancellationToken).ConfigureAwait(false) is { } entry
-            ? new DiststoreEntry<T>(entry.Info, entry.GetJson(type) ?? throw new JsonException($"The value of '{key}' is null."))
+            ? new DiststoreEntry<T>(
+                entry.Info,
+                entry.GetJson(type) ?? throw new JsonException($"The value of '{key}' is null.")
+            )
             : null;
     }
 
     /// <summary>Reads a key from the masters or, if it is local-only, from any node. May return null.</summary>
     /// <exception cref="DiststoreException">The read failed, or a node did not respond.</exception>
-    public Task<DiststoreEntry?> GetAnywhereAsync(string key, ReadOptions? options = null, CancellationToken cancellationToken = default) =>
-        _reads.GetAsync("/get/", key, options, cancellationToken, "get_anywhere");
+    public Task<DiststoreEntry?> GetAnywhereAsync(
+        string key,
+        ReadOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => _reads.GetAsync("/get/", key, options, cancellationToken, "get_anywhere");
 
     /// <summary>Reads a key only if its version differs from a known one.</summary>
     /// <exception cref="DiststoreException">The read failed.</exception>
     public Task<ConditionalReadResult> GetIfChangedAsync(
-        string key, EntryVersion knownVersion, ReadOptions? options = null, CancellationToken cancellationToken = default) =>
-        _reads.GetIfChangedAsync(key, knownVersion, options, cancellationToken);
+        string key,
+        EntryVersion knownVersion,
+        ReadOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => _reads.GetIfChangedAsync(key, knownVersion, options, cancellationToken);
 
     /// <summary>Reads the metadata of a key. Returns null if the key does not exist.</summary>
     /// <exception cref="DiststoreException">The read failed.</exception>
-    public Task<EntryInfo?> GetInfoAsync(string key, ReadOptions? options = null, CancellationToken cancellationToken = default) =>
-        _reads.GetInfoAsync(key, options, cancellationToken);
+    public Task<EntryInfo?> GetInfoAsync(
+        string key,
+        ReadOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => _reads.GetInfoAsync(key, options, cancellationToken);
 
     /// <summary>Opens a value, or a range of it, as a stream. Returns null if the key does not exist.</summary>
     /// <exception cref="DiststoreRequestException">The range lies outside the value.</exception>
     /// <exception cref="DiststoreException">The read failed.</exception>
     public Task<OpenedEntry?> OpenReadAsync(
-        string key, ValueRange? range = null, ReadOptions? options = null, CancellationToken cancellationToken = default) =>
-        _reads.OpenAsync(key, range, options, cancellationToken);
+        string key,
+        ValueRange? range = null,
+        ReadOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => _reads.OpenAsync(key, range, options, cancellationToken);
 
     /// <summary>Reads any number of keys, in their order, but not from one snapshot.</summary>
     /// <exception cref="DiststoreException">The read failed.</exception>
     public IAsyncEnumerable<KeyValuePair<string, DiststoreEntry?>> GetManyAsync(
-        IEnumerable<string> keys, ReadOptions? options = null, CancellationToken cancellationToken = default)
+        IEnumerable<string> keys,
+        ReadOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(keys);
         return _reads.GetManyAsync(keys, options, cancellationToken);
@@ -133,7 +169,10 @@ public sealed class DiststoreClient : IDisposable
     /// <exception cref="DiststoreResponseException">The values exceed the size of a snapshot, about 8 MiB.</exception>
     /// <exception cref="DiststoreException">The read failed.</exception>
     public Task<IReadOnlyList<DiststoreEntry?>> GetSnapshotAsync(
-        IReadOnlyList<string> keys, ReadOptions? options = null, CancellationToken cancellationToken = default)
+        IReadOnlyList<string> keys,
+        ReadOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(keys);
         return _reads.GetSnapshotAsync(keys, options, cancellationToken);
@@ -141,25 +180,37 @@ public sealed class DiststoreClient : IDisposable
 
     /// <summary>Lists keys without values, ordered by their UTF-8 bytes.</summary>
     /// <exception cref="DiststoreException">No master responded.</exception>
-    public IAsyncEnumerable<EntryInfo> ListAsync(string prefix = "", ListOptions? options = null, CancellationToken cancellationToken = default) =>
-        _listings.ListAsync(prefix, options, cancellationToken);
+    public IAsyncEnumerable<EntryInfo> ListAsync(
+        string prefix = "",
+        ListOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => _listings.ListAsync(prefix, options, cancellationToken);
 
     /// <summary>Lists keys with their values, ordered by their UTF-8 bytes.</summary>
     /// <exception cref="DiststoreException">No master responded.</exception>
     public IAsyncEnumerable<DiststoreEntry> ListEntriesAsync(
-        string prefix = "", ListOptions? options = null, CancellationToken cancellationToken = default) =>
-        _listings.ListEntriesAsync(prefix, options, cancellationToken);
+        string prefix = "",
+        ListOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => _listings.ListEntriesAsync(prefix, options, cancellationToken);
 
     /// <summary>Counts keys.</summary>
     /// <exception cref="DiststoreException">No master responded.</exception>
-    public Task<KeyCount> CountAsync(string prefix = "", ReadOptions? options = null, CancellationToken cancellationToken = default) =>
-        _listings.CountAsync(prefix, options, cancellationToken);
+    public Task<KeyCount> CountAsync(
+        string prefix = "",
+        ReadOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => _listings.CountAsync(prefix, options, cancellationToken);
 
     /// <summary>Stores bytes.</summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
     /// <exception cref="DiststoreException">The write was not applied.</exception>
     public Task<WriteResult> PutAsync(
-        string key, ReadOnlyMemory<byte> value, PutOptions? options = null, CancellationToken cancellationToken = default)
+        string key,
+        ReadOnlyMemory<byte> value,
+        PutOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
     {
         MediaTypeHeaderValue type = MediaTypeHeaderValue.Parse(options?.ContentType ?? MediaTypes.Bytes);
         return _writes.PutAsync(
@@ -168,22 +219,38 @@ public sealed class DiststoreClient : IDisposable
             hasSingleUseBody: false,
             isLongRunning: value.Length > CallRunner.LongBody,
             options,
-            cancellationToken);
+            cancellationToken
+        );
     }
 
     /// <summary>Stores text as UTF-8.</summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
     /// <exception cref="DiststoreException">The write was not applied.</exception>
-    public Task<WriteResult> PutAsync(string key, string text, PutOptions? options = null, CancellationToken cancellationToken = default)
+    public Task<WriteResult> PutAsync(
+        string key,
+        string text,
+        PutOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(text);
-        return PutAsync(key, Encoding.UTF8.GetBytes(text), WithDefaultType(options, MediaTypes.Text), cancellationToken);
+        return PutAsync(
+            key,
+            Encoding.UTF8.GetBytes(text),
+            WithDefaultType(options, MediaTypes.Text),
+            cancellationToken
+        );
     }
 
     /// <summary>Stores the rest of a stream. The write is retried only if the stream can seek.</summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
     /// <exception cref="DiststoreException">The write was not applied.</exception>
-    public Task<WriteResult> PutAsync(string key, Stream value, PutOptions? options = null, CancellationToken cancellationToken = default)
+    public Task<WriteResult> PutAsync(
+        string key,
+        Stream value,
+        PutOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(value);
         long? start = value.CanSeek ? value.Position : null;
@@ -194,40 +261,64 @@ public sealed class DiststoreClient : IDisposable
             hasSingleUseBody: start is null,
             isLongRunning: true,
             options,
-            cancellationToken);
+            cancellationToken
+        );
     }
 
     /// <summary>Stores a value as JSON, with the media type <c>application/json</c>.</summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
     /// <exception cref="DiststoreException">The write was not applied.</exception>
     public Task<WriteResult> PutJsonAsync<T>(
-        string key, T value, JsonTypeInfo<T> type, PutOptions? options = null, CancellationToken cancellationToken = default) =>
-        PutAsync(key, JsonSerializer.SerializeToUtf8Bytes(value, type), WithDefaultType(options, MediaTypes.Json), cancellationToken);
+        string key,
+        T value,
+        JsonTypeInfo<T> type,
+        PutOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) =>
+        PutAsync(
+            key,
+            JsonSerializer.SerializeToUtf8Bytes(value, type),
+            WithDefaultType(options, MediaTypes.Json),
+            cancellationToken
+        );
 
     /// <summary>Deletes a key.</summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
     /// <exception cref="DiststoreException">The write was not applied.</exception>
-    public Task<WriteResult> DeleteAsync(string key, WriteOptions? options = null, CancellationToken cancellationToken = default) =>
-        _writes.DeleteAsync(key, options, cancellationToken);
+    public Task<WriteResult> DeleteAsync(
+        string key,
+        WriteOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => _writes.DeleteAsync(key, options, cancellationToken);
 
     /// <summary>Changes or removes the expiry of a key. The value stays, but gets a new version.</summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
     /// <exception cref="DiststoreException">The write was not applied.</exception>
-    public Task<WriteResult> TouchAsync(string key, Expiry expiry, WriteOptions? options = null, CancellationToken cancellationToken = default) =>
-        _writes.TouchAsync(key, expiry, options, cancellationToken);
+    public Task<WriteResult> TouchAsync(
+        string key,
+        Expiry expiry,
+        WriteOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => _writes.TouchAsync(key, expiry, options, cancellationToken);
 
     /// <summary>Adds to a 64-bit integer that is stored as decimal text. A missing key counts as 0.</summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
     /// <exception cref="DiststoreException">The write was not applied.</exception>
     public Task<IncrementResult> IncrementAsync(
-        string key, long by = 1, IncrementOptions? options = null, CancellationToken cancellationToken = default) =>
-        _writes.IncrementAsync(key, by, options, cancellationToken);
+        string key,
+        long by = 1,
+        IncrementOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => _writes.IncrementAsync(key, by, options, cancellationToken);
 
     /// <summary>Applies several writes atomically if all conditions hold.</summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
     /// <exception cref="DiststoreException">The write was not applied.</exception>
     public Task<TransactionResult> TransactAsync(
-        DiststoreTransaction transaction, TransactionOptions? options = null, CancellationToken cancellationToken = default)
+        DiststoreTransaction transaction,
+        TransactionOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(transaction);
         return _writes.TransactAsync(transaction, options, cancellationToken);
@@ -246,7 +337,8 @@ public sealed class DiststoreClient : IDisposable
     /// <summary>Deletes all keys of the cluster, in the same way as <see cref="DeletePrefixAsync"/>.</summary>
     /// <returns>The number of deleted keys.</returns>
     /// <exception cref="DiststoreException">The operation failed. Some keys may remain.</exception>
-    public Task<long> DeleteAllAsync(CancellationToken cancellationToken = default) => _writes.DeletePrefixAsync(null, cancellationToken);
+    public Task<long> DeleteAllAsync(CancellationToken cancellationToken = default) =>
+        _writes.DeletePrefixAsync(null, cancellationToken);
 
     /// <summary>Waits for a lease, a lock that other processes cannot have at the same time.</summary>
     /// <remarks>If the cluster does not respond, this waits until it does. Only the cancellation token limits the time.</remarks>
@@ -260,8 +352,11 @@ public sealed class DiststoreClient : IDisposable
     /// <exception cref="InvalidOperationException">The key has a value that is not a lease.</exception>
     /// <exception cref="DiststoreRequestException">The cluster rejected the request, for example because of the token.</exception>
     /// <exception cref="DiststoreResponseException">A response does not come from a Diststore server.</exception>
-    public Task<DiststoreLease> AcquireLeaseAsync(string key, TimeSpan term, CancellationToken cancellationToken = default) =>
-        _leases.AcquireAsync(key, term, cancellationToken);
+    public Task<DiststoreLease> AcquireLeaseAsync(
+        string key,
+        TimeSpan term,
+        CancellationToken cancellationToken = default
+    ) => _leases.AcquireAsync(key, term, cancellationToken);
 
     /// <summary>Acquires a lease like <see cref="AcquireLeaseAsync"/>, or returns null if another process has it.</summary>
     /// <remarks>
@@ -270,14 +365,19 @@ public sealed class DiststoreClient : IDisposable
     /// </remarks>
     /// <exception cref="InvalidOperationException">The key has a value that is not a lease.</exception>
     /// <exception cref="DiststoreException">The lease was not acquired, or the outcome is unknown.</exception>
-    public Task<DiststoreLease?> TryAcquireLeaseAsync(string key, TimeSpan term, CancellationToken cancellationToken = default) =>
-        _leases.TryAcquireAsync(key, term, cancellationToken);
+    public Task<DiststoreLease?> TryAcquireLeaseAsync(
+        string key,
+        TimeSpan term,
+        CancellationToken cancellationToken = default
+    ) => _leases.TryAcquireAsync(key, term, cancellationToken);
 
     /// <summary>Streams changes in order, each once, across failovers. Superseded changes may be skipped.</summary>
     /// <exception cref="DiststoreChangesGoneException">The changes are no longer available.</exception>
     /// <exception cref="DiststoreException">The watch failed.</exception>
-    public IAsyncEnumerable<Change> WatchAsync(WatchOptions? options = null, CancellationToken cancellationToken = default) =>
-        _watches.WatchAsync(options ?? new WatchOptions(), cancellationToken);
+    public IAsyncEnumerable<Change> WatchAsync(
+        WatchOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => _watches.WatchAsync(options ?? new WatchOptions(), cancellationToken);
 
     /// <summary>Streams the current entries and then all changes, for example to maintain a local copy.</summary>
     /// <remarks>
@@ -287,12 +387,15 @@ public sealed class DiststoreClient : IDisposable
     /// <see cref="DiststoreClientOptions.WatchTimeout"/>.
     /// </remarks>
     /// <exception cref="DiststoreException">The watch failed.</exception>
-    public IAsyncEnumerable<Change> FollowAsync(WatchOptions? options = null, CancellationToken cancellationToken = default) =>
-        _watches.FollowAsync(options ?? new WatchOptions(), cancellationToken);
+    public IAsyncEnumerable<Change> FollowAsync(
+        WatchOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => _watches.FollowAsync(options ?? new WatchOptions(), cancellationToken);
 
     /// <summary>Returns the id of the latest change, for <see cref="WatchOptions.Since"/>.</summary>
     /// <exception cref="DiststoreException">The read failed.</exception>
-    public Task<string> GetPositionAsync(CancellationToken cancellationToken = default) => _listings.PositionAsync(cancellationToken);
+    public Task<string> GetPositionAsync(CancellationToken cancellationToken = default) =>
+        _listings.PositionAsync(cancellationToken);
 
     /// <summary>Checks whether the changes after an id are still available.</summary>
     /// <exception cref="DiststoreException">The read failed.</exception>
@@ -313,7 +416,10 @@ public sealed class DiststoreClient : IDisposable
     }
 
     private static PutOptions WithDefaultType(PutOptions? options, string contentType) =>
-        (options ?? new PutOptions()) with { ContentType = options?.ContentType ?? contentType };
+        (options ?? new PutOptions()) with
+        {
+            ContentType = options?.ContentType ?? contentType,
+        };
 
     private static SocketsHttpHandler CreateHandler(DiststoreClientOptions options)
     {

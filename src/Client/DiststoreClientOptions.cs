@@ -98,7 +98,9 @@ public sealed class DiststoreClientOptions
     {
         if (timeout <= TimeSpan.Zero || timeout > MaxTimeout)
         {
-            throw new ArgumentException($"The timeout of a call must be above zero and at most {MaxTimeout}, but is {timeout}.");
+            throw new ArgumentException(
+                $"The timeout of a call must be above zero and at most {MaxTimeout}, but is {timeout}."
+            );
         }
     }
 
@@ -128,7 +130,9 @@ public sealed class DiststoreClientOptions
         foreach (Uri address in Addresses.Take(MaxAddresses).Where(static address => !IsAddress(address)))
         {
             // The user info may contain a password.
-            string shown = address is { IsAbsoluteUri: true } ? address.GetComponents(UriComponents.HttpRequestUrl, UriFormat.UriEscaped) : $"{address}";
+            string shown = address is { IsAbsoluteUri: true }
+                ? address.GetComponents(UriComponents.HttpRequestUrl, UriFormat.UriEscaped)
+                : $"{address}";
             yield return $"{nameof(Addresses)}: '{shown}' must look like http://host:port, without user, query and fragment.";
         }
 
@@ -141,7 +145,11 @@ public sealed class DiststoreClientOptions
             (nameof(FirstRetryDelay), FirstRetryDelay, MaxTimeout),
             (nameof(MaxRetryDelay), MaxRetryDelay, MaxTimeout),
             (nameof(WatchIdleTimeout), WatchIdleTimeout, MaxTimeout),
-            (nameof(WatchTimeout), WatchTimeout == System.Threading.Timeout.InfiniteTimeSpan ? MaxTimeout : WatchTimeout, TimeSpan.FromDays(1)),
+            (
+                nameof(WatchTimeout),
+                WatchTimeout == System.Threading.Timeout.InfiniteTimeSpan ? MaxTimeout : WatchTimeout,
+                TimeSpan.FromDays(1)
+            ),
         ];
         foreach ((string name, TimeSpan value, TimeSpan max) in times)
         {
@@ -180,6 +188,7 @@ public sealed class DiststoreClientOptions
         }
     }
 
-    private static bool IsAddress(Uri? address) => address is { IsAbsoluteUri: true, UserInfo: "", Query: "", Fragment: "" }
+    private static bool IsAddress(Uri? address) =>
+        address is { IsAbsoluteUri: true, UserInfo: "", Query: "", Fragment: "" }
         && (address.Scheme == Uri.UriSchemeHttp || address.Scheme == Uri.UriSchemeHttps);
 }

@@ -32,7 +32,12 @@ public sealed class EntryCodec : IFieldCodec<Entry>
 
     /// <inheritdoc/>
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]
-    public void WriteField<TBufferWriter>(ref Writer<TBufferWriter> writer, uint fieldIdDelta, Type? expectedType, Entry? value)
+    public void WriteField<TBufferWriter>(
+        ref Writer<TBufferWriter> writer,
+        uint fieldIdDelta,
+        Type? expectedType,
+        Entry? value
+    )
         where TBufferWriter : IBufferWriter<byte>
     {
         if (value is null)
@@ -45,14 +50,20 @@ public sealed class EntryCodec : IFieldCodec<Entry>
         writer.WriteFieldHeader(fieldIdDelta, expectedType, typeof(Entry), WireType.LengthPrefixed);
         int keyBytes = Encoding.UTF8.GetByteCount(value.Key);
         int contentTypeBytes = value.ContentType is null ? 0 : Encoding.UTF8.GetByteCount(value.ContentType);
-        int extra = (value.ExpiresAt is null ? 0 : sizeof(long)) + (value.ContentType is null ? 0 : sizeof(int) + contentTypeBytes);
+        int extra =
+            (value.ExpiresAt is null ? 0 : sizeof(long))
+            + (value.ContentType is null ? 0 : sizeof(int) + contentTypeBytes);
         writer.WriteVarUInt32((uint)(FixedBytes + extra + keyBytes + (value.Value?.Length ?? 0)));
 
         writer.WriteInt64(value.Version.Epoch);
         writer.WriteInt64(value.Version.Sequence);
-        writer.WriteByte((byte)((value.IsTombstone ? TombstoneFlag : 0)
-            | (value.ExpiresAt is null ? 0 : ExpiresFlag)
-            | (value.ContentType is null ? 0 : ContentTypeFlag)));
+        writer.WriteByte(
+            (byte)(
+                (value.IsTombstone ? TombstoneFlag : 0)
+                | (value.ExpiresAt is null ? 0 : ExpiresFlag)
+                | (value.ContentType is null ? 0 : ContentTypeFlag)
+            )
+        );
         if (value.ExpiresAt is { } at)
         {
             writer.WriteInt64(at.UtcTicks);
@@ -108,15 +119,19 @@ public sealed class EntryCodec : IFieldCodec<Entry>
 
         var version = new LogPosition(reader.ReadInt64(), reader.ReadInt64());
         byte flags = reader.ReadByte();
-        DateTimeOffset? expiresAt = (flags & ExpiresFlag) != 0 ? new DateTimeOffset(reader.ReadInt64(), TimeSpan.Zero) : null;
-        string? contentType = (flags & ContentTypeFlag) != 0
-            ? Entry.SharedContentType(StringCodec.ReadRaw(ref reader, reader.ReadUInt32()))
-            : null;
+        DateTimeOffset? expiresAt =
+            (flags & ExpiresFlag) != 0 ? new DateTimeOffset(reader.ReadInt64(), TimeSpan.Zero) : null;
+        string? contentType =
+            (flags & ContentTypeFlag) != 0
+                ? Entry.SharedContentType(StringCodec.ReadRaw(ref reader, reader.ReadUInt32()))
+                : null;
         string key = StringCodec.ReadRaw(ref reader, reader.ReadUInt32());
         long valueBytes = end - reader.Position;
         if (valueBytes < 0)
         {
-            throw new InvalidDataException($"the key of an entry exceeds the entry's length of {length} bytes by {-valueBytes}");
+            throw new InvalidDataException(
+                $"the key of an entry exceeds the entry's length of {length} bytes by {-valueBytes}"
+            );
         }
 
         byte[] value = reader.ReadBytes((uint)valueBytes);

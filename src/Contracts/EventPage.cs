@@ -7,7 +7,11 @@ namespace Diststore.Contracts;
 /// <param name="Through">The revision of the log. Pass it as the start of the next page.</param>
 /// <param name="Events">The events, in any order.</param>
 [GenerateSerializer, Immutable, Alias("diststore.eventpage")]
-public sealed record EventPage([property: Id(0)] Guid Log, [property: Id(1)] long Through, [property: Id(2)] ClusterEvent[] Events)
+public sealed record EventPage(
+    [property: Id(0)] Guid Log,
+    [property: Id(1)] long Through,
+    [property: Id(2)] ClusterEvent[] Events
+)
 {
     /// <summary>The page before the first one.</summary>
     public static EventPage None { get; } = new(Guid.Empty, 0, []);

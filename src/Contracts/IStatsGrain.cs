@@ -33,11 +33,16 @@ public sealed record NodeStats(
     [property: Id(2)] NodeRole Role,
     [property: Id(3)] long Keys,
     [property: Id(4)] SyncEstimate? Sync,
-    [property: Id(5)] DiskStats Disk);
+    [property: Id(5)] DiskStats Disk
+);
 
 /// <summary>The last report of a gateway.</summary>
 /// <param name="Id">Identifies the process of the gateway.</param>
 /// <param name="Activity">The requests of its clients.</param>
 /// <param name="Age">The time since the node received the report.</param>
 [GenerateSerializer, Immutable, Alias("diststore.gatewayreport")]
-public sealed record GatewayReport([property: Id(0)] Guid Id, [property: Id(1)] ProcessStats Activity, [property: Id(2)] TimeSpan Age);
+public sealed record GatewayReport(
+    [property: Id(0)] Guid Id,
+    [property: Id(1)] ProcessStats Activity,
+    [property: Id(2)] TimeSpan Age
+);

@@ -8,11 +8,18 @@ namespace Diststore.Contracts;
 /// <param name="Availability">Whether writes can be acknowledged, in the view of the node that responds.</param>
 [GenerateSerializer, Immutable, Alias("diststore.memberlist")]
 public sealed record MemberList(
-    [property: Id(0)] long Version, [property: Id(1)] Member[] Members, [property: Id(2)] Availability? Availability = null);
+    [property: Id(0)] long Version,
+    [property: Id(1)] Member[] Members,
+    [property: Id(2)] Availability? Availability = null
+);
 
 /// <summary>One start of a node.</summary>
 /// <param name="Name">The node's name.</param>
 /// <param name="Incarnation">Identifies this start. Differs after each restart.</param>
 /// <param name="IsLeaving">True while the node shuts down and completes the requests that it has received.</param>
 [GenerateSerializer, Immutable, Alias("diststore.member")]
-public readonly record struct Member([property: Id(0)] string Name, [property: Id(1)] string Incarnation, [property: Id(2)] bool IsLeaving);
+public readonly record struct Member(
+    [property: Id(0)] string Name,
+    [property: Id(1)] string Incarnation,
+    [property: Id(2)] bool IsLeaving
+);

@@ -15,13 +15,26 @@ namespace Diststore.Gateway;
 /// keeps the list of live nodes and the copies up to date.
 /// </summary>
 internal sealed partial class ClusterConnection(
-    GatewaySettings settings, ConnectionGuard guard, NodePool nodes, GatewayCopies copies, IRequestStats activity, TimeProvider time,
-    IHostApplicationLifetime lifetime, ILoggerFactory loggers, ILogger<ClusterConnection> logger) : BackgroundService
+    GatewaySettings settings,
+    ConnectionGuard guard,
+    NodePool nodes,
+    GatewayCopies copies,
+    IRequestStats activity,
+    TimeProvider time,
+    IHostApplicationLifetime lifetime,
+    ILoggerFactory loggers,
+    ILogger<ClusterConnection> logger
+) : BackgroundService
 {
     private static readonly TimeSpan RetryPeriod = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan GatewayListPeriod = TimeSpan.FromSeconds(1);
 
-    private readonly GatewayEndpoints _endpoints = new(settings.Gateways, Dns.GetHostAddressesAsync, GatewayListPeriod, time);
+    private readonly GatewayEndpoints _endpoints = new(
+        settings.Gateways,
+        Dns.GetHostAddressesAsync,
+        GatewayListPeriod,
+        time
+    );
     private readonly RetryLog _attempts = new();
 
     /// <inheritdoc/>
@@ -38,12 +51,18 @@ internal sealed partial class ClusterConnection(
             LogConnected();
             var grains = client.Services.GetRequiredService<IClusterClient>();
             nodes.Connect(name => grains.GetGrain<INodeGrain>(name));
-            var members = new MembershipWatcher(nodes, () => _endpoints.Description, time, loggers.CreateLogger<MembershipWatcher>());
+            var members = new MembershipWatcher(
+                nodes,
+                () => _endpoints.Description,
+                time,
+                loggers.CreateLogger<MembershipWatcher>()
+            );
             var upstream = new InvalidationUpstream(nodes, time, loggers.CreateLogger<InvalidationUpstream>());
             await Task.WhenAll(
                 members.RunAsync(grains.GetGrain<IMembersGrain>(0), stoppingToken),
                 copies.FollowAsync(upstream, time, stoppingToken),
-                new StatsReporter(activity, nodes, time, loggers.CreateLogger<StatsReporter>()).RunAsync(stoppingToken));
+                new StatsReporter(activity, nodes, time, loggers.CreateLogger<StatsReporter>()).RunAsync(stoppingToken)
+            );
         }
         catch (OperationCanceledException) when (stoppingToken.IsCancellationRequested)
         {
@@ -73,7 +92,9 @@ internal sealed partial class ClusterConnection(
 
     private IHost Build()
     {
-        HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(new HostApplicationBuilderSettings { DisableDefaults = true });
+        HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(
+            new HostApplicationBuilderSettings { DisableDefaults = true }
+        );
         builder.Services.AddSingleton(loggers);
         builder.UseOrleansClient(client =>
         {
@@ -87,7 +108,10 @@ internal sealed partial class ClusterConnection(
             if (settings.Identity is { } identity)
             {
                 client.Configure<ClientConnectionOptions>(connections =>
-                    connections.ConfigureConnection(connection => guard.Connect(connection, ClusterPort.Gateway, identity)));
+                    connections.ConfigureConnection(connection =>
+                        guard.Connect(connection, ClusterPort.Gateway, identity)
+                    )
+                );
             }
 
             if (Telemetry.IsExported)
@@ -105,7 +129,8 @@ internal sealed partial class ClusterConnection(
 
     private void LogFailure(Exception exception)
     {
-        string reason = $"{_endpoints.Description}: {exception.GetBaseException().Message.ReplaceLineEndings(" ").TrimEnd('.')}";
+        string reason =
+            $"{_endpoints.Description}: {exception.GetBaseException().Message.ReplaceLineEndings(" ").TrimEnd('.')}";
         if (_attempts.OnFailure(reason))
         {
             LogNotConnected(reason);

@@ -51,18 +51,34 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     private readonly GatewaySettings? _settings;
 
     public ClusterDiststore(
-        NodePool nodes, GatewayCopies copies, TimeProvider time, ILogger<ClusterDiststore> logger, GatewaySettings? settings = null)
+        NodePool nodes,
+        GatewayCopies copies,
+        TimeProvider time,
+        ILogger<ClusterDiststore> logger,
+        GatewaySettings? settings = null
+    )
     {
         _settings = settings;
         _copies = copies.Cache;
-        _reads = new CachedReads(copies.Cache, copies.Name, copies.Bound, time, ReadFromClusterAsync, ReadManyFromClusterAsync);
+        _reads = new CachedReads(
+            copies.Cache,
+            copies.Name,
+            copies.Bound,
+            time,
+            ReadFromClusterAsync,
+            ReadManyFromClusterAsync
+        );
         _nodes = nodes;
         _time = time;
         _logger = logger;
         _batchedReads = new RequestBatcher<string, ReadResult?>(ReadBatchAsync, TooMany, MaxReadWait, time);
         _limiter = SingleReads(time);
         _localLimiter = SingleReads(time);
-        _writeLimiter = new WriteForwardingLimiter(MaxWriteWait, time, TaskCreationOptions.RunContinuationsAsynchronously);
+        _writeLimiter = new WriteForwardingLimiter(
+            MaxWriteWait,
+            time,
+            TaskCreationOptions.RunContinuationsAsynchronously
+        );
     }
 
     /// <inheritdoc/>
@@ -75,8 +91,11 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     public bool HasLostPrimary => Availability.HasLostPrimary;
 
     /// <inheritdoc/>
-    public ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellationToken = default) =>
-        _reads.GetAsync(key, options);
+    public ValueTask<ReadResult> GetAsync(
+        string key,
+        ReadOptions options = default,
+        CancellationToken cancellationToken = default
+    ) => _reads.GetAsync(key, options);
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<ReadResult> ReadFromClusterAsync(string key, ReadOptions options)
@@ -119,7 +138,12 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             }
         }
 
-        return last.Outcome != ReadOutcome.Unavailable ? last : last with { Detail = last.Detail ?? _nodes.NotReadyReason ?? "no node answers" };
+        return last.Outcome != ReadOutcome.Unavailable
+            ? last
+            : last with
+            {
+                Detail = last.Detail ?? _nodes.NotReadyReason ?? "no node answers",
+            };
     }
 
     /// <inheritdoc/>
@@ -127,20 +151,32 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         LimitWriteAsync(transaction.SizeBytes, () => WriteThroughAsync(transaction, cancellationToken));
 
     /// <inheritdoc/>
-    public async ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken = default)
+    public async ValueTask<ChangesResult> ReadChangesAsync(
+        ChangesQuery query,
+        CancellationToken cancellationToken = default
+    )
     {
         ChangesQuery shorter = query with { Wait = query.Wait < MaxWait ? query.Wait : MaxWait };
-        return await AnyAsync(grain => grain.ReadChangesAsync(shorter), static page => page.Outcome != ChangesOutcome.Unavailable)
-            ?? new ChangesResult(ChangesOutcome.Unavailable, [], "", _nodes.NotReadyReason ?? "no node answers");
+        return await AnyAsync(
+            grain => grain.ReadChangesAsync(shorter),
+            static page => page.Outcome != ChangesOutcome.Unavailable
+        ) ?? new ChangesResult(ChangesOutcome.Unavailable, [], "", _nodes.NotReadyReason ?? "no node answers");
     }
 
     /// <inheritdoc/>
-    public async ValueTask<MessageReply> ExchangeAsync(MessageRequest request) => request.IsRepeatable
-        ? await AnyAsync(grain => grain.ExchangeAsync(request), static reply => reply.Outcome is not (MessageOutcome.Unavailable or MessageOutcome.Unknown))
-            ?? new MessageReply(MessageOutcome.Unavailable)
-        : await WriteAsync(
-            grain => grain.ExchangeAsync(request),
-            static (outcome, _, _) => new MessageReply(outcome == WriteOutcome.Unknown ? MessageOutcome.Unknown : MessageOutcome.Unavailable));
+    public async ValueTask<MessageReply> ExchangeAsync(MessageRequest request) =>
+        request.IsRepeatable
+            ? await AnyAsync(
+                grain => grain.ExchangeAsync(request),
+                static reply => reply.Outcome is not (MessageOutcome.Unavailable or MessageOutcome.Unknown)
+            ) ?? new MessageReply(MessageOutcome.Unavailable)
+            : await WriteAsync(
+                grain => grain.ExchangeAsync(request),
+                static (outcome, _, _) =>
+                    new MessageReply(
+                        outcome == WriteOutcome.Unknown ? MessageOutcome.Unknown : MessageOutcome.Unavailable
+                    )
+            );
 
     /// <inheritdoc/>
     public async ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default)
@@ -150,7 +186,11 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     }
 
     /// <inheritdoc/>
-    public async ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellationToken = default)
+    public async ValueTask<ReadResult> GetLocalAsync(
+        string? node,
+        string key,
+        CancellationToken cancellationToken = default
+    )
     {
         if (!await _localLimiter.AcquireAsync())
         {
@@ -171,15 +211,24 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     {
         if (node is null)
         {
-            ReadReply? any = await AnyAsync(async grain => new ReadReply(await grain.GetLocalAsync(key)), static _ => true);
-            return any?.Result ?? new ReadResult(ReadOutcome.Unavailable, null, "", _nodes.NotReadyReason ?? "no node answers");
+            ReadReply? any = await AnyAsync(
+                async grain => new ReadReply(await grain.GetLocalAsync(key)),
+                static _ => true
+            );
+            return any?.Result
+                ?? new ReadResult(ReadOutcome.Unavailable, null, "", _nodes.NotReadyReason ?? "no node answers");
         }
 
         (Reached reached, ReadResult result) = await AtAsync(node, grain => grain.GetLocalAsync(key));
         return reached switch
         {
             Reached.Replied => result,
-            Reached.NoSuchNode => new ReadResult(ReadOutcome.UnknownNode, null, "", $"there is no live node named {node}"),
+            Reached.NoSuchNode => new ReadResult(
+                ReadOutcome.UnknownNode,
+                null,
+                "",
+                $"there is no live node named {node}"
+            ),
             Reached.NotSent => new ReadResult(ReadOutcome.Unavailable, null, "", NotSentReason),
             _ => new ReadResult(ReadOutcome.Unavailable, null, "", "the node does not answer"),
         };
@@ -187,16 +236,29 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
 
     /// <inheritdoc/>
     public ValueTask<WriteResult> PutLocalAsync(
-        string? node, string key, byte[] value, string? contentType, CancellationToken cancellationToken = default) =>
-        LimitWriteAsync(
-            new Write(key, value, contentType).SizeBytes, () => WriteLocalAsync(node, grain => grain.PutLocalAsync(key, value, contentType)));
+        string? node,
+        string key,
+        byte[] value,
+        string? contentType,
+        CancellationToken cancellationToken = default
+    ) =>
+        LimitWriteAsync(new Write(key, value, contentType).SizeBytes, () =>
+            WriteLocalAsync(node, grain => grain.PutLocalAsync(key, value, contentType))
+        );
 
     /// <inheritdoc/>
-    public ValueTask<WriteResult> DeleteLocalAsync(string? node, string key, CancellationToken cancellationToken = default) =>
-        WriteLocalAsync(node, grain => grain.DeleteLocalAsync(key));
+    public ValueTask<WriteResult> DeleteLocalAsync(
+        string? node,
+        string key,
+        CancellationToken cancellationToken = default
+    ) => WriteLocalAsync(node, grain => grain.DeleteLocalAsync(key));
 
     /// <inheritdoc/>
-    public async ValueTask<KeysResult> GetKeysAsync(string? node, string? after, CancellationToken cancellationToken = default)
+    public async ValueTask<KeysResult> GetKeysAsync(
+        string? node,
+        string? after,
+        CancellationToken cancellationToken = default
+    )
     {
         if (node is null)
         {
@@ -205,25 +267,35 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         }
 
         (Reached reached, KeysResult? result) = await AtAsync(node, grain => grain.GetKeysAsync(after));
-        return result ?? (reached == Reached.NoSuchNode
-            ? new KeysResult(KeysOutcome.UnknownNode, [], null, "", $"there is no live node named {node}")
-            : new KeysResult(KeysOutcome.Unavailable, [], null, "", "the node does not answer"));
+        return result
+            ?? (
+                reached == Reached.NoSuchNode
+                    ? new KeysResult(KeysOutcome.UnknownNode, [], null, "", $"there is no live node named {node}")
+                    : new KeysResult(KeysOutcome.Unavailable, [], null, "", "the node does not answer")
+            );
     }
 
     /// <inheritdoc/>
     public async ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellationToken = default) =>
-        await AnyAsync(static grain => grain.StartBackupOfAMasterAsync(), static start => start.Outcome != BackupOutcome.Unavailable)
-        ?? new BackupStart(BackupOutcome.Unavailable, "", default);
+        await AnyAsync(
+            static grain => grain.StartBackupOfAMasterAsync(),
+            static start => start.Outcome != BackupOutcome.Unavailable
+        ) ?? new BackupStart(BackupOutcome.Unavailable, "", default);
 
     /// <inheritdoc/>
-    public async ValueTask<BackupPart> ReadBackupAsync(string node, Guid id, CancellationToken cancellationToken = default)
+    public async ValueTask<BackupPart> ReadBackupAsync(
+        string node,
+        Guid id,
+        CancellationToken cancellationToken = default
+    )
     {
         (_, BackupPart? part) = await AtAsync(node, grain => grain.ReadBackupAsync(id));
         return part ?? new BackupPart(null);
     }
 
     /// <inheritdoc/>
-    public async ValueTask EndBackupAsync(string node, Guid id) => await AtAsync(node, grain => grain.EndBackupAsync(id));
+    public async ValueTask EndBackupAsync(string node, Guid id) =>
+        await AtAsync(node, grain => grain.EndBackupAsync(id));
 
     private static ConcurrencyLimiter SingleReads(TimeProvider time) =>
         new(MaxSingleReads, MaxWaitingReads, MaxReadWait, time, TaskCreationOptions.RunContinuationsAsynchronously);
@@ -268,7 +340,11 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     }
 
     // Orleans throws if it cancels a call before the node has begun it. That is no failure of the node.
-    private static async Task<WriteResult> WriteAtAsync(INodeGrain grain, Transaction transaction, CancellationToken cancellationToken)
+    private static async Task<WriteResult> WriteAtAsync(
+        INodeGrain grain,
+        Transaction transaction,
+        CancellationToken cancellationToken
+    )
     {
         try
         {
@@ -319,7 +395,10 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     private ValueTask<WriteResult> WriteAsync(Func<INodeGrain, Task<WriteResult>> write) =>
         WriteAsync(write, static (outcome, node, detail) => new WriteResult(outcome, default, node, detail));
 
-    private async ValueTask<T> WriteAsync<T>(Func<INodeGrain, Task<T>> write, Func<WriteOutcome, string, string, T> otherwise)
+    private async ValueTask<T> WriteAsync<T>(
+        Func<INodeGrain, Task<T>> write,
+        Func<WriteOutcome, string, string, T> otherwise
+    )
     {
         // Try another node only if the node is gone, because then nothing was sent.
         for (int attempt = 0; attempt <= _nodes.All.Count && _nodes.Next() is { } node; attempt++)
@@ -359,7 +438,10 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         };
     }
 
-    private async ValueTask<TResult?> AnyAsync<TResult>(Func<INodeGrain, Task<TResult>> call, Func<TResult, bool> isFinal)
+    private async ValueTask<TResult?> AnyAsync<TResult>(
+        Func<INodeGrain, Task<TResult>> call,
+        Func<TResult, bool> isFinal
+    )
         where TResult : class
     {
         TResult? last = null;
@@ -382,7 +464,10 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         return last;
     }
 
-    private async ValueTask<(Reached Reached, TResult? Result)> AtAsync<TResult>(string name, Func<INodeGrain, Task<TResult>> call)
+    private async ValueTask<(Reached Reached, TResult? Result)> AtAsync<TResult>(
+        string name,
+        Func<INodeGrain, Task<TResult>> call
+    )
     {
         if (name.Length == 0)
         {
@@ -419,7 +504,8 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             : call(node.Grain).WaitAsync(timeout, _time, ended);
     }
 
-    private string NotSentReason => _nodes.NotReadyReason ?? "the node has just died, and nothing was sent to it; try again";
+    private string NotSentReason =>
+        _nodes.NotReadyReason ?? "the node has just died, and nothing was sent to it; try again";
 
     private void Eject(ClusterNode node, Exception exception)
     {
@@ -428,14 +514,21 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     }
 
     /// <inheritdoc/>
-    public ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellationToken = default) =>
-        query.Options.IsStrong && query.Keys.Length > 0 ? ReadSnapshotAsync(query) : _reads.GetManyAsync(query);
+    public ValueTask<MultiGetResult> ReadManyAsync(
+        MultiGetRequest query,
+        CancellationToken cancellationToken = default
+    ) => query.Options.IsStrong && query.Keys.Length > 0 ? ReadSnapshotAsync(query) : _reads.GetManyAsync(query);
 
     /// <inheritdoc/>
-    public async ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete request, CancellationToken cancellationToken = default)
+    public async ValueTask<PrefixDeleteResult> DeleteAsync(
+        PrefixDelete request,
+        CancellationToken cancellationToken = default
+    )
     {
         PrefixDeleteResult result = await WriteAsync(
-            grain => grain.DeleteAsync(request), static (outcome, node, detail) => new PrefixDeleteResult(outcome, 0, true, node, detail));
+            grain => grain.DeleteAsync(request),
+            static (outcome, node, detail) => new PrefixDeleteResult(outcome, 0, true, node, detail)
+        );
         if (result.DeletedRange is { } gone && _copies is not null)
         {
             await _copies.OnDeletedAsync(gone, result.Last);
@@ -445,37 +538,64 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
     }
 
     // Returns at least the first result. Tries another node if one does not reply or has no result.
-    private Task<ReadResult[]> ReadManyFromClusterAsync(MultiGetRequest query) => _limiter.RunAsync(
-        async () =>
-        {
-            ReadResult[]? results = await AnyAsync(
-                grain => grain.GetManyAsync(query), static reply => reply.Length > 0 && reply[0].Outcome != ReadOutcome.Unavailable);
-            return results is { Length: > 0 }
-                ? results
-                : [new ReadResult(ReadOutcome.Unavailable, null, "", _nodes.NotReadyReason ?? "no node answers")];
-        },
-        static () => [TooMany]);
+    private Task<ReadResult[]> ReadManyFromClusterAsync(MultiGetRequest query) =>
+        _limiter.RunAsync(
+            async () =>
+            {
+                ReadResult[]? results = await AnyAsync(
+                    grain => grain.GetManyAsync(query),
+                    static reply => reply.Length > 0 && reply[0].Outcome != ReadOutcome.Unavailable
+                );
+                return results is { Length: > 0 }
+                    ? results
+                    : [new ReadResult(ReadOutcome.Unavailable, null, "", _nodes.NotReadyReason ?? "no node answers")];
+            },
+            static () => [TooMany]
+        );
 
     // Any node can begin the snapshot at the primary. Further pages are read from the primary itself.
-    private ValueTask<MultiGetResult> ReadSnapshotAsync(MultiGetRequest query) => new(_limiter.RunAsync(
-        async () =>
-        {
-            long started = _time.GetTimestamp();
-            SnapshotReply? reply = await AnyAsync(
-                grain => grain.BeginSnapshotAsync(query), static reply => reply.Status != SnapshotStatus.Unknown);
-            IReadOnlyList<Entry?>? entries = reply is null ? null : await reply.GatherAsync(
-                async (node, id, from) => (await AtAsync(node, grain => grain.ReadSnapshotRestAsync(id, from))).Result);
-            return MultiGetResult.Of(reply, entries, reply?.Node ?? "", query.Keys.Length, _time.GetElapsedTime(started), Availability);
-        },
-        static () => MultiGetResult.Failed(TooMany)));
+    private ValueTask<MultiGetResult> ReadSnapshotAsync(MultiGetRequest query) =>
+        new(
+            _limiter.RunAsync(
+                async () =>
+                {
+                    long started = _time.GetTimestamp();
+                    SnapshotReply? reply = await AnyAsync(
+                        grain => grain.BeginSnapshotAsync(query),
+                        static reply => reply.Status != SnapshotStatus.Unknown
+                    );
+                    IReadOnlyList<Entry?>? entries = reply is null
+                        ? null
+                        : await reply.GatherAsync(
+                            async (node, id, from) =>
+                                (await AtAsync(node, grain => grain.ReadSnapshotRestAsync(id, from))).Result
+                        );
+                    return MultiGetResult.Of(
+                        reply,
+                        entries,
+                        reply?.Node ?? "",
+                        query.Keys.Length,
+                        _time.GetElapsedTime(started),
+                        Availability
+                    );
+                },
+                static () => MultiGetResult.Failed(TooMany)
+            )
+        );
 
     /// <inheritdoc/>
-    public async ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellationToken = default)
+    public async ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(
+        GatewayInvalidationRequest request,
+        CancellationToken cancellationToken = default
+    )
     {
         // Another node would not know which invalidation datagrams this client has seen.
         long now = _time.GetTimestamp();
         ClusterNode? node = _nodes.All.FirstOrDefault(known =>
-            known.InvalidationSource == request.LastInvalidation.IncarnationId && !known.IsLeaving && !known.IsEjected(now)) ?? _nodes.Next();
+            known.InvalidationSource == request.LastInvalidation.IncarnationId
+            && !known.IsLeaving
+            && !known.IsEjected(now)
+        ) ?? _nodes.Next();
         if (node is null)
         {
             return null;
@@ -484,7 +604,11 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         GatewayInvalidationRequest shorter = request with { Wait = request.Wait < MaxWait ? request.Wait : MaxWait };
         try
         {
-            GatewayInvalidationReply? reply = await CallAsync(node, grain => grain.GetGatewayInvalidationsAsync(shorter), NodePool.ReadTimeout);
+            GatewayInvalidationReply? reply = await CallAsync(
+                node,
+                grain => grain.GetGatewayInvalidationsAsync(shorter),
+                NodePool.ReadTimeout
+            );
             node.InvalidationSource = reply?.LastInvalidation.IncarnationId;
             return reply;
         }
@@ -512,29 +636,49 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
         }
 
         (Reached reached, RoleResult? result) = await AtAsync(node, static grain => grain.StepDownAsync());
-        return result ?? reached switch
-        {
-            Reached.NoSuchNode => new RoleResult(RoleOutcome.UnknownNode, ""),
-            Reached.NotSent => new RoleResult(RoleOutcome.Unavailable, "", NotSentReason),
-            _ => new RoleResult(RoleOutcome.Unavailable, "", "the node did not answer, so the outcome is unknown; check GET /v1/cluster"),
-        };
+        return result
+            ?? reached switch
+            {
+                Reached.NoSuchNode => new RoleResult(RoleOutcome.UnknownNode, ""),
+                Reached.NotSent => new RoleResult(RoleOutcome.Unavailable, "", NotSentReason),
+                _ => new RoleResult(
+                    RoleOutcome.Unavailable,
+                    "",
+                    "the node did not answer, so the outcome is unknown; check GET /v1/cluster"
+                ),
+            };
     }
 
     /// <inheritdoc/>
-    public ValueTask<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss, CancellationToken cancellationToken = default) =>
-        CallOnceAsync(grain => grain.ForceElectionAsync(node, acceptsDataLoss));
+    public ValueTask<RoleResult> ForceElectionAsync(
+        string node,
+        bool acceptsDataLoss,
+        CancellationToken cancellationToken = default
+    ) => CallOnceAsync(grain => grain.ForceElectionAsync(node, acceptsDataLoss));
 
     /// <inheritdoc/>
-    public ValueTask<RoleResult> StartMaintenanceAsync(string node, TimeSpan time, CancellationToken cancellationToken = default) =>
-        CallOnceAsync(grain => grain.MaintainAsync(node, time));
+    public ValueTask<RoleResult> StartMaintenanceAsync(
+        string node,
+        TimeSpan time,
+        CancellationToken cancellationToken = default
+    ) => CallOnceAsync(grain => grain.MaintainAsync(node, time));
 
     /// <inheritdoc/>
     public async ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellationToken = default)
     {
-        ClusterStatus status = await AnyAsync(grain => grain.GetStatusAsync(), static _ => true) ?? new ClusterStatus(null, [], "", Availability);
-        IEnumerable<string> own = _settings is null ? []
+        ClusterStatus status = await AnyAsync(grain => grain.GetStatusAsync(), static _ => true)
+            ?? new ClusterStatus(null, [], "", Availability);
+        IEnumerable<string> own = _settings is null
+            ? []
             : _settings.CurrentWarnings.Append(OpenGatewayCheck.FindProblem(_settings, status)).OfType<string>();
-        return status with { Warnings = [.. status.Warnings ?? [], .. own.Select(warning => $"gateway {_settings!.Node.Name}: {warning}")] };
+        return status with
+        {
+            Warnings =
+            [
+                .. status.Warnings ?? [],
+                .. own.Select(warning => $"gateway {_settings!.Node.Name}: {warning}"),
+            ],
+        };
     }
 
     /// <inheritdoc/>
@@ -575,7 +719,11 @@ internal sealed partial class ClusterDiststore : IDiststore, INodeAccess, IMessa
             catch (Exception exception) when (exception is not OperatorRefusedException)
             {
                 Eject(node, exception);
-                return new RoleResult(RoleOutcome.Unavailable, "", "the node did not answer, so the outcome is unknown; check GET /v1/cluster");
+                return new RoleResult(
+                    RoleOutcome.Unavailable,
+                    "",
+                    "the node did not answer, so the outcome is unknown; check GET /v1/cluster"
+                );
             }
         }
 

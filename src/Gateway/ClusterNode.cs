@@ -8,7 +8,11 @@ namespace Diststore.Gateway;
 /// One incarnation of a node that the gateway can call. A call to a dead silo, or one that was routed through it, never
 /// gets a reply. So callers also wait for <see cref="Ended"/>. Thread-safe.
 /// </summary>
-[SuppressMessage("Reliability", "CA1001", Justification = "A source without a timer and a wait handle needs no disposal.")]
+[SuppressMessage(
+    "Reliability",
+    "CA1001",
+    Justification = "A source without a timer and a wait handle needs no disposal."
+)]
 internal sealed class ClusterNode(string name, string incarnation, INodeGrain grain)
 {
     /// <summary>The limit of lost connections by which calls are grouped. Older calls end at their timeout.</summary>
@@ -64,8 +68,7 @@ internal sealed class ClusterNode(string name, string incarnation, INodeGrain gr
         do
         {
             before = EjectedUntil;
-        }
-        while (timestamp > before && Interlocked.CompareExchange(ref _ejectedUntil, timestamp, before) != before);
+        } while (timestamp > before && Interlocked.CompareExchange(ref _ejectedUntil, timestamp, before) != before);
     }
 
     /// <summary>Returns whether the node is ejected at the timestamp.</summary>

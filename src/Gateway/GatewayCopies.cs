@@ -16,12 +16,14 @@ internal sealed record GatewayCopies(LocalCache? Cache, string Name, TimeSpan Bo
     public const string MeterName = "Diststore.Gateway";
 
     /// <summary>Creates the copies according to the settings.</summary>
-    public static GatewayCopies Of(GatewaySettings settings, TimeProvider time) => new(
-        settings.Copies.MaxBytes.Bytes == 0
-            ? null
-            : new LocalCache(settings.Copies.MaxBytes.Bytes, NodeSettings.CopiesTimeToLive, time),
-        settings.Node.Name,
-        settings.Copies.MaxStaleness.Value);
+    public static GatewayCopies Of(GatewaySettings settings, TimeProvider time) =>
+        new(
+            settings.Copies.MaxBytes.Bytes == 0
+                ? null
+                : new LocalCache(settings.Copies.MaxBytes.Bytes, NodeSettings.CopiesTimeToLive, time),
+            settings.Node.Name,
+            settings.Copies.MaxStaleness.Value
+        );
 
     /// <summary>Publishes the metrics of the copies.</summary>
     public void Observe(IMeterFactory meters)
@@ -31,15 +33,29 @@ internal sealed record GatewayCopies(LocalCache? Cache, string Name, TimeSpan Bo
             Meter meter = meters.CreateFor(Name, MeterName);
             KeyValuePair<string, object?> tag = NodeMeters.TagOf(Name);
             meter.CreateObservableGauge(
-                "diststore.copies.entries", () => new Measurement<long>(cache.Count, tag), "{entry}", "Copies that the gateway keeps.");
-            meter.CreateObservableGauge("diststore.copies.size", () => new Measurement<long>(cache.Bytes, tag), "By", "Memory that the copies use.");
+                "diststore.copies.entries",
+                () => new Measurement<long>(cache.Count, tag),
+                "{entry}",
+                "Copies that the gateway keeps."
+            );
             meter.CreateObservableGauge(
-                "diststore.sequence.followed", () => new Measurement<long>(cache.CurrentState.CompleteThrough?.Sequence ?? 0, tag), null,
-                "The last sequence whose invalidations the gateway has applied.");
+                "diststore.copies.size",
+                () => new Measurement<long>(cache.Bytes, tag),
+                "By",
+                "Memory that the copies use."
+            );
+            meter.CreateObservableGauge(
+                "diststore.sequence.followed",
+                () => new Measurement<long>(cache.CurrentState.CompleteThrough?.Sequence ?? 0, tag),
+                null,
+                "The last sequence whose invalidations the gateway has applied."
+            );
         }
     }
 
     /// <summary>Polls the cluster for invalidations until <paramref name="stopping"/>.</summary>
     public Task FollowAsync(InvalidationUpstream upstream, TimeProvider time, CancellationToken stopping) =>
-        Cache is null ? Task.CompletedTask : new GatewayInvalidationPoller(Cache, Bound, time, upstream.PollAsync).RunAsync(stopping);
+        Cache is null
+            ? Task.CompletedTask
+            : new GatewayInvalidationPoller(Cache, Bound, time, upstream.PollAsync).RunAsync(stopping);
 }

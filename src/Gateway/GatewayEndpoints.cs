@@ -13,8 +13,11 @@ namespace Diststore.Gateway;
 /// <param name="period">The refresh period of Orleans.</param>
 /// <param name="time">The clock.</param>
 internal sealed class GatewayEndpoints(
-    IReadOnlyList<GatewayEndpoint> endpoints, Func<string, CancellationToken, Task<IPAddress[]>> lookUp, TimeSpan period, TimeProvider time)
-    : IGatewayListProvider
+    IReadOnlyList<GatewayEndpoint> endpoints,
+    Func<string, CancellationToken, Task<IPAddress[]>> lookUp,
+    TimeSpan period,
+    TimeProvider time
+) : IGatewayListProvider
 {
     /// <summary>The limit of names in the list.</summary>
     public const int MaxNames = 100;
@@ -43,11 +46,17 @@ internal sealed class GatewayEndpoints(
     }
 
     /// <summary>The names with their addresses or errors, for log messages.</summary>
-    public string Description => string.Join(", ", endpoints.Select((endpoint, index) =>
-        _problems[index] is { } problem ? $"{endpoint} ({problem})"
-        : _known[index] is { } addresses && !addresses.Any(address => address.ToString() == endpoint.Host)
-            ? $"{endpoint} ({string.Join(", ", addresses.Select(static address => address.ToString()))})"
-        : endpoint.ToString()));
+    public string Description =>
+        string.Join(
+            ", ",
+            endpoints.Select(
+                (endpoint, index) =>
+                    _problems[index] is { } problem ? $"{endpoint} ({problem})"
+                    : _known[index] is { } addresses && !addresses.Any(address => address.ToString() == endpoint.Host)
+                        ? $"{endpoint} ({string.Join(", ", addresses.Select(static address => address.ToString()))})"
+                    : endpoint.ToString()
+            )
+        );
 
     /// <inheritdoc/>
     public Task InitializeGatewayListProvider() => Task.CompletedTask;
@@ -56,8 +65,13 @@ internal sealed class GatewayEndpoints(
     public async Task<IList<Uri>> GetGateways()
     {
         await Task.WhenAll(endpoints.Select((endpoint, index) => LookUpAsync(endpoint.Host, index)));
-        return [.. endpoints.SelectMany((endpoint, index) =>
-            (_known[index] ?? []).Select(address => new IPEndPoint(address, endpoint.Port).ToGatewayUri()))];
+        return
+        [
+            .. endpoints.SelectMany(
+                (endpoint, index) =>
+                    (_known[index] ?? []).Select(address => new IPEndPoint(address, endpoint.Port).ToGatewayUri())
+            ),
+        ];
     }
 
     private async Task LookUpAsync(string host, int index)
@@ -73,10 +87,16 @@ internal sealed class GatewayEndpoints(
             using var timeout = new CancellationTokenSource(LookUpTimeout, time);
             // IPv4 first, because silos listen on IPv4 addresses.
             IPAddress[] found = await lookUp(host, timeout.Token).WaitAsync(timeout.Token);
-            _known[index] = [.. found.OrderBy(static address => address.AddressFamily == AddressFamily.InterNetwork ? 0 : 1).Take(MaxAddresses)];
+            _known[index] =
+            [
+                .. found
+                    .OrderBy(static address => address.AddressFamily == AddressFamily.InterNetwork ? 0 : 1)
+                    .Take(MaxAddresses),
+            ];
             _problems[index] = found.Length > 0 ? null : "has no address";
         }
-        catch (Exception exception) when (exception is SocketException or ArgumentException or OperationCanceledException)
+        catch (Exception exception)
+            when (exception is SocketException or ArgumentException or OperationCanceledException)
         {
             _problems[index] = exception is OperationCanceledException ? "resolving it timed out" : exception.Message;
         }

@@ -3,7 +3,11 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Gateway;
 
 /// <summary>Polls one node for invalidations until it fails, then another one. Not thread-safe.</summary>
-internal sealed partial class InvalidationUpstream(NodePool nodes, TimeProvider time, ILogger<InvalidationUpstream> logger)
+internal sealed partial class InvalidationUpstream(
+    NodePool nodes,
+    TimeProvider time,
+    ILogger<InvalidationUpstream> logger
+)
 {
     private ClusterNode? _node;
     private string? _logged;
@@ -11,7 +15,10 @@ internal sealed partial class InvalidationUpstream(NodePool nodes, TimeProvider 
     /// <summary>Polls the node. Returns null if that failed; the next call uses another node.</summary>
     public async Task<GatewayInvalidationReply?> PollAsync(GatewayInvalidationRequest request, TimeSpan timeout)
     {
-        bool stays = _node is { IsLeaving: false } before && !before.IsEjected(time.GetTimestamp()) && nodes.All.Contains(before);
+        bool stays =
+            _node is { IsLeaving: false } before
+            && !before.IsEjected(time.GetTimestamp())
+            && nodes.All.Contains(before);
         _node = stays ? _node : nodes.Next();
         if (_node is not { } node)
         {
@@ -20,7 +27,9 @@ internal sealed partial class InvalidationUpstream(NodePool nodes, TimeProvider 
 
         try
         {
-            if (await node.Grain.GetGatewayInvalidationsAsync(request).WaitAsync(timeout, time, node.Ended) is { } reply)
+            if (
+                await node.Grain.GetGatewayInvalidationsAsync(request).WaitAsync(timeout, time, node.Ended) is { } reply
+            )
             {
                 LogOnce(node.Name);
                 return reply;

@@ -10,7 +10,12 @@ namespace Diststore.Gateway;
 /// <param name="endpoints">Describes the endpoints of the cluster, for log messages.</param>
 /// <param name="time">The clock.</param>
 /// <param name="logger">The logger.</param>
-internal sealed partial class MembershipWatcher(NodePool nodes, Func<string> endpoints, TimeProvider time, ILogger<MembershipWatcher> logger)
+internal sealed partial class MembershipWatcher(
+    NodePool nodes,
+    Func<string> endpoints,
+    TimeProvider time,
+    ILogger<MembershipWatcher> logger
+)
 {
     /// <summary>The number of nodes that are polled at the same time. All but one of them may die together.</summary>
     public const int MaxPolls = 3;
@@ -31,8 +36,7 @@ internal sealed partial class MembershipWatcher(NodePool nodes, Func<string> end
 
     /// <summary>Polls until <paramref name="stopping"/>, then throws that it was cancelled.</summary>
     public Task RunAsync(IMembersGrain registry, CancellationToken stopping) =>
-        Task.WhenAll(
-        [
+        Task.WhenAll([
             PollRegistryAsync(registry, stopping),
             ProbeEjectedAsync(stopping),
             .. Enumerable.Range(0, MaxPolls).Select(_ => PollNodesAsync(stopping)),
@@ -54,7 +58,10 @@ internal sealed partial class MembershipWatcher(NodePool nodes, Func<string> end
     {
         node.AwaitsProbe = true;
         bool isUsable = await TryUpdateAsync(
-            node.Name, () => node.Grain.WaitForMembersAsync(nodes.Version, TimeSpan.Zero), stopping);
+            node.Name,
+            () => node.Grain.WaitForMembersAsync(nodes.Version, TimeSpan.Zero),
+            stopping
+        );
         node.AwaitsProbe = !isUsable;
     }
 
@@ -94,7 +101,13 @@ internal sealed partial class MembershipWatcher(NodePool nodes, Func<string> end
             if (node is not null)
             {
                 ClusterNode polled = node;
-                if (await TryUpdateAsync(polled.Name, () => polled.Grain.WaitForMembersAsync(nodes.Version, Timeout), stopping))
+                if (
+                    await TryUpdateAsync(
+                        polled.Name,
+                        () => polled.Grain.WaitForMembersAsync(nodes.Version, Timeout),
+                        stopping
+                    )
+                )
                 {
                     continue;
                 }
@@ -121,8 +134,8 @@ internal sealed partial class MembershipWatcher(NodePool nodes, Func<string> end
                 _polled.Remove(before);
             }
 
-            ClusterNode? next = nodes.All
-                .Where(node => !_polled.Contains(node))
+            ClusterNode? next = nodes
+                .All.Where(node => !_polled.Contains(node))
                 .OrderBy(static node => node.IsLeaving)
                 .ThenBy(node => node.IsEjected(now) ? node.EjectedUntil : 0)
                 .FirstOrDefault();

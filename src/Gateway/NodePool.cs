@@ -86,11 +86,15 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
 
     /// <summary>Returns the node with this name, in the list or not, or null before the gateway is connected.</summary>
     public ClusterNode? Named(string name) =>
-        _grains is not { } grains ? null : Array.Find(_nodes, node => node.Name == name) ?? new ClusterNode(name, "", grains(name));
+        _grains is not { } grains
+            ? null
+            : Array.Find(_nodes, node => node.Name == name) ?? new ClusterNode(name, "", grains(name));
 
     /// <summary>Ejects a node that did not reply, or that has stopped.</summary>
     public void Eject(ClusterNode node, bool isGone = false) =>
-        node.EjectUntil(time.GetTimestamp() + (long)((isGone ? GoneTime : EjectionTime).TotalSeconds * time.TimestampFrequency));
+        node.EjectUntil(
+            time.GetTimestamp() + (long)((isGone ? GoneTime : EjectionTime).TotalSeconds * time.TimestampFrequency)
+        );
 
     /// <summary>
     /// Handles the loss of a connection to some silo. Calls that may have been routed through it end as soon as a node
@@ -116,7 +120,8 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
         lock (_updating)
         {
             long now = time.GetTimestamp();
-            bool isCutOff = list.Availability is { HasLostPrimary: true }
+            bool isCutOff =
+                list.Availability is { HasLostPrimary: true }
                 && _primaryReachedAt is { } reachedAt
                 && time.GetElapsedTime(reachedAt, now) < PrimaryReachedTime;
             if (isCutOff || _grains is not { } grains || (list.Version < _version && Silence < OldListTime))
@@ -147,8 +152,9 @@ internal sealed partial class NodePool(TimeProvider time, ILogger<NodePool> logg
         var after = new List<ClusterNode>();
         foreach (Member member in members.OrderBy(static member => member.Name, StringComparer.Ordinal))
         {
-            ClusterNode node = Array.Find(before, node => node.Name == member.Name && node.Incarnation == member.Incarnation)
-                ?? new ClusterNode(member.Name, member.Incarnation, grains(member.Name));
+            ClusterNode node = Array.Find(before, node =>
+                node.Name == member.Name && node.Incarnation == member.Incarnation
+            ) ?? new ClusterNode(member.Name, member.Incarnation, grains(member.Name));
             node.IsLeaving = member.IsLeaving;
             after.Add(node);
         }

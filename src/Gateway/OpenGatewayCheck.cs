@@ -7,7 +7,11 @@ namespace Diststore.Gateway;
 /// Warns if this gateway requires no tokens although nodes of the cluster do. Asks once, when the first node answers.
 /// </summary>
 internal sealed partial class OpenGatewayCheck(
-    GatewaySettings settings, ClusterDiststore store, TimeProvider time, ILogger<OpenGatewayCheck> logger) : BackgroundService
+    GatewaySettings settings,
+    ClusterDiststore store,
+    TimeProvider time,
+    ILogger<OpenGatewayCheck> logger
+) : BackgroundService
 {
     private static readonly TimeSpan RetryPeriod = TimeSpan.FromSeconds(1);
 
@@ -15,7 +19,9 @@ internal sealed partial class OpenGatewayCheck(
     public static string? FindProblem(GatewaySettings settings, ClusterStatus status)
     {
         string[] closed = [.. status.Nodes.Where(static node => node.RequiresToken).Select(static node => node.Name)];
-        return settings.HasTokens || closed.Length == 0 ? null : $"it requires no token, but these nodes do: {string.Join(", ", closed)}";
+        return settings.HasTokens || closed.Length == 0
+            ? null
+            : $"it requires no token, but these nodes do: {string.Join(", ", closed)}";
     }
 
     /// <inheritdoc/>
@@ -36,6 +42,7 @@ internal sealed partial class OpenGatewayCheck(
     [LoggerMessage(
         2050,
         LogLevel.Warning,
-        "Every client of this gateway can read and change everything: {Problem}. Set Diststore:Security:TokensFile as on the nodes.")]
+        "Every client of this gateway can read and change everything: {Problem}. Set Diststore:Security:TokensFile as on the nodes."
+    )]
     private partial void LogOpen(string problem);
 }

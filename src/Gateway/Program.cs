@@ -46,7 +46,9 @@ catch (ConfigurationException exception)
 }
 
 using ConsoleLog log = opened;
-WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ApplicationName = "Diststore.Gateway" });
+WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(
+    new WebApplicationOptions { ApplicationName = "Diststore.Gateway" }
+);
 builder.Configuration.AddConfiguration(configuration);
 log.AddTo(builder.Logging);
 builder.WebHost.UseKestrelCore();
@@ -55,8 +57,10 @@ builder.Services.AddSingleton(settings).AddSingleton(TimeProvider.System);
 builder.Services.AddSingleton(GatewayCopies.Of(settings, TimeProvider.System));
 settings.AddConnectionGuard(builder.Services);
 builder.Services.AddSingleton<NodePool>().AddSingleton<ClusterDiststore>();
-builder.Services.AddSingleton<IClusterStats>(static provider =>
-    new SharedStats(provider.GetRequiredService<ClusterDiststore>(), TimeProvider.System));
+builder.Services.AddSingleton<IClusterStats>(static provider => new SharedStats(
+    provider.GetRequiredService<ClusterDiststore>(),
+    TimeProvider.System
+));
 builder.Services.AddSingleton<IDiststore>(static provider => provider.GetRequiredService<ClusterDiststore>());
 builder.Services.AddSingleton<INodeAccess>(static provider => provider.GetRequiredService<ClusterDiststore>());
 builder.Services.AddSingleton<IClusterEvents>(static provider => provider.GetRequiredService<ClusterDiststore>());
@@ -76,10 +80,16 @@ using var hangUp = PosixSignalRegistration.Create(PosixSignal.SIGHUP, signal =>
 var meters = app.Services.GetRequiredService<IMeterFactory>();
 app.Services.GetRequiredService<GatewayCopies>().Observe(meters);
 var store = app.Services.GetRequiredService<ClusterDiststore>();
-meters.CreateFor(settings.Node.Name, GatewayCopies.MeterName).ObserveAvailability(NodeMeters.TagOf(settings.Node.Name), () => store.Availability);
-app.Use(static (context, next) => HttpMethods.IsPost(context.Request.Method) && context.Request.Path.StartsWithSegments("/v1/cluster", StringComparison.Ordinal)
-    ? ForwardTokenAsync(context, next)
-    : next(context));
+meters
+    .CreateFor(settings.Node.Name, GatewayCopies.MeterName)
+    .ObserveAvailability(NodeMeters.TagOf(settings.Node.Name), () => store.Availability);
+app.Use(
+    static (context, next) =>
+        HttpMethods.IsPost(context.Request.Method)
+        && context.Request.Path.StartsWithSegments("/v1/cluster", StringComparison.Ordinal)
+            ? ForwardTokenAsync(context, next)
+            : next(context)
+);
 app.UseDiststore();
 try
 {
@@ -88,12 +98,14 @@ try
 catch (Exception exception) when (exception is IOException or SocketException)
 {
     return await RefuseAsync(
-        $"cannot listen on {settings.Url} (Diststore:Node:Address, Diststore:Http:Port, Diststore:Https:Port, Diststore:Redis:Port): {exception.Message}");
+        $"cannot listen on {settings.Url} (Diststore:Node:Address, Diststore:Http:Port, Diststore:Https:Port, Diststore:Redis:Port): {exception.Message}"
+    );
 }
 
 // Kestrel calls every port a URL.
 string urls = string.Join(' ', app.Urls.SkipLast(settings.RedisPorts.Count()));
-string banner = $"Diststore gateway {ProductVersion.Text} on {urls}{settings.RedisPortsText}, "
+string banner =
+    $"Diststore gateway {ProductVersion.Text} on {urls}{settings.RedisPortsText}, "
     + $"cluster '{settings.Cluster.Id}'. Ctrl-C stops it.";
 log.PrintBanner(warning is null ? banner : $"{banner}\nWarning: {warning}");
 
@@ -102,7 +114,8 @@ Task report = ServiceReport.RunAsync(
     () => ServiceState.Of(store.NotReadyReason, store.Availability.Reason),
     static () => Task.Run(static () => true),
     TimeProvider.System,
-    app.Lifetime.ApplicationStopping);
+    app.Lifetime.ApplicationStopping
+);
 await app.WaitForShutdownAsync();
 await report;
 return 0;

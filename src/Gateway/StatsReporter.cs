@@ -3,7 +3,12 @@ using Diststore.Core.Model.Monitoring;
 namespace Diststore.Gateway;
 
 /// <summary>Reports the activity of this gateway to the nodes in turn. Every node can then show it.</summary>
-internal sealed partial class StatsReporter(IRequestStats activity, NodePool nodes, TimeProvider time, ILogger<StatsReporter> logger)
+internal sealed partial class StatsReporter(
+    IRequestStats activity,
+    NodePool nodes,
+    TimeProvider time,
+    ILogger<StatsReporter> logger
+)
 {
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(1);

@@ -18,8 +18,12 @@ public delegate bool OperatorCheck(string? authorization);
 /// key of the port.
 /// </summary>
 internal sealed partial class CallerFilter(
-    NodeSettings node, EventRecorder events, ILogger<CallerFilter> logger, OperatorCheck? operators = null,
-    IMeterFactory? meters = null) : IIncomingGrainCallFilter
+    NodeSettings node,
+    EventRecorder events,
+    ILogger<CallerFilter> logger,
+    OperatorCheck? operators = null,
+    IMeterFactory? meters = null
+) : IIncomingGrainCallFilter
 {
     /// <summary>The name of the meter.</summary>
     public const string MeterName = "Diststore.Calls";
@@ -27,9 +31,12 @@ internal sealed partial class CallerFilter(
     private const int MaxLogged = 100;
 
     private static readonly FrozenSet<MethodInfo> OperatorCalls = new[] { typeof(INodeGrain), typeof(INamedNode) }
-        .SelectMany(static type => type.GetMethods()).Where(static call => call.IsDefined(typeof(OperatorCallAttribute))).ToFrozenSet();
+        .SelectMany(static type => type.GetMethods())
+        .Where(static call => call.IsDefined(typeof(OperatorCallAttribute)))
+        .ToFrozenSet();
 
-    private readonly Counter<long>? _refused = meters?.CreateFor(node.Name, MeterName)
+    private readonly Counter<long>? _refused = meters
+        ?.CreateFor(node.Name, MeterName)
         .CreateCounter<long>("diststore.calls.refused", description: "Calls that their caller may not make.");
 
     private readonly HashSet<string> _logged = new(StringComparer.Ordinal); // guarded by itself
@@ -48,7 +55,8 @@ internal sealed partial class CallerFilter(
         if (isGateway && OperatorCalls.Contains(context.InterfaceMethod) && operators?.Invoke(authorization) != true)
         {
             return Task.FromException(
-                new OperatorRefusedException("the nodes do not accept this token for an administrative request"));
+                new OperatorRefusedException("the nodes do not accept this token for an administrative request")
+            );
         }
 
         return context.Invoke();
@@ -59,8 +67,8 @@ internal sealed partial class CallerFilter(
 
     private static bool MayNodeCall(IIncomingGrainCallContext context)
     {
-        bool isAnnouncement = context.InterfaceMethod.DeclaringType == typeof(IPeer)
-            && context.MethodName == nameof(IPeer.AnnounceAsync);
+        bool isAnnouncement =
+            context.InterfaceMethod.DeclaringType == typeof(IPeer) && context.MethodName == nameof(IPeer.AnnounceAsync);
         return !isAnnouncement || context.SourceId == MasterRegistryGrain.Id;
     }
 
@@ -69,9 +77,13 @@ internal sealed partial class CallerFilter(
         caller is { } id && id.IsClient() && !id.Key.AsSpan().StartsWith(OrleansInternals.HostedClientPrefix);
 
     private static bool IsForGateways(Type type) =>
-        type == typeof(INodeGrain) || type == typeof(INamedNode) || type == typeof(IMembersGrain)
-        || type.FullName is OrleansInternals.ManifestInterface or OrleansInternals.CancellationInterface
-            or OrleansInternals.TestInterface;
+        type == typeof(INodeGrain)
+        || type == typeof(INamedNode)
+        || type == typeof(IMembersGrain)
+        || type.FullName
+            is OrleansInternals.ManifestInterface
+                or OrleansInternals.CancellationInterface
+                or OrleansInternals.TestInterface;
 
     private Task Refuse(IIncomingGrainCallContext context)
     {
@@ -89,6 +101,10 @@ internal sealed partial class CallerFilter(
         return Task.FromException(new UnauthorizedAccessException($"{call} is not for this caller"));
     }
 
-    [LoggerMessage(2050, LogLevel.Warning, "Refused {Call}, which this caller may not call: {Caller}. Further calls of it are only counted")]
+    [LoggerMessage(
+        2050,
+        LogLevel.Warning,
+        "Refused {Call}, which this caller may not call: {Caller}. Further calls of it are only counted"
+    )]
     private partial void LogRefused(string call, GrainId? caller);
 }

@@ -34,7 +34,12 @@ internal sealed class GatewayReports(TimeProvider time)
         foreach (GatewayReport report in reports)
         {
             characters += report.Activity.Keys.Sum(static key => key.Key.Length);
-            yield return characters <= MaxKeyCharacters ? report : report with { Activity = report.Activity with { Keys = [] } };
+            yield return characters <= MaxKeyCharacters
+                ? report
+                : report with
+                {
+                    Activity = report.Activity with { Keys = [] },
+                };
         }
     }
 
@@ -49,6 +54,13 @@ internal sealed class GatewayReports(TimeProvider time)
             }
         }
 
-        return [.. _reports.Select(report => new GatewayReport(report.Key, report.Value.Activity, time.GetElapsedTime(report.Value.ReceivedAt)))];
+        return
+        [
+            .. _reports.Select(report => new GatewayReport(
+                report.Key,
+                report.Value.Activity,
+                time.GetElapsedTime(report.Value.ReceivedAt)
+            )),
+        ];
     }
 }

@@ -40,13 +40,16 @@ public sealed class GrainTransport : ITransport
     /// <inheritdoc/>
     public IPeer Peer(string node) =>
         // Orleans would log an error for each call to a node that has left.
-        _members.Current.FindSilo(node) is null ? throw new NodeNotFoundException($"There is no live node '{node}'.")
+        _members.Current.FindSilo(node)
+            is null
+            ? throw new NodeNotFoundException($"There is no live node '{node}'.")
             : _peers.GetOrAdd(node, static (name, grains) => grains.GetGrain<IPeerGrain>(name), _grains);
 
     /// <inheritdoc/>
-    public IPeer PeerThrough(string relay, string node) => _members.Current.FindSilo(relay) is null
-        ? throw new NodeNotFoundException($"There is no live node '{relay}'.")
-        : _grains.GetGrain<IRelayGrain>(RelayGrain.KeyOf(relay, node));
+    public IPeer PeerThrough(string relay, string node) =>
+        _members.Current.FindSilo(relay) is null
+            ? throw new NodeNotFoundException($"There is no live node '{relay}'.")
+            : _grains.GetGrain<IRelayGrain>(RelayGrain.KeyOf(relay, node));
 
     /// <inheritdoc/>
     public void Multicast(ReadOnlySpan<byte> datagram) => _datagrams.Multicast(datagram);

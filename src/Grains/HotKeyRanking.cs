@@ -9,13 +9,16 @@ internal static class HotKeyRanking
     public static KeyStats[] Merge(IEnumerable<ProcessStats> processes)
     {
         int characters = 0;
-        return [.. processes
-            .SelectMany(static process => process.Keys)
-            .GroupBy(static key => key.Key, static key => key.Reads, StringComparer.Ordinal)
-            .Select(static reads => new KeyStats(reads.Key, reads.Sum()))
-            .OrderByDescending(static key => key.Reads)
-            .Take(ProcessStats.MaxKeys)
-            .TakeWhile(key => (characters += key.Key.Length) <= ProcessStats.MaxKeyCharacters)];
+        return
+        [
+            .. processes
+                .SelectMany(static process => process.Keys)
+                .GroupBy(static key => key.Key, static key => key.Reads, StringComparer.Ordinal)
+                .Select(static reads => new KeyStats(reads.Key, reads.Sum()))
+                .OrderByDescending(static key => key.Reads)
+                .Take(ProcessStats.MaxKeys)
+                .TakeWhile(key => (characters += key.Key.Length) <= ProcessStats.MaxKeyCharacters),
+        ];
     }
 
     /// <summary>

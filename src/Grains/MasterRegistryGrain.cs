@@ -23,7 +23,8 @@ internal sealed partial class MasterRegistryGrain(
     ClusterMembers members,
     TimeProvider time,
     EventRecorder events,
-    ILogger<MasterRegistry> logger) : Grain, IMasterRegistryGrain, IMembersGrain
+    ILogger<MasterRegistry> logger
+) : Grain, IMasterRegistryGrain, IMembersGrain
 {
     private const string TypeName = "masterregistry";
 
@@ -43,7 +44,12 @@ internal sealed partial class MasterRegistryGrain(
         this.RegisterGrainTimer(
             static (self, _) => self.TickAsync(),
             this,
-            new GrainTimerCreationOptions(MasterRegistry.TickPeriod, MasterRegistry.TickPeriod) { Interleave = true, KeepAlive = true });
+            new GrainTimerCreationOptions(MasterRegistry.TickPeriod, MasterRegistry.TickPeriod)
+            {
+                Interleave = true,
+                KeepAlive = true,
+            }
+        );
         LogActivated(logger);
         return Task.CompletedTask;
     }
@@ -65,22 +71,28 @@ internal sealed partial class MasterRegistryGrain(
 
     public Task<MasterView?> ElectAsync(string? writer) => _registry.ElectAsync(writer);
 
-    public Task<MasterView?> RemoveFromInSyncAsync(long epoch, MasterId primary) => _registry.RemoveFromInSyncAsync(epoch, primary);
+    public Task<MasterView?> RemoveFromInSyncAsync(long epoch, MasterId primary) =>
+        _registry.RemoveFromInSyncAsync(epoch, primary);
 
     public Task<MasterView?> AddToInSyncAsync(long epoch, MasterId primary, MasterId learner, long sequence) =>
         _registry.AddToInSyncAsync(epoch, primary, learner, sequence);
 
     public Task<MasterView?> ReportAsync(long epoch) => _registry.ReportAsync(epoch);
 
-    public Task<MasterView?> HandOverAsync(long epoch, MasterId primary, long sequence) => _registry.HandOverAsync(epoch, primary, sequence);
+    public Task<MasterView?> HandOverAsync(long epoch, MasterId primary, long sequence) =>
+        _registry.HandOverAsync(epoch, primary, sequence);
 
-    public Task<MasterView?> LeaveAsync(long epoch, MasterId master, bool stops) => _registry.LeaveAsync(epoch, master, stops);
+    public Task<MasterView?> LeaveAsync(long epoch, MasterId master, bool stops) =>
+        _registry.LeaveAsync(epoch, master, stops);
 
-    public Task<OperatorReply> ForceElectionAsync(string node, bool acceptsDataLoss) => _registry.ForceElectionAsync(node, acceptsDataLoss);
+    public Task<OperatorReply> ForceElectionAsync(string node, bool acceptsDataLoss) =>
+        _registry.ForceElectionAsync(node, acceptsDataLoss);
 
-    public Task<OperatorReply> StartMaintenanceAsync(string node, TimeSpan time) => _registry.StartMaintenanceAsync(node, time);
+    public Task<OperatorReply> StartMaintenanceAsync(string node, TimeSpan time) =>
+        _registry.StartMaintenanceAsync(node, time);
 
-    public Task<MemberList> GetMembersAsync() => Task.FromResult(members.List() with { Availability = node.Availability });
+    public Task<MemberList> GetMembersAsync() =>
+        Task.FromResult(members.List() with { Availability = node.Availability });
 
     // Migrates the grain, because nodes with a cached address would reactivate a deactivated grain here.
     private void MoveIfMisplaced()
@@ -115,7 +127,11 @@ internal sealed partial class MasterRegistryGrain(
         }
     }
 
-    [LoggerMessage(EventId = 2001, Level = LogLevel.Warning, Message = "The registry cannot check the masters and will retry: {Reason}")]
+    [LoggerMessage(
+        EventId = 2001,
+        Level = LogLevel.Warning,
+        Message = "The registry cannot check the masters and will retry: {Reason}"
+    )]
     private static partial void LogTickFailed(ILogger logger, string reason);
 
     [LoggerMessage(EventId = 2002, Level = LogLevel.Information, Message = "The registry checks the masters again")]

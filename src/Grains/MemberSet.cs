@@ -23,9 +23,13 @@ public sealed class MemberSet
         var silos = new Dictionary<string, SiloAddress>(StringComparer.Ordinal);
         foreach (ClusterMember member in snapshot.Members.Values)
         {
-            if (member.Status == SiloStatus.Active
-                && (!silos.TryGetValue(member.Name, out SiloAddress? known)
-                    || HasPrecedenceOver(member.SiloAddress, known)))
+            if (
+                member.Status == SiloStatus.Active
+                && (
+                    !silos.TryGetValue(member.Name, out SiloAddress? known)
+                    || HasPrecedenceOver(member.SiloAddress, known)
+                )
+            )
             {
                 silos[member.Name] = member.SiloAddress;
             }
@@ -37,15 +41,26 @@ public sealed class MemberSet
             silos[self] = local;
         }
 
-        DuplicateSilos = [.. snapshot.Members.Values
-            .Where(member => member.Name == self
-                && member.Status is SiloStatus.Active or SiloStatus.ShuttingDown or SiloStatus.Stopping
-                && !member.SiloAddress.Endpoint.Equals(local.Endpoint))
-            .Select(static member => member.SiloAddress)];
+        DuplicateSilos =
+        [
+            .. snapshot
+                .Members.Values.Where(member =>
+                    member.Name == self
+                    && member.Status is SiloStatus.Active or SiloStatus.ShuttingDown or SiloStatus.Stopping
+                    && !member.SiloAddress.Endpoint.Equals(local.Endpoint)
+                )
+                .Select(static member => member.SiloAddress),
+        ];
         Names = [.. silos.Keys.Order(StringComparer.Ordinal)];
         _silos = silos.ToFrozenDictionary(StringComparer.Ordinal);
-        _endpoints = silos.ToFrozenDictionary(static pair => pair.Key, static pair => pair.Value.Endpoint.Serialize(), StringComparer.Ordinal);
-        _senders = _endpoints.DistinctBy(static pair => pair.Value).ToFrozenDictionary(static pair => pair.Value, static pair => pair.Key);
+        _endpoints = silos.ToFrozenDictionary(
+            static pair => pair.Key,
+            static pair => pair.Value.Endpoint.Serialize(),
+            StringComparer.Ordinal
+        );
+        _senders = _endpoints
+            .DistinctBy(static pair => pair.Value)
+            .ToFrozenDictionary(static pair => pair.Value, static pair => pair.Key);
     }
 
     /// <summary>The name of this node.</summary>
@@ -120,15 +135,33 @@ public sealed class ClusterMembers(IClusterMembershipService membership, ILocalS
     public MemberList List()
     {
         ClusterMembershipSnapshot snapshot = membership.CurrentSnapshot;
-        IEnumerable<Member> members = snapshot.Members.Values
-            .Where(static silo => silo.Status is SiloStatus.Active or SiloStatus.ShuttingDown or SiloStatus.Stopping)
+        IEnumerable<Member> members = snapshot
+            .Members.Values.Where(static silo =>
+                silo.Status is SiloStatus.Active or SiloStatus.ShuttingDown or SiloStatus.Stopping
+            )
             .GroupBy(static silo => silo.Name, StringComparer.Ordinal)
-            .Select(static silos => (Name: silos.Key, Silo: silos
-                .OrderByDescending(static silo => silo.Status == SiloStatus.Active)
-                .ThenBy(static silo => silo.SiloAddress, Comparer<SiloAddress>.Create(static (one, other) =>
-                    one.Equals(other) ? 0 : MemberSet.HasPrecedenceOver(one, other) ? -1 : 1))
-                .First()))
-            .Select(static node => new Member(node.Name, node.Silo.SiloAddress.ToParsableString(), node.Silo.Status != SiloStatus.Active));
+            .Select(static silos =>
+                (
+                    Name: silos.Key,
+                    Silo: silos
+                        .OrderByDescending(static silo => silo.Status == SiloStatus.Active)
+                        .ThenBy(
+                            static silo => silo.SiloAddress,
+                            Comparer<SiloAddress>.Create(
+                                static (one, other) =>
+                                    one.Equals(other) ? 0
+                                    : MemberSet.HasPrecedenceOver(one, other) ? -1
+                                    : 1
+                            )
+                        )
+                        .First()
+                )
+            )
+            .Select(static node => new Member(
+                node.Name,
+                node.Silo.SiloAddress.ToParsableString(),
+                node.Silo.Status != SiloStatus.Active
+            ));
         return new MemberList(snapshot.Version.Value, [.. members]);
     }
 
@@ -139,10 +172,14 @@ public sealed class ClusterMembers(IClusterMembershipService membership, ILocalS
     {
         if (membership.CurrentSnapshot.Version.Value <= known && timeout > TimeSpan.Zero)
         {
-            using var deadline = new CancellationTokenSource(timeout < INodeGrain.MaxMembersWait ? timeout : INodeGrain.MaxMembersWait);
+            using var deadline = new CancellationTokenSource(
+                timeout < INodeGrain.MaxMembersWait ? timeout : INodeGrain.MaxMembersWait
+            );
             try
             {
-                await foreach (ClusterMembershipSnapshot snapshot in membership.MembershipUpdates.WithCancellation(deadline.Token))
+                await foreach (
+                    ClusterMembershipSnapshot snapshot in membership.MembershipUpdates.WithCancellation(deadline.Token)
+                )
                 {
                     if (snapshot.Version.Value > known)
                     {

@@ -16,9 +16,14 @@ namespace Diststore.Grains;
 /// <summary>Makes the silo's node callable from the whole cluster. Has no state.</summary>
 [Reentrant, Immovable, KeepAlive, NodePlacement, GrainDirectory(NoDirectory.Name)]
 internal sealed class NodeGrain(
-    Node node, ClusterMembers members, GatewayRequests requests, ClusterMonitor monitor, IClusterStats activity, EventLog eventLog,
-    ClusterEvents clusterEvents)
-    : Grain, INodeGrain, IPeerGrain, IStatsGrain
+    Node node,
+    ClusterMembers members,
+    GatewayRequests requests,
+    ClusterMonitor monitor,
+    IClusterStats activity,
+    EventLog eventLog,
+    ClusterEvents clusterEvents
+) : Grain, INodeGrain, IPeerGrain, IStatsGrain
 {
     // A gateway calls another node after this exception.
     private Node Serving => node.IsStopping ? throw Stopping : node;
@@ -68,7 +73,8 @@ internal sealed class NodeGrain(
 
     public Task<PrefixDeleteResult> DeleteAsync(PrefixDelete request) => Serving.DeleteAsync(request).AsTask();
 
-    public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) => node.DeletePrefixPageAsync(request);
+    public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) =>
+        node.DeletePrefixPageAsync(request);
 
     public Task<ChangesResult> ReadChangesAsync(ChangesQuery query) => Serving.ReadChangesAsync(query).AsTask();
 
@@ -98,12 +104,16 @@ internal sealed class NodeGrain(
         return node.HoldsAsync(keys).AsTask();
     }
 
-    public Task<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss) => Serving.ForceElectionAsync(node, acceptsDataLoss).AsTask();
+    public Task<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss) =>
+        Serving.ForceElectionAsync(node, acceptsDataLoss).AsTask();
 
-    public Task<RoleResult> MaintainAsync(string node, TimeSpan time) => Serving.StartMaintenanceAsync(node, time).AsTask();
+    public Task<RoleResult> MaintainAsync(string node, TimeSpan time) =>
+        Serving.StartMaintenanceAsync(node, time).AsTask();
 
     public Task<EventList> GetEventsAsync(int limit) =>
-        node.IsStopping ? throw Stopping : clusterEvents.GetEventsAsync(Math.Clamp(limit, 1, IClusterEvents.MaxEvents)).AsTask();
+        node.IsStopping
+            ? throw Stopping
+            : clusterEvents.GetEventsAsync(Math.Clamp(limit, 1, IClusterEvents.MaxEvents)).AsTask();
 
     public Task ReportAsync(OperatorRequest request) => clusterEvents.ReportAsync(request).AsTask();
 
@@ -117,7 +127,10 @@ internal sealed class NodeGrain(
     public Task<EventPage> ReadEventsAsync(Guid log, long after) => Task.FromResult(eventLog.Read(log, after));
 
     public async Task<MemberList> WaitForMembersAsync(long known, TimeSpan timeout) =>
-        await members.WaitAsync(known, timeout) with { Availability = node.Availability };
+        await members.WaitAsync(known, timeout) with
+        {
+            Availability = node.Availability,
+        };
 
     public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellationToken) =>
         node.WriteOnPrimaryAsync(request, cancellationToken);
@@ -138,7 +151,8 @@ internal sealed class NodeGrain(
 
     public Task<SyncPageReply> ReadPageAsync(SyncPageRequest request) => node.ReadPageAsync(request);
 
-    public Task<SyncChangesReply> ReadSyncChangesAsync(SyncChangesRequest request) => node.ReadSyncChangesAsync(request);
+    public Task<SyncChangesReply> ReadSyncChangesAsync(SyncChangesRequest request) =>
+        node.ReadSyncChangesAsync(request);
 
     public Task<MasterReply> StartStreamAsync(StreamRequest request) => node.StartStreamAsync(request);
 
@@ -154,7 +168,8 @@ internal sealed class NodeGrain(
 
     public Task<MasterReply> CheckStreamAsync(StreamRequest request) => node.CheckStreamAsync(request);
 
-    public Task<InvalidationReply> GetInvalidationsAsync(InvalidationRequest request) => node.GetInvalidationsAsync(request);
+    public Task<InvalidationReply> GetInvalidationsAsync(InvalidationRequest request) =>
+        node.GetInvalidationsAsync(request);
 
     public Task<FetchReply?[]> FetchAsync(FetchRequest[] requests)
     {

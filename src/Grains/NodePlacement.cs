@@ -25,7 +25,11 @@ internal sealed class NodePlacement : PlacementStrategy
 /// </summary>
 internal sealed class NodePlacementDirector(ClusterMembers members) : IPlacementDirector
 {
-    public Task<SiloAddress> OnAddActivation(PlacementStrategy strategy, PlacementTarget target, IPlacementContext context)
+    public Task<SiloAddress> OnAddActivation(
+        PlacementStrategy strategy,
+        PlacementTarget target,
+        IPlacementContext context
+    )
     {
         string key = target.GrainIdentity.Key.ToString()!;
         string name = target.GrainIdentity.Type == RelayGrain.Type ? RelayGrain.RelayOf(key) : key;

@@ -19,7 +19,11 @@ internal sealed class RegistryPlacement : PlacementStrategy;
 /// </summary>
 internal sealed class RegistryPlacementDirector(Node node, ClusterMembers members) : IPlacementDirector
 {
-    public Task<SiloAddress> OnAddActivation(PlacementStrategy strategy, PlacementTarget target, IPlacementContext context)
+    public Task<SiloAddress> OnAddActivation(
+        PlacementStrategy strategy,
+        PlacementTarget target,
+        IPlacementContext context
+    )
     {
         MemberSet current = members.Current;
         SiloAddress[] silos = context.GetCompatibleSilos(target);

@@ -47,7 +47,10 @@ try
     using var log = new ConsoleLog(options.Configuration, level);
     using var logs = new NodeLogs(options, log);
     await using Clustering clustering = await Clustering.OpenAsync(
-        options.Nodes[0], logs[0].Loggers, logs[0].Events.Recorder);
+        options.Nodes[0],
+        logs[0].Loggers,
+        logs[0].Events.Recorder
+    );
     await using var nodes = new NodeGroup(options, logs, clustering, log);
     Task report = ServiceReport.RunAsync(() => nodes.State, nodes.IsAliveAsync, TimeProvider.System, signals.Stop);
     await nodes.StartAsync(signals.Stop);

@@ -27,14 +27,16 @@ internal static class StartupBanner
             text.AppendLine($"  for gateways {node.Address}:{node.Silo.GatewayPort}  data {node.DataPath}");
         }
 
-        string curl = $"curl{(first.Http.Enabled ? "" : " --cacert \"$CA_FILE\"")}{(first.HasTokens ? " -H \"Authorization: Bearer $TOKEN\"" : "")}";
+        string curl =
+            $"curl{(first.Http.Enabled ? "" : " --cacert \"$CA_FILE\"")}{(first.HasTokens ? " -H \"Authorization: Bearer $TOKEN\"" : "")}";
         text.AppendLine("Try:");
         text.AppendLine($"  {curl} -d key=hello -d value=world {first.Url}/");
         text.AppendLine($"  {curl} {nodes[nodes.Count > 1 ? 1 : 0].Url}/get/hello");
         text.AppendLine($"  {curl} {nodes[^1].Url}/v1/cluster");
         if (first.Redis.Port != 0)
         {
-            string access = $"{(first.Http.Enabled ? "" : " --tls --cacert \"$CA_FILE\"")}{(first.HasTokens ? " -a \"$TOKEN\"" : "")}";
+            string access =
+                $"{(first.Http.Enabled ? "" : " --tls --cacert \"$CA_FILE\"")}{(first.HasTokens ? " -a \"$TOKEN\"" : "")}";
             text.AppendLine($"  redis-cli{access} -h {first.RedisAddress} -p {first.Redis.Port} get hello");
         }
 

@@ -31,8 +31,19 @@ internal static class BackupFile
 
     private static ReadOnlySpan<byte> Magic => "DSBACKUP"u8;
 
-    public static void WriteHead(RowWriter to, string clusterId, ReadOnlySpan<byte> summaryRow, ReadOnlySpan<byte> epochsRow) =>
-        to.Bytes(Magic).Int(Format).Text(clusterId).Int(summaryRow.Length).Bytes(summaryRow).Int(epochsRow.Length).Bytes(epochsRow);
+    public static void WriteHead(
+        RowWriter to,
+        string clusterId,
+        ReadOnlySpan<byte> summaryRow,
+        ReadOnlySpan<byte> epochsRow
+    ) =>
+        to.Bytes(Magic)
+            .Int(Format)
+            .Text(clusterId)
+            .Int(summaryRow.Length)
+            .Bytes(summaryRow)
+            .Int(epochsRow.Length)
+            .Bytes(epochsRow);
 
     public static void WriteEntry(RowWriter to, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row) =>
         to.Int(key.Length).Int(row.Length).Bytes(key).Bytes(row);
@@ -45,9 +56,7 @@ internal static class BackupFile
     {
         using var reader = new Reader(file);
         (string clusterId, StoreState state) = reader.ReadHead();
-        while (reader.ReadEntry() is not null)
-        {
-        }
+        while (reader.ReadEntry() is not null) { }
 
         return (clusterId, state, reader.Bytes);
     }
@@ -146,7 +155,10 @@ internal static class BackupFile
             {
                 int taken = bytes.Length;
                 Array.Resize(ref bytes, (int)Math.Min(count, Math.Max(StepBytes, 2L * taken)));
-                if (file.ReadAtLeast(bytes.AsSpan(taken), bytes.Length - taken, throwOnEndOfStream: false) < bytes.Length - taken)
+                if (
+                    file.ReadAtLeast(bytes.AsSpan(taken), bytes.Length - taken, throwOnEndOfStream: false)
+                    < bytes.Length - taken
+                )
                 {
                     throw new InvalidDataException("it ends too early");
                 }

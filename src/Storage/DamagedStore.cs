@@ -20,7 +20,12 @@ internal sealed class DamagedStore : IDisposable
     {
         _db = db;
         State = ReadState(isCut: db.Sequence < watermark);
-        _pending = new(() => Overtaken.Concat(State.Pending).SelectMany(static batch => batch.Entries).ToLookup(static entry => entry.Key));
+        _pending = new(() =>
+            Overtaken
+                .Concat(State.Pending)
+                .SelectMany(static batch => batch.Entries)
+                .ToLookup(static entry => entry.Key)
+        );
     }
 
     /// <summary>The store's id; empty if it cannot be read.</summary>
@@ -77,7 +82,10 @@ internal sealed class DamagedStore : IDisposable
     {
         var reader = new RowReader(indexKey);
         long sequence = reader.Long();
-        return new KeyVersion(RowFormat.Text(reader.Rest), State.Epochs.PositionAt(sequence) ?? new LogPosition(0, sequence));
+        return new KeyVersion(
+            RowFormat.Text(reader.Rest),
+            State.Epochs.PositionAt(sequence) ?? new LogPosition(0, sequence)
+        );
     }
 
     /// <summary>Returns exactly this version of a key, applied or pending; null if it is not there or cannot be read.</summary>
@@ -87,7 +95,9 @@ internal sealed class DamagedStore : IDisposable
         {
             byte[] key = RowFormat.Key(wanted.Key);
             Entry? applied = _db.Get(ColumnFamily.Entries, key) is { } row ? ReadRow(key, row)?.Entry : null;
-            return wanted.Matches(applied) ? applied : _pending.Value[wanted.Key].FirstOrDefault(entry => wanted.Matches(entry));
+            return wanted.Matches(applied)
+                ? applied
+                : _pending.Value[wanted.Key].FirstOrDefault(entry => wanted.Matches(entry));
         }
         catch (RocksDbException)
         {
@@ -104,8 +114,12 @@ internal sealed class DamagedStore : IDisposable
             Entry? entry = stored.Entry;
             if (stored.Head is { } head)
             {
-                byte[]? value = _db.Get(ColumnFamily.Values, key) is { } valueRow ? RowFormat.ReadValue(head.Version, valueRow) : null;
-                entry = value is null ? null : new Entry(head.Key, value, head.ContentType, head.Version, head.ExpiresAt);
+                byte[]? value = _db.Get(ColumnFamily.Values, key) is { } valueRow
+                    ? RowFormat.ReadValue(head.Version, valueRow)
+                    : null;
+                entry = value is null
+                    ? null
+                    : new Entry(head.Key, value, head.ContentType, head.Version, head.ExpiresAt);
             }
 
             long ticks = RowFormat.ReadStored(key.Length, row).TombstoneTicks ?? 0;
@@ -126,7 +140,9 @@ internal sealed class DamagedStore : IDisposable
             // No scan: it would fail at a damaged table even if the log has newer versions of all its rows.
             byte[]? Get(byte[] name) => _db.Get(ColumnFamily.Meta, name);
             StoreState state = MetaRows.Read(Get);
-            Id = Get(MetaRows.Identity.ToArray()) is { } identity ? MetaRows.ReadIdentity(identity).StoreId : Guid.Empty;
+            Id = Get(MetaRows.Identity.ToArray()) is { } identity
+                ? MetaRows.ReadIdentity(identity).StoreId
+                : Guid.Empty;
             ImmutableList<Batch>.Builder pending = ImmutableList.CreateBuilder<Batch>();
             var overtaken = new List<Batch>();
             using ReadableRows rows = Rows(ColumnFamily.Pending);
@@ -145,7 +161,11 @@ internal sealed class DamagedStore : IDisposable
 
             Overtaken = overtaken;
             state = state with { Pending = pending.ToImmutable() };
-            IsLogIntact = !isCut && Id != Guid.Empty && Get(MetaRows.Summary.ToArray()) is { } summary && MetaRows.ReadLogEnd(summary) == state.Last;
+            IsLogIntact =
+                !isCut
+                && Id != Guid.Empty
+                && Get(MetaRows.Summary.ToArray()) is { } summary
+                && MetaRows.ReadLogEnd(summary) == state.Last;
             return state;
         }
         catch (Exception e) when (RowFormat.IsDamage(e))

@@ -100,15 +100,24 @@ internal sealed class Engine : IDisposable
     }
 
     /// <summary>Parses the row of a key without copying it. May read from disk.</summary>
-    public T? Get<T>(ColumnFamily family, ReadOnlySpan<byte> key, Func<ReadOnlySpan<byte>, T> read, EngineReadOptions? options = null)
+    public T? Get<T>(
+        ColumnFamily family,
+        ReadOnlySpan<byte> key,
+        Func<ReadOnlySpan<byte>, T> read,
+        EngineReadOptions? options = null
+    )
     {
         _ = TryGet(family, key, options ?? _read, read, out T? result);
         return result;
     }
 
     /// <summary>Parses the row of a key if it is in memory. Returns false if the answer needs the disk.</summary>
-    public bool TryGetFromMemory<T>(ColumnFamily family, ReadOnlySpan<byte> key, Func<ReadOnlySpan<byte>, T> read, out T? result) =>
-        TryGet(family, key, _readMemory, read, out result);
+    public bool TryGetFromMemory<T>(
+        ColumnFamily family,
+        ReadOnlySpan<byte> key,
+        Func<ReadOnlySpan<byte>, T> read,
+        out T? result
+    ) => TryGet(family, key, _readMemory, read, out result);
 
     /// <summary>Iterates over rows in key order, now or in a snapshot.</summary>
     public RowIterator Scan(ColumnFamily family, Snapshot? snapshot, bool fillCache)
@@ -120,7 +129,8 @@ internal sealed class Engine : IDisposable
 
     public Snapshot Snapshot() => _db.Snapshot();
 
-    public void Put(WriteBatch batch, ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row) => batch.Put(_db[family], key, row);
+    public void Put(WriteBatch batch, ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row) =>
+        batch.Put(_db[family], key, row);
 
     public void Delete(WriteBatch batch, ColumnFamily family, ReadOnlySpan<byte> key) => batch.Delete(_db[family], key);
 
@@ -156,7 +166,10 @@ internal sealed class Engine : IDisposable
     public StoreFailedException Fail(string operation, string reason, bool isDamage)
     {
         var failure = new StoreFailedException(
-            isDamage ? $"the store is damaged, found while {operation}: {reason}" : $"the store failed while {operation}: {reason}");
+            isDamage
+                ? $"the store is damaged, found while {operation}: {reason}"
+                : $"the store failed while {operation}: {reason}"
+        );
         if (Interlocked.CompareExchange(ref _failure, failure, null) is null)
         {
             _failed(failure, isDamage);
@@ -178,13 +191,27 @@ internal sealed class Engine : IDisposable
     /// <summary>Closes the database. Call this after <see cref="CloseAsync"/> has completed.</summary>
     public void Dispose() => _db.Dispose();
 
-    private unsafe bool TryGet<T>(ColumnFamily family, ReadOnlySpan<byte> key, EngineReadOptions options, Func<ReadOnlySpan<byte>, T> read, out T? result)
+    private unsafe bool TryGet<T>(
+        ColumnFamily family,
+        ReadOnlySpan<byte> key,
+        EngineReadOptions options,
+        Func<ReadOnlySpan<byte>, T> read,
+        out T? result
+    )
     {
         result = default;
-        nint pinned, error = 0;
+        nint pinned,
+            error = 0;
         fixed (byte* k = key)
         {
-            pinned = Native.rocksdb_get_pinned_cf(_db.Handle, options.Handle, _db[family], k, (nuint)key.Length, ref error);
+            pinned = Native.rocksdb_get_pinned_cf(
+                _db.Handle,
+                options.Handle,
+                _db[family],
+                k,
+                (nuint)key.Length,
+                ref error
+            );
         }
 
         GC.KeepAlive(options);
@@ -192,7 +219,9 @@ internal sealed class Engine : IDisposable
         {
             // A memory-only read returns "Result incomplete" if it would need the disk.
             string reason = RocksDbException.Take(error);
-            return ReferenceEquals(options, _readMemory) && reason.StartsWith("Result incomplete", StringComparison.Ordinal)
+            return
+                ReferenceEquals(options, _readMemory)
+                && reason.StartsWith("Result incomplete", StringComparison.Ordinal)
                 ? false
                 : throw Fail("reading", reason, reason.StartsWith("Corruption", StringComparison.Ordinal));
         }
@@ -210,7 +239,11 @@ internal sealed class Engine : IDisposable
         }
         catch (ArgumentOutOfRangeException e)
         {
-            throw Fail("reading", $"the row of key '{Encoding.UTF8.GetString(key)}' is too short ({e.Message})", isDamage: true);
+            throw Fail(
+                "reading",
+                $"the row of key '{Encoding.UTF8.GetString(key)}' is too short ({e.Message})",
+                isDamage: true
+            );
         }
         finally
         {

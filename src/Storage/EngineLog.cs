@@ -28,7 +28,7 @@ internal static class EngineLog
     {
         using FileStream file = File.Open(path, FileMode.Open, FileAccess.ReadWrite);
         byte[] block = new byte[BlockBytes];
-        for (int read; (read = file.ReadAtLeast(block, BlockBytes, throwOnEndOfStream: false)) > 0;)
+        for (int read; (read = file.ReadAtLeast(block, BlockBytes, throwOnEndOfStream: false)) > 0; )
         {
             if (SkipDamage(block.AsSpan(0, read)))
             {
@@ -41,7 +41,7 @@ internal static class EngineLog
     private static bool SkipDamage(Span<byte> block)
     {
         bool hasDamage = false;
-        for (Span<byte> rest = block; rest.Length >= HeaderBytes && rest[..HeaderBytes].ContainsAnyExcept((byte)0);)
+        for (Span<byte> rest = block; rest.Length >= HeaderBytes && rest[..HeaderBytes].ContainsAnyExcept((byte)0); )
         {
             uint checksum = BinaryPrimitives.ReadUInt32LittleEndian(rest);
             int length = BinaryPrimitives.ReadUInt16LittleEndian(rest[LengthAt..]);

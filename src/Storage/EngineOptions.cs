@@ -26,18 +26,19 @@ internal static class EngineOptions
     private const uint FilterPartBytes = 8 << 10;
     private const int BloomBitsPerKey = 10; // about 1 % false positives
 
-    public static string Name(ColumnFamily family) => family switch
-    {
-        ColumnFamily.Meta => "default",
-        ColumnFamily.Entries => "entries",
-        ColumnFamily.Changes => "changes",
-        ColumnFamily.Pending => "pending",
-        ColumnFamily.Tombstones => "tombstones",
-        ColumnFamily.Local => "local",
-        ColumnFamily.Expiries => "expiries",
-        ColumnFamily.Values => "values",
-        _ => throw new ArgumentOutOfRangeException(nameof(family), family, null),
-    };
+    public static string Name(ColumnFamily family) =>
+        family switch
+        {
+            ColumnFamily.Meta => "default",
+            ColumnFamily.Entries => "entries",
+            ColumnFamily.Changes => "changes",
+            ColumnFamily.Pending => "pending",
+            ColumnFamily.Tombstones => "tombstones",
+            ColumnFamily.Local => "local",
+            ColumnFamily.Expiries => "expiries",
+            ColumnFamily.Values => "values",
+            _ => throw new ArgumentOutOfRangeException(nameof(family), family, null),
+        };
 
     public static DatabaseOptions Database()
     {
@@ -89,14 +90,22 @@ internal static class EngineOptions
         }
 
         // A scan steps over each deleted row. Therefore compact files with many deletions in a row early.
-        Native.rocksdb_options_add_compact_on_deletion_collector_factory_del_ratio(o, DeletionWindowRows, DeletionWindowRows / 2, ratio: 0.5);
+        Native.rocksdb_options_add_compact_on_deletion_collector_factory_del_ratio(
+            o,
+            DeletionWindowRows,
+            DeletionWindowRows / 2,
+            ratio: 0.5
+        );
         if (family == ColumnFamily.Changes)
         {
             Native.rocksdb_options_set_level0_file_num_compaction_trigger(o, MaxLooseChangeFiles);
         }
 
         // Pending batches are deleted soon, and the change index has only keys.
-        Native.rocksdb_options_set_compression(o, family is ColumnFamily.Pending or ColumnFamily.Changes ? NoCompression : Lz4);
+        Native.rocksdb_options_set_compression(
+            o,
+            family is ColumnFamily.Pending or ColumnFamily.Changes ? NoCompression : Lz4
+        );
         Native.rocksdb_options_set_level_compaction_dynamic_level_bytes(o, 1);
         Native.rocksdb_options_set_write_buffer_size(o, BufferBytes(family));
         Native.rocksdb_options_set_max_write_buffer_number(o, 3);
@@ -124,10 +133,11 @@ internal static class EngineOptions
     }
 
     // Inserting is faster in a small buffer. This matters for the change index, because a sync inserts in random order.
-    private static uint BufferBytes(ColumnFamily family) => family switch
-    {
-        ColumnFamily.Entries or ColumnFamily.Values => 16 * MiB,
-        ColumnFamily.Changes => 4 * MiB,
-        _ => 8 * MiB,
-    };
+    private static uint BufferBytes(ColumnFamily family) =>
+        family switch
+        {
+            ColumnFamily.Entries or ColumnFamily.Values => 16 * MiB,
+            ColumnFamily.Changes => 4 * MiB,
+            _ => 8 * MiB,
+        };
 }

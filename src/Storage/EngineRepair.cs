@@ -12,7 +12,10 @@ internal static class EngineRepair
     /// <summary>Points <c>CURRENT</c> to the newest manifest. Returns false if there is none.</summary>
     public static bool PointToManifest(string path)
     {
-        string? manifest = Directory.EnumerateFiles(path, "MANIFEST-*").Select(Path.GetFileName).Max(StringComparer.Ordinal);
+        string? manifest = Directory
+            .EnumerateFiles(path, "MANIFEST-*")
+            .Select(Path.GetFileName)
+            .Max(StringComparer.Ordinal);
         if (manifest is not null)
         {
             File.WriteAllText(Path.Combine(path, "CURRENT"), manifest + "\n");
@@ -69,5 +72,12 @@ internal static class EngineRepair
     }
 
     private static long NumberOf(string file) =>
-        long.TryParse(Path.GetFileNameWithoutExtension(file), NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : 0;
+        long.TryParse(
+            Path.GetFileNameWithoutExtension(file),
+            NumberStyles.None,
+            CultureInfo.InvariantCulture,
+            out long number
+        )
+            ? number
+            : 0;
 }

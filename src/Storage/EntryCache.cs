@@ -55,7 +55,12 @@ internal sealed class EntryCache(long maxBytes)
         int stripe = StripeOf(entry.Key);
         lock (_lock)
         {
-            if (!_allChanging && _changing[stripe] == 0 && _tickets[stripe] == ticket && !_entries.TryGet(entry.Key, out _))
+            if (
+                !_allChanging
+                && _changing[stripe] == 0
+                && _tickets[stripe] == ticket
+                && !_entries.TryGet(entry.Key, out _)
+            )
             {
                 _entries.Set(new SieveSlot(entry));
             }

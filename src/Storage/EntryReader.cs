@@ -34,7 +34,9 @@ internal sealed class EntryReader : IDisposable
     }
 
     public ValueTask<Entry?> ReadAsync(string key) =>
-        _cache.TryGet(key, out Entry? entry) ? new ValueTask<Entry?>(entry) : ReadEngineAsync(ColumnFamily.Entries, key);
+        _cache.TryGet(key, out Entry? entry)
+            ? new ValueTask<Entry?>(entry)
+            : ReadEngineAsync(ColumnFamily.Entries, key);
 
     public bool TryRead(string key, out Entry? entry)
     {
@@ -89,16 +91,32 @@ internal sealed class EntryReader : IDisposable
     {
         IReadOnlyList<EntryHead?> heads = await ReadHeadsAsync(keys);
         long bytes = 0;
-        int count = heads.TakeWhile((head, i) => (bytes += head is null ? 0 : head.SizeBytes + head.ValueBytes) <= maxBytes || i == 0).Count();
+        int count = heads
+            .TakeWhile(
+                (head, i) => (bytes += head is null ? 0 : head.SizeBytes + head.ValueBytes) <= maxBytes || i == 0
+            )
+            .Count();
         var entries = new Entry?[count];
         long atOnce = 0;
-        int[] onDisk = _engine.Use(() => Indexes(count, i => heads[i] is { } head && !_cache.TryGet(keys[i], out entries[i])
-            && ((atOnce += head.ValueBytes) > MaxCallerThreadBytes || !TryReadMemory(ColumnFamily.Entries, keys[i], out entries[i]))));
-        await ReadInParallelAsync(_pointReads, PointReadThreads, onDisk, i => entries[i] = ReadDisk(ColumnFamily.Entries, keys[i]));
+        int[] onDisk = _engine.Use(() =>
+            Indexes(count, i =>
+                heads[i] is { } head
+                && !_cache.TryGet(keys[i], out entries[i])
+                && (
+                    (atOnce += head.ValueBytes) > MaxCallerThreadBytes
+                    || !TryReadMemory(ColumnFamily.Entries, keys[i], out entries[i])
+                )
+            )
+        );
+        await ReadInParallelAsync(_pointReads, PointReadThreads, onDisk, i =>
+            entries[i] = ReadDisk(ColumnFamily.Entries, keys[i])
+        );
 
         // Checks again, because values may have grown since the heads were read.
         bytes = 0;
-        return new ManyEntries([.. entries.TakeWhile((entry, i) => (bytes += entry?.SizeBytes ?? 0) <= maxBytes || i == 0)]);
+        return new ManyEntries([
+            .. entries.TakeWhile((entry, i) => (bytes += entry?.SizeBytes ?? 0) <= maxBytes || i == 0),
+        ]);
     }
 
     public async ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes)
@@ -117,19 +135,23 @@ internal sealed class EntryReader : IDisposable
             using Snapshot snapshot = _engine.Snapshot();
             EngineReadOptions options = new EngineReadOptions().SetVerifyChecksums(true).SetSnapshot(snapshot);
             var rows = new StoredEntry[keys.Count];
-            await ReadInParallelAsync(
-                _pointReads,
-                PointReadThreads,
-                Indexes(keys.Count, static _ => true),
-                i => rows[i] = _engine.Get(ColumnFamily.Entries, RowFormat.Key(keys[i]), row => RowFormat.Read(keys[i], row), options));
+            await ReadInParallelAsync(_pointReads, PointReadThreads, Indexes(keys.Count, static _ => true), i =>
+                rows[i] = _engine.Get(
+                    ColumnFamily.Entries,
+                    RowFormat.Key(keys[i]),
+                    row => RowFormat.Read(keys[i], row),
+                    options
+                )
+            );
 
             // Reads only the long values that fit.
             long bytes = 0;
             int count = rows.TakeWhile((row, i) => (bytes += SizeBytes(row)) <= maxBytes || i == 0).Count();
             Entry?[] entries = [.. rows.Take(count).Select(static row => row.Entry)];
             int[] onDisk = Indexes(count, i => rows[i].Head is { } head && !TryGetCached(head, out entries[i]));
-            await ReadInParallelAsync(
-                _pointReads, PointReadThreads, onDisk, i => entries[i] = _entries.Read(keys[i], RowFormat.Key(keys[i]), options));
+            await ReadInParallelAsync(_pointReads, PointReadThreads, onDisk, i =>
+                entries[i] = _entries.Read(keys[i], RowFormat.Key(keys[i]), options)
+            );
             return new ManyEntries(entries);
         }
         finally
@@ -141,11 +163,16 @@ internal sealed class EntryReader : IDisposable
     // Entries from memory are one state if none has changed since the position that was applied before. Returns null otherwise.
     private ManyEntries? ReadUnchanged(IReadOnlyList<string> keys, long maxBytes)
     {
-        long applied = _state().Applied.Sequence, left = Math.Min(maxBytes, MaxCallerThreadBytes);
+        long applied = _state().Applied.Sequence,
+            left = Math.Min(maxBytes, MaxCallerThreadBytes);
         var entries = new Entry?[keys.Count];
         for (int i = 0; i < entries.Length; i++)
         {
-            if (!TryRead(keys[i], out entries[i]) || entries[i]?.Version.Sequence > applied || (left -= entries[i]?.SizeBytes ?? Entry.OverheadBytes) < 0)
+            if (
+                !TryRead(keys[i], out entries[i])
+                || entries[i]?.Version.Sequence > applied
+                || (left -= entries[i]?.SizeBytes ?? Entry.OverheadBytes) < 0
+            )
             {
                 return null;
             }
@@ -155,10 +182,12 @@ internal sealed class EntryReader : IDisposable
         return _state().CompactedThrough <= applied ? new ManyEntries(entries) : null;
     }
 
-    private static long SizeBytes(StoredEntry row) => row.Entry?.SizeBytes ?? (row.Head is { } head ? head.SizeBytes + (long)head.ValueBytes : 0);
+    private static long SizeBytes(StoredEntry row) =>
+        row.Entry?.SizeBytes ?? (row.Head is { } head ? head.SizeBytes + (long)head.ValueBytes : 0);
 
     // The cache knows no snapshots, but a version always identifies the same entry.
-    private bool TryGetCached(EntryHead head, out Entry? entry) => _cache.TryGet(head.Key, out entry) && entry.Version == head.Version;
+    private bool TryGetCached(EntryHead head, out Entry? entry) =>
+        _cache.TryGet(head.Key, out entry) && entry.Version == head.Version;
 
     public async ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys)
     {
@@ -166,7 +195,10 @@ internal sealed class EntryReader : IDisposable
         var heads = new EntryHead?[keys.Count];
         int[] onDisk = _engine.Use(() => Indexes(keys.Count, i => !TryReadHeadMemory(keys[i], out heads[i])));
         await ReadInParallelAsync(_headReads, HeadReadThreads, onDisk, i =>
-            heads[i] = _engine.Get(ColumnFamily.Entries, RowFormat.Key(keys[i]), row => RowFormat.ReadHead(keys[i], row)));
+            heads[i] = _engine.Get(ColumnFamily.Entries, RowFormat.Key(keys[i]), row =>
+                RowFormat.ReadHead(keys[i], row)
+            )
+        );
         return heads;
     }
 
@@ -176,17 +208,26 @@ internal sealed class EntryReader : IDisposable
         _headReads.Dispose();
     }
 
-    private static int[] Indexes(int count, Func<int, bool> isWanted) => [.. Enumerable.Range(0, count).Where(isWanted)];
+    private static int[] Indexes(int count, Func<int, bool> isWanted) =>
+        [.. Enumerable.Range(0, count).Where(isWanted)];
 
     private async ValueTask ReadInParallelAsync(ReadThreads threads, int parts, int[] indexes, Action<int> read)
     {
         if (indexes.Length > 0)
         {
-            await Task.WhenAll(indexes.Chunk((indexes.Length + parts - 1) / parts).Select(part => threads.RunAsync(() => _engine.Use(() =>
-            {
-                Array.ForEach(part, read);
-                return true;
-            }))));
+            await Task.WhenAll(
+                indexes
+                    .Chunk((indexes.Length + parts - 1) / parts)
+                    .Select(part =>
+                        threads.RunAsync(() =>
+                            _engine.Use(() =>
+                            {
+                                Array.ForEach(part, read);
+                                return true;
+                            })
+                        )
+                    )
+            );
         }
     }
 
@@ -255,7 +296,10 @@ internal sealed class EntryReader : IDisposable
     {
         int ticket = _cache.Ticket(key);
         byte[] bytes = RowFormat.Key(key);
-        Entry? entry = family == ColumnFamily.Entries ? _entries.Read(key, bytes) : _engine.Get(family, bytes, row => RowFormat.ReadEntry(key, row));
+        Entry? entry =
+            family == ColumnFamily.Entries
+                ? _entries.Read(key, bytes)
+                : _engine.Get(family, bytes, row => RowFormat.ReadEntry(key, row));
         return AddToCache(family, entry, ticket);
     }
 

@@ -35,9 +35,20 @@ internal sealed class EntryRows(Engine engine)
     }
 
     /// <summary>Reads an entry from memory. Returns false if this needs the disk or if the value is too long.</summary>
-    public bool TryReadFromMemory(ColumnFamily family, string key, ReadOnlySpan<byte> bytes, int maxValueBytes, out Entry? entry)
+    public bool TryReadFromMemory(
+        ColumnFamily family,
+        string key,
+        ReadOnlySpan<byte> bytes,
+        int maxValueBytes,
+        out Entry? entry
+    )
     {
-        bool isKnown = engine.TryGetFromMemory(family, bytes, row => ReadBounded(maxValueBytes, key, row), out StoredEntry stored);
+        bool isKnown = engine.TryGetFromMemory(
+            family,
+            bytes,
+            row => ReadBounded(maxValueBytes, key, row),
+            out StoredEntry stored
+        );
         entry = stored.Entry;
         if (!isKnown || stored.Head is not { } head)
         {
@@ -45,8 +56,15 @@ internal sealed class EntryRows(Engine engine)
         }
 
         byte[]? value = null;
-        bool isThere = family == ColumnFamily.Entries && head.ValueBytes <= maxValueBytes
-            && engine.TryGetFromMemory(ColumnFamily.Values, bytes, row => RowFormat.ReadValue(head.Version, row), out value);
+        bool isThere =
+            family == ColumnFamily.Entries
+            && head.ValueBytes <= maxValueBytes
+            && engine.TryGetFromMemory(
+                ColumnFamily.Values,
+                bytes,
+                row => RowFormat.ReadValue(head.Version, row),
+                out value
+            );
         entry = value is null ? null : With(head, value);
         return isThere && entry is not null;
     }
@@ -63,9 +81,13 @@ internal sealed class EntryRows(Engine engine)
     }
 
     private Entry? WithValue(EntryHead head, ReadOnlySpan<byte> bytes, EngineReadOptions? options) =>
-        engine.Get(ColumnFamily.Values, bytes, row => RowFormat.ReadValue(head.Version, row), options) is { } value ? With(head, value) : null;
+        engine.Get(ColumnFamily.Values, bytes, row => RowFormat.ReadValue(head.Version, row), options) is { } value
+            ? With(head, value)
+            : null;
 
-    private static Entry With(EntryHead head, byte[] value) => new(head.Key, value, head.ContentType, head.Version, head.ExpiresAt);
+    private static Entry With(EntryHead head, byte[] value) =>
+        new(head.Key, value, head.ContentType, head.Version, head.ExpiresAt);
 
-    private StoreFailedException MissingValue(string key) => engine.Fail("reading", $"the value of key '{key}' is missing", isDamage: true);
+    private StoreFailedException MissingValue(string key) =>
+        engine.Fail("reading", $"the value of key '{key}' is missing", isDamage: true);
 }

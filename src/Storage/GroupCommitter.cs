@@ -43,7 +43,14 @@ internal sealed class GroupCommitter : IDisposable
     private long _syncedSequence = -1;
     private volatile StoreState _state;
 
-    public GroupCommitter(StoreWriter writer, Engine engine, DataDirectory directory, StorageInstruments instruments, TimeProvider time, string name)
+    public GroupCommitter(
+        StoreWriter writer,
+        Engine engine,
+        DataDirectory directory,
+        StorageInstruments instruments,
+        TimeProvider time,
+        string name
+    )
     {
         _writer = writer;
         _engine = engine;
@@ -168,7 +175,8 @@ internal sealed class GroupCommitter : IDisposable
         }
         catch (Exception e)
         {
-            StoreFailedException failure = e as StoreFailedException ?? _engine.Fail("syncing the log", e.ToString(), isDamage: false);
+            StoreFailedException failure =
+                e as StoreFailedException ?? _engine.Fail("syncing the log", e.ToString(), isDamage: false);
             Array.ForEach(operations, operation => operation.Fail(failure));
             return;
         }
@@ -221,7 +229,8 @@ internal sealed class GroupCommitter : IDisposable
 
         public override void Run(StoreWriter writer) => _result = run(writer);
 
-        public override void Complete(StoreState published) => _source.TrySetResult(published is T state ? state : _result);
+        public override void Complete(StoreState published) =>
+            _source.TrySetResult(published is T state ? state : _result);
 
         public override void Fail(Exception failure) => _source.TrySetException(failure);
     }

@@ -56,11 +56,25 @@ internal static class MetaRows
     /// <summary>Writes the summary, and the rows in which the two states differ.</summary>
     public static void Write(RowWriter row, Put put, StoreState? old, StoreState state)
     {
-        row.Clear().Position(state.Applied).Long(state.CompactedThrough).Flag(state.IsFullySynced).Long(state.HighestEpoch).Id(state.History)
-            .Long(state.Entries).Long(state.LocalEntries).Long(state.LiveBytes).Long(state.LocalBytes)
-            .Long(state.Idempotency.Count).Long(state.Idempotency.ExpiredThrough).Long(state.Idempotency.PurgedThrough)
-            .Long(state.ShortIdempotency.Count).Long(state.ShortIdempotency.ExpiredThrough).Long(state.ShortIdempotency.PurgedThrough)
-            .Long(state.ShortIdempotencyBytes).Long(state.Digest).Position(state.Last);
+        row.Clear()
+            .Position(state.Applied)
+            .Long(state.CompactedThrough)
+            .Flag(state.IsFullySynced)
+            .Long(state.HighestEpoch)
+            .Id(state.History)
+            .Long(state.Entries)
+            .Long(state.LocalEntries)
+            .Long(state.LiveBytes)
+            .Long(state.LocalBytes)
+            .Long(state.Idempotency.Count)
+            .Long(state.Idempotency.ExpiredThrough)
+            .Long(state.Idempotency.PurgedThrough)
+            .Long(state.ShortIdempotency.Count)
+            .Long(state.ShortIdempotency.ExpiredThrough)
+            .Long(state.ShortIdempotency.PurgedThrough)
+            .Long(state.ShortIdempotencyBytes)
+            .Long(state.Digest)
+            .Position(state.Last);
         put(Summary, row.Written);
         if (old is null || state.Epochs != old.Epochs)
         {
@@ -173,7 +187,8 @@ internal static class MetaRows
     }
 
     /// <summary>Returns the end of the log from a summary. The pending batches must reach it.</summary>
-    public static LogPosition ReadLogEnd(ReadOnlySpan<byte> summary) => new RowReader(summary[^(2 * sizeof(long))..]).Position();
+    public static LogPosition ReadLogEnd(ReadOnlySpan<byte> summary) =>
+        new RowReader(summary[^(2 * sizeof(long))..]).Position();
 
     private static IdempotencyRange ReadRange(ref RowReader reader)
     {
@@ -204,7 +219,12 @@ internal static class MetaRows
     {
         if (view is not null)
         {
-            row.Long(view.Epoch).Id(view.History).Flag(view.OtherInSync).Flag(view.IsForced).Flag(view.IsContested).Flag(view.Other is not null);
+            row.Long(view.Epoch)
+                .Id(view.History)
+                .Flag(view.OtherInSync)
+                .Flag(view.IsForced)
+                .Flag(view.IsContested)
+                .Flag(view.Other is not null);
             WriteMaster(row, view.Primary);
             WriteMaster(row, view.Other);
             WriteReservationAndMaintenance(row, view);
@@ -222,7 +242,10 @@ internal static class MetaRows
         bool hasOther = reader.Flag();
         MasterId primary = ReadMaster(ref reader);
         MasterId? other = hasOther ? ReadMaster(ref reader) : null;
-        return ReadReservationAndMaintenance(ref reader, new MasterView(epoch, history, primary, other, otherInSync, isForced, isContested));
+        return ReadReservationAndMaintenance(
+            ref reader,
+            new MasterView(epoch, history, primary, other, otherInSync, isForced, isContested)
+        );
     }
 
     private static void WriteReservationAndMaintenance(RowWriter row, MasterView view)
@@ -230,7 +253,10 @@ internal static class MetaRows
         row.Flag(view.Reservation is not null);
         if (view.Reservation is { } reservation)
         {
-            row.Text(reservation.Name).Id(reservation.StoreId).Position(reservation.AppliedThrough).Long(reservation.Duration.Ticks);
+            row.Text(reservation.Name)
+                .Id(reservation.StoreId)
+                .Position(reservation.AppliedThrough)
+                .Long(reservation.Duration.Ticks);
         }
 
         Maintenance[] maintained = [.. Maintenance.All(view.Maintenance)];
@@ -255,7 +281,9 @@ internal static class MetaRows
         return view with
         {
             Reservation = reservation,
-            Maintenance = maintained.Reverse().Aggregate((Maintenance?)null, static (rest, item) => item with { Next = rest })
+            Maintenance = maintained
+                .Reverse()
+                .Aggregate((Maintenance?)null, static (rest, item) => item with { Next = rest }),
         };
     }
 

@@ -61,7 +61,9 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     {
         ArgumentNullException.ThrowIfNull(state);
         DateTimeOffset now = options.TimeProvider.GetUtcNow();
-        Write(QuarantinedStore.Of(reason, text, now, storeId, state), hasLocalEntries: true, description => _folders.Mark(now, description));
+        Write(QuarantinedStore.Of(reason, text, now, storeId, state), hasLocalEntries: true, description =>
+            _folders.Mark(now, description)
+        );
     }
 
     /// <summary>Marks a store that does not open. Reads its state as far as possible.</summary>
@@ -87,7 +89,9 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     public void Describe(QuarantinedStore store)
     {
         ArgumentNullException.ThrowIfNull(store);
-        Write(store, ReadFile(store.Name).HasLocalEntries, description => _folders.WriteDescription(store.Name, description));
+        Write(store, ReadFile(store.Name).HasLocalEntries, description =>
+            _folders.WriteDescription(store.Name, description)
+        );
         _known = [];
     }
 
@@ -115,7 +119,12 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     /// <param name="cancellationToken">Stops the repair.</param>
     /// <exception cref="StoreOpenException">Nothing can be read, or the new store cannot be written.</exception>
     public async Task<(RepairAttempt Attempt, bool IsUsed)> RepairAsync(
-        QuarantinedStore damaged, Guid storeId, StoreState state, IRepairSource source, CancellationToken cancellationToken)
+        QuarantinedStore damaged,
+        Guid storeId,
+        StoreState state,
+        IRepairSource source,
+        CancellationToken cancellationToken
+    )
     {
         ArgumentNullException.ThrowIfNull(damaged);
         ArgumentNullException.ThrowIfNull(source);
@@ -167,7 +176,9 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
                 }
                 else
                 {
-                    Write(store, hasLocalEntries: false, description => _folders.WriteDescription(store.Name, description));
+                    Write(store, hasLocalEntries: false, description =>
+                        _folders.WriteDescription(store.Name, description)
+                    );
                 }
             }
         }
@@ -195,14 +206,23 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
         }
     }
 
-    private async Task<RepairAttempt> RepairAsync(QuarantinedStore damaged, IRepairSource source, CancellationToken cancellationToken)
+    private async Task<RepairAttempt> RepairAsync(
+        QuarantinedStore damaged,
+        IRepairSource source,
+        CancellationToken cancellationToken
+    )
     {
         var first = new List<string>();
         long missing = 0;
-        await using StreamWriter file = File.CreateText(System.IO.Path.Combine(PathOf(damaged), RepairAttempt.MissingKeysFile));
+        await using StreamWriter file = File.CreateText(
+            System.IO.Path.Combine(PathOf(damaged), RepairAttempt.MissingKeysFile)
+        );
         RepairedStore repaired = await StoreRepair.RunAsync(
             () => _readers.Open(PathOf(damaged)),
-            options with { Path = _folders.RepairedPath },
+            options with
+            {
+                Path = _folders.RepairedPath,
+            },
             source,
             version =>
             {
@@ -214,7 +234,8 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
                     first.AddRange(first.Count < RepairAttempt.MaxNamed ? [key] : []);
                 }
             },
-            cancellationToken);
+            cancellationToken
+        );
         return new RepairAttempt(repaired.IsComplete, missing, [.. first], [.. source.Nodes]);
     }
 
@@ -272,7 +293,12 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
         }
     }
 
-    private QuarantinedStore Read(string name) => ReadFile(name).Store with { Name = name, Bytes = _folders.SizeOf(name) };
+    private QuarantinedStore Read(string name) =>
+        ReadFile(name).Store with
+        {
+            Name = name,
+            Bytes = _folders.SizeOf(name),
+        };
 
     // A description that was changed by hand must not stop the node.
     private Description ReadFile(string name)
@@ -284,7 +310,10 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
         catch (JsonException e)
         {
             string text = $"its description cannot be read: {e.Message}";
-            return new Description(QuarantinedStore.Of(QuarantineReason.Damaged, text, default, Guid.Empty, StoreState.Empty), HasLocalEntries: false);
+            return new Description(
+                QuarantinedStore.Of(QuarantineReason.Damaged, text, default, Guid.Empty, StoreState.Empty),
+                HasLocalEntries: false
+            );
         }
     }
 
@@ -299,7 +328,10 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     private sealed class ReasonConverter() : JsonStringEnumConverter<QuarantineReason>(JsonNamingPolicy.KebabCaseLower);
 
     [JsonSourceGenerationOptions(
-        JsonSerializerDefaults.Web, WriteIndented = true, Converters = [typeof(ReasonConverter)])]
+        JsonSerializerDefaults.Web,
+        WriteIndented = true,
+        Converters = [typeof(ReasonConverter)]
+    )]
     [JsonSerializable(typeof(Description))]
     private sealed partial class QuarantineJson : JsonSerializerContext;
 }

@@ -15,7 +15,8 @@ internal sealed class QuarantineReaders : IDisposable
     private readonly Dictionary<string, DamagedStore?> _open = new(StringComparer.Ordinal); // by folder; null if it cannot be read
     private readonly ITimer _idle;
 
-    public QuarantineReaders(TimeProvider time) => _idle = time.CreateTimer(_ => Close(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+    public QuarantineReaders(TimeProvider time) =>
+        _idle = time.CreateTimer(_ => Close(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
 
     /// <summary>Opens a store for a longer time. The caller disposes it.</summary>
     /// <exception cref="RocksDbException">Nothing can be read.</exception>
@@ -33,7 +34,9 @@ internal sealed class QuarantineReaders : IDisposable
         lock (_gate)
         {
             _idle.Change(IdleLimit, Timeout.InfiniteTimeSpan);
-            return folders.Select(folder => Find(folder)?.Read(wanted)).FirstOrDefault(static entry => entry is not null);
+            return folders
+                .Select(folder => Find(folder)?.Read(wanted))
+                .FirstOrDefault(static entry => entry is not null);
         }
     }
 
@@ -43,8 +46,13 @@ internal sealed class QuarantineReaders : IDisposable
         lock (_gate)
         {
             _idle.Change(IdleLimit, Timeout.InfiniteTimeSpan);
-            return [.. folders.SelectMany(folder => Find(folder)?.ReadIndex(after).Take(BatchLimits.MaxRequests) ?? [])
-                .OrderBy(static row => row.Version.Sequence).Take(BatchLimits.MaxRequests)];
+            return
+            [
+                .. folders
+                    .SelectMany(folder => Find(folder)?.ReadIndex(after).Take(BatchLimits.MaxRequests) ?? [])
+                    .OrderBy(static row => row.Version.Sequence)
+                    .Take(BatchLimits.MaxRequests),
+            ];
         }
     }
 
@@ -76,7 +84,8 @@ internal sealed class QuarantineReaders : IDisposable
             {
                 store = DamagedStore.Open(folder, CacheBytes);
             }
-            catch (Exception e) when (e is RocksDbException or StoreOpenException or IOException or UnauthorizedAccessException)
+            catch (Exception e)
+                when (e is RocksDbException or StoreOpenException or IOException or UnauthorizedAccessException)
             {
                 store = null;
             }

@@ -7,7 +7,10 @@ internal sealed class ReadableRows(RocksDb db, ColumnFamily family, byte[]? from
 {
     private const int MaxKeyBytes = 16; // in addition to those of the last readable key
 
-    private readonly Iterator _rows = db.Scan(family, new EngineReadOptions().SetVerifyChecksums(true).SetFillCache(false));
+    private readonly Iterator _rows = db.Scan(
+        family,
+        new EngineReadOptions().SetVerifyChecksums(true).SetFillCache(false)
+    );
     private readonly RowWriter _last = new(); // the key of the current row, after a 1; empty before the first row
 
     /// <summary>Whether rows were skipped.</summary>
@@ -60,7 +63,9 @@ internal sealed class ReadableRows(RocksDb db, ColumnFamily family, byte[]? from
         {
             byte[] tried = new byte[at + 1];
             unreadable.AsSpan(0, at).CopyTo(tried);
-            int first = at < unreadable.Length ? unreadable[at] : -1, low = first, high = 256;
+            int first = at < unreadable.Length ? unreadable[at] : -1,
+                low = first,
+                high = 256;
             while (high - low > 1)
             {
                 int middle = (low + high) / 2;

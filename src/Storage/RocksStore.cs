@@ -57,7 +57,14 @@ public sealed partial class RocksStore : IStore, IQuarantine
         _listingScans = new ReadThreads($"store-walk {options.NodeName}", ListingScanThreads);
         _backup = new StoreBackup(_engine, entries, _listingScans, options.ClusterId);
         _writer = new StoreWriter(_engine, cache, directory, _instruments, options, expiries, opened);
-        _committer = new GroupCommitter(_writer, _engine, directory, _instruments, options.TimeProvider, options.NodeName);
+        _committer = new GroupCommitter(
+            _writer,
+            _engine,
+            directory,
+            _instruments,
+            options.TimeProvider,
+            options.NodeName
+        );
         _instruments.Observe(() => State);
     }
 
@@ -129,17 +136,18 @@ public sealed partial class RocksStore : IStore, IQuarantine
     void IQuarantine.Describe(QuarantinedStore store) => _kept.Describe(store);
 
     /// <inheritdoc/>
-    void IQuarantine.Delete(QuarantinedStore store) => _ = Task.Run(() =>
-    {
-        try
+    void IQuarantine.Delete(QuarantinedStore store) =>
+        _ = Task.Run(() =>
         {
-            _kept.Delete(store);
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            LogNotDeleted(_options.Logger, _kept.PathOf(store), e.Message);
-        }
-    });
+            try
+            {
+                _kept.Delete(store);
+            }
+            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+            {
+                LogNotDeleted(_options.Logger, _kept.PathOf(store), e.Message);
+            }
+        });
 
     /// <inheritdoc/>
     ValueTask<Entry?> IQuarantine.ReadVersionAsync(KeyVersion wanted) => _kept.ReadVersionAsync(wanted);
@@ -148,8 +156,11 @@ public sealed partial class RocksStore : IStore, IQuarantine
     ValueTask<KeyVersion[]> IQuarantine.ReadIndexAsync(long after) => _kept.ReadIndexAsync(after);
 
     /// <inheritdoc/>
-    Task<(RepairAttempt Attempt, bool IsUsed)> IQuarantine.RepairAsync(QuarantinedStore damaged, IRepairSource source, CancellationToken cancellationToken) =>
-        Task.Run(() => _kept.RepairAsync(damaged, Id, State, source, cancellationToken), cancellationToken);
+    Task<(RepairAttempt Attempt, bool IsUsed)> IQuarantine.RepairAsync(
+        QuarantinedStore damaged,
+        IRepairSource source,
+        CancellationToken cancellationToken
+    ) => Task.Run(() => _kept.RepairAsync(damaged, Id, State, source, cancellationToken), cancellationToken);
 
     /// <summary>
     /// Deletes the store in a folder, damaged or not. The next start creates a store with a new id. Use this only if
@@ -169,10 +180,10 @@ public sealed partial class RocksStore : IStore, IQuarantine
     /// <summary>Returns whether a stopped node has a store in a folder. Changes nothing.</summary>
     /// <exception cref="StoreOpenException">A node is running on the folder, or it has other files and no store.</exception>
     public static bool Exists(string path) => Directory.Exists(path) && OwnerImpersonation.Run(path, () =>
-    {
-        using DataDirectory directory = DataDirectory.AcquireStopped(path);
-        return directory.Files().Count > 0;
-    });
+        {
+            using DataDirectory directory = DataDirectory.AcquireStopped(path);
+            return directory.Files().Count > 0;
+        });
 
     /// <summary>
     /// Makes the store in a folder the first one of a new cluster. All entries stay, also the local-only ones. Root
@@ -329,14 +340,17 @@ public sealed partial class RocksStore : IStore, IQuarantine
         State.LocalEntries == 0 ? default : _reader.ReadEngineAsync(ColumnFamily.Local, key);
 
     /// <inheritdoc/>
-    public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes) => _reader.ReadManyAsync(keys, maxBytes);
+    public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes) =>
+        _reader.ReadManyAsync(keys, maxBytes);
 
     /// <inheritdoc/>
     /// <remarks>Does not use the threads that read heads for writes.</remarks>
-    public ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes) => _reader.ReadSnapshotAsync(keys, maxBytes);
+    public ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes) =>
+        _reader.ReadSnapshotAsync(keys, maxBytes);
 
     /// <inheritdoc/>
-    public ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys) => _reader.ReadHeadsAsync(keys);
+    public ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys) =>
+        _reader.ReadHeadsAsync(keys);
 
     /// <inheritdoc/>
     public ValueTask<LocalKeysPage> ScanLocalOnlyAsync(string? after, string? through, int maxBytes) =>
@@ -371,9 +385,18 @@ public sealed partial class RocksStore : IStore, IQuarantine
         // Most requests of an up-to-date node find nothing new. Answer them without a scan.
         StoreState state = State;
         return since >= state.Applied.Sequence
-            ? new(new ChangePage(
-                [], state.Applied.Sequence, true, state.Applied, state.Epochs, state.CompactedThrough,
-                state.Idempotency.ExpiredThrough, state.ShortIdempotency.ExpiredThrough))
+            ? new(
+                new ChangePage(
+                    [],
+                    state.Applied.Sequence,
+                    true,
+                    state.Applied,
+                    state.Epochs,
+                    state.CompactedThrough,
+                    state.Idempotency.ExpiredThrough,
+                    state.ShortIdempotency.ExpiredThrough
+                )
+            )
             : RunAsync(_replicationScans, () => _scanner.ReadChanges(since, maxBytes));
     }
 
@@ -382,34 +405,45 @@ public sealed partial class RocksStore : IStore, IQuarantine
     {
         StoreState state = State;
         return since >= state.Applied.Sequence
-            ? new(new ChangeIndexPage([], state.Applied.Sequence, true, state.Applied, state.Epochs, state.CompactedThrough))
+            ? new(
+                new ChangeIndexPage(
+                    [],
+                    state.Applied.Sequence,
+                    true,
+                    state.Applied,
+                    state.Epochs,
+                    state.CompactedThrough
+                )
+            )
             : RunAsync(_replicationScans, () => _scanner.ReadChangeIndex(since, maxRows));
     }
 
     /// <inheritdoc/>
     public ValueTask<ScrubResult?> ScrubAsync(bool restart) => RunAsync(_listingScans, () =>
-    {
-        if (restart || _scrub is null)
         {
-            _scrub?.Dispose();
-            _scrub = new StoreScrub(_engine);
-        }
+            if (restart || _scrub is null)
+            {
+                _scrub?.Dispose();
+                _scrub = new StoreScrub(_engine);
+            }
 
-        ScrubResult? result = _scrub.Step();
-        if (result is not null)
-        {
-            _scrub.Dispose();
-            _scrub = null;
-        }
+            ScrubResult? result = _scrub.Step();
+            if (result is not null)
+            {
+                _scrub.Dispose();
+                _scrub = null;
+            }
 
-        return result;
-    });
+            return result;
+        });
 
     /// <inheritdoc/>
     /// <remarks>A read thread searches. The writer thread removes the tombstones that still exist.</remarks>
     public async ValueTask<bool> CollectTombstonesAsync(DateTimeOffset orderedBefore, long keepFrom)
     {
-        (List<AgedTombstone> found, byte[]? next) = await RunAsync(_listingScans, () => _scanner.ReadTombstones(_nextTombstone, orderedBefore, keepFrom));
+        (List<AgedTombstone> found, byte[]? next) = await RunAsync(_listingScans, () =>
+            _scanner.ReadTombstones(_nextTombstone, orderedBefore, keepFrom)
+        );
         if (found.Count > 0)
         {
             await _committer.RunAsync(CompletionPoint.Written, writer => writer.PurgeTombstones(found, keepFrom));
@@ -434,7 +468,9 @@ public sealed partial class RocksStore : IStore, IQuarantine
         (List<ExpiredIdempotencyRow> found, long through) = purge.IsEmpty
             ? ([], purge.End)
             : await RunAsync(_listingScans, () => _scanner.ReadExpiredIdempotencyRecords(purge));
-        bool isDone = await _committer.RunAsync(CompletionPoint.Written, writer => writer.PurgeIdempotencyRecords(purge, found, through, syncs));
+        bool isDone = await _committer.RunAsync(CompletionPoint.Written, writer =>
+            writer.PurgeIdempotencyRecords(purge, found, through, syncs)
+        );
         return !isDone || State.NextPurge is not null;
     }
 
@@ -448,7 +484,8 @@ public sealed partial class RocksStore : IStore, IQuarantine
     /// </summary>
     /// <exception cref="InvalidOperationException">The store is empty, or a full sync is in progress.</exception>
     /// <exception cref="StoreFailedException">The store is damaged.</exception>
-    public Task<BackupInfo> BackupAsync(Stream destination, CancellationToken cancellationToken = default) => _backup.WriteAsync(destination, cancellationToken);
+    public Task<BackupInfo> BackupAsync(Stream destination, CancellationToken cancellationToken = default) =>
+        _backup.WriteAsync(destination, cancellationToken);
 
     /// <summary>Completes and syncs queued writes, waits for readers, and closes the engine.</summary>
     public async ValueTask DisposeAsync()
@@ -459,12 +496,27 @@ public sealed partial class RocksStore : IStore, IQuarantine
         }
 
         // Joining threads here would block the caller's scheduler.
-        await Task.Factory.StartNew(_committer.Dispose, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        await Task.Factory.StartNew(
+            _committer.Dispose,
+            CancellationToken.None,
+            TaskCreationOptions.LongRunning,
+            TaskScheduler.Default
+        );
         await _engine.CloseAsync();
         _snapshots.Dispose();
         _scrub?.Dispose();
-        await Task.Factory.StartNew(StopReads, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
-        await Task.Factory.StartNew(_engine.Dispose, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        await Task.Factory.StartNew(
+            StopReads,
+            CancellationToken.None,
+            TaskCreationOptions.LongRunning,
+            TaskScheduler.Default
+        );
+        await Task.Factory.StartNew(
+            _engine.Dispose,
+            CancellationToken.None,
+            TaskCreationOptions.LongRunning,
+            TaskScheduler.Default
+        );
         _instruments.Dispose();
         _kept.Dispose();
         _directory.Dispose();
@@ -472,13 +524,15 @@ public sealed partial class RocksStore : IStore, IQuarantine
     }
 
     /// <summary>Flushes memory to table files. Tests then damage those.</summary>
-    internal void Flush() => _engine.Use(() =>
-    {
-        _engine.Flush();
-        return true;
-    });
+    internal void Flush() =>
+        _engine.Use(() =>
+        {
+            _engine.Flush();
+            return true;
+        });
 
-    private ValueTask<T> RunAsync<T>(ReadThreads threads, Func<T> read) => new(threads.RunAsync(() => _engine.Use(read)));
+    private ValueTask<T> RunAsync<T>(ReadThreads threads, Func<T> read) =>
+        new(threads.RunAsync(() => _engine.Use(read)));
 
     private void StopReads()
     {
@@ -498,8 +552,19 @@ public sealed partial class RocksStore : IStore, IQuarantine
         _options.Events.StoreFailed(failure.GetBaseException().Message);
     }
 
-    [LoggerMessage(1, LogLevel.Information, "Opened the store in {Path}: id {Id}, {Entries} entries, applied {Applied}, new: {IsNew}")]
-    private static partial void LogOpened(ILogger logger, string path, Guid id, long entries, LogPosition applied, bool isNew);
+    [LoggerMessage(
+        1,
+        LogLevel.Information,
+        "Opened the store in {Path}: id {Id}, {Entries} entries, applied {Applied}, new: {IsNew}"
+    )]
+    private static partial void LogOpened(
+        ILogger logger,
+        string path,
+        Guid id,
+        long entries,
+        LogPosition applied,
+        bool isNew
+    );
 
     [LoggerMessage(2, LogLevel.Information, "Closed the store in {Path}")]
     private static partial void LogClosed(ILogger logger, string path);

@@ -53,15 +53,19 @@ internal sealed class RowBatch : IDisposable
     public bool IsEmpty => Bytes == 0;
 
     /// <summary>Returns a state with the counts of another one, as this batch changes them.</summary>
-    public StoreState WithCounts(StoreState next, StoreState old) => next with
-    {
-        Entries = old.Entries + _entries,
-        LiveBytes = old.LiveBytes + _liveBytes,
-        Digest = old.Digest + _digest,
-        Idempotency = next.Idempotency with { Count = old.Idempotency.Count + _idempotencyRecords },
-        ShortIdempotency = next.ShortIdempotency with { Count = old.ShortIdempotency.Count + _shortIdempotencyRecords },
-        ShortIdempotencyBytes = old.ShortIdempotencyBytes + _shortIdempotencyBytes,
-    };
+    public StoreState WithCounts(StoreState next, StoreState old) =>
+        next with
+        {
+            Entries = old.Entries + _entries,
+            LiveBytes = old.LiveBytes + _liveBytes,
+            Digest = old.Digest + _digest,
+            Idempotency = next.Idempotency with { Count = old.Idempotency.Count + _idempotencyRecords },
+            ShortIdempotency = next.ShortIdempotency with
+            {
+                Count = old.ShortIdempotency.Count + _shortIdempotencyRecords,
+            },
+            ShortIdempotencyBytes = old.ShortIdempotencyBytes + _shortIdempotencyBytes,
+        };
 
     /// <summary>Replaces the entry of a key. Does not compare versions.</summary>
     /// <param name="entry">The new entry.</param>
@@ -74,7 +78,11 @@ internal sealed class RowBatch : IDisposable
         long ticks = orderedAt.UtcTicks;
         _key.Clear().Tail(entry.Key);
         long hash = entry.IsTombstone ? 0 : EntryHash.Of(_key.Written, entry);
-        Put(ColumnFamily.Entries, _key, RowFormat.Entry(_row.Clear(), entry, entry.IsTombstone ? ticks : hash, separateValue).Written);
+        Put(
+            ColumnFamily.Entries,
+            _key,
+            RowFormat.Entry(_row.Clear(), entry, entry.IsTombstone ? ticks : hash, separateValue).Written
+        );
         long liveBytes = entry.Value is null ? 0 : _key.Written.Length + entry.Value.Length;
         if (separateValue)
         {
@@ -97,7 +105,14 @@ internal sealed class RowBatch : IDisposable
             EarliestExpiry = Math.Min(EarliestExpiry, at);
         }
 
-        _changed[entry.Key] = new StoredRow(entry.Version, entry.IsTombstone ? ticks : null, expiry, liveBytes, separateValue, hash);
+        _changed[entry.Key] = new StoredRow(
+            entry.Version,
+            entry.IsTombstone ? ticks : null,
+            expiry,
+            liveBytes,
+            separateValue,
+            hash
+        );
     }
 
     /// <summary>Removes the key and all its rows.</summary>
@@ -111,7 +126,8 @@ internal sealed class RowBatch : IDisposable
     /// <summary>Returns the header of a key's row after this batch, or <see langword="null"/>.</summary>
     public StoredRow? Find(string key) => FindExisting(key, default);
 
-    public void PutPending(Batch batch) => Put(ColumnFamily.Pending, RowFormat.PendingKey(_key, batch.Last), RowFormat.Batch(_row, batch).Written);
+    public void PutPending(Batch batch) =>
+        Put(ColumnFamily.Pending, RowFormat.PendingKey(_key, batch.Last), RowFormat.Batch(_row, batch).Written);
 
     public void DeletePending(Batch batch) => Delete(ColumnFamily.Pending, RowFormat.PendingKey(_key, batch.Last));
 
@@ -155,7 +171,9 @@ internal sealed class RowBatch : IDisposable
         for (int i = 0; i < count; i++)
         {
             // With the size in the index, a purge of idempotency records does not read the records.
-            ReadOnlySpan<byte> size = InternalKeys.Is(keys[i]) ? _row.Clear().Int((int)_changed[keys[i]]!.Value.LiveBytes).Written : [];
+            ReadOnlySpan<byte> size = InternalKeys.Is(keys[i])
+                ? _row.Clear().Int((int)_changed[keys[i]]!.Value.LiveBytes).Written
+                : [];
             Put(ColumnFamily.Changes, RowFormat.ChangeKey(_key, sequences[i], keys[i]), size);
         }
     }

@@ -15,7 +15,13 @@ namespace Diststore.Storage;
 /// <param name="HasSeparateValue">True if the value has a row of its own.</param>
 /// <param name="Hash">The <see cref="EntryHash"/> of a value.</param>
 internal readonly record struct StoredRow(
-    LogPosition Version, long? TombstoneTicks, long? ExpiryTicks, long LiveBytes, bool HasSeparateValue = false, long Hash = 0);
+    LogPosition Version,
+    long? TombstoneTicks,
+    long? ExpiryTicks,
+    long LiveBytes,
+    bool HasSeparateValue = false,
+    long Hash = 0
+);
 
 /// <summary>A parsed entry row: the entry, or only its head if the value has a row of its own.</summary>
 internal readonly record struct StoredEntry(Entry? Entry, EntryHead? Head);
@@ -50,7 +56,8 @@ internal static class RowFormat
 
     public static string Text(ReadOnlySpan<byte> key) => Encoding.UTF8.GetString(key);
 
-    public static long LiveBytes(Entry entry) => entry.Value is null ? 0 : Encoding.UTF8.GetByteCount(entry.Key) + entry.Value.Length;
+    public static long LiveBytes(Entry entry) =>
+        entry.Value is null ? 0 : Encoding.UTF8.GetByteCount(entry.Key) + entry.Value.Length;
 
     public static RowWriter ChangeKey(RowWriter to, long sequence, string key) => to.Clear().Long(sequence).Tail(key);
 
@@ -71,7 +78,10 @@ internal static class RowFormat
     /// <summary>Appends an entry row.</summary>
     public static RowWriter Entry(RowWriter to, Entry entry, long mark, bool separateValue = false)
     {
-        int flags = (entry.IsTombstone ? TombstoneFlag : 0) | (entry.ExpiresAt is null ? 0 : ExpiresFlag) | (separateValue ? SeparateValueFlag : 0);
+        int flags =
+            (entry.IsTombstone ? TombstoneFlag : 0)
+            | (entry.ExpiresAt is null ? 0 : ExpiresFlag)
+            | (separateValue ? SeparateValueFlag : 0);
         to.Position(entry.Version).Byte((byte)flags).Long(mark);
         if (entry.ExpiresAt is { } at)
         {
@@ -119,7 +129,11 @@ internal static class RowFormat
     public static bool HasSeparateValue(ReadOnlySpan<byte> row) => (row[VersionBytes] & SeparateValueFlag) != 0;
 
     /// <summary>Finds the value in the row of a separate value. Returns false if that belongs to another version than the entry row.</summary>
-    public static bool TryReadValue(ReadOnlySpan<byte> entryRow, ReadOnlySpan<byte> valueRow, out ReadOnlySpan<byte> value)
+    public static bool TryReadValue(
+        ReadOnlySpan<byte> entryRow,
+        ReadOnlySpan<byte> valueRow,
+        out ReadOnlySpan<byte> value
+    )
     {
         value = valueRow[VersionBytes..];
         return valueRow[..VersionBytes].SequenceEqual(entryRow[..VersionBytes]);
@@ -137,7 +151,13 @@ internal static class RowFormat
         reader.Long(); // the mark
         long? expiry = (flags & ExpiresFlag) != 0 ? reader.Long() : null;
         ReadOnlySpan<byte> mediaType = reader.Take(Math.Max(0, reader.Int()));
-        return EntryHash.Of(key, version, expiry, mediaType, (flags & SeparateValueFlag) != 0 ? separateValue : reader.Rest);
+        return EntryHash.Of(
+            key,
+            version,
+            expiry,
+            mediaType,
+            (flags & SeparateValueFlag) != 0 ? separateValue : reader.Rest
+        );
     }
 
     public static StoredRow ReadStored(int keyBytes, ReadOnlySpan<byte> row)
@@ -154,7 +174,14 @@ internal static class RowFormat
 
         reader.Take(Math.Max(0, reader.Int())); // the media type
         bool separateValue = (flags & SeparateValueFlag) != 0;
-        return new StoredRow(version, null, expiry, keyBytes + (separateValue ? reader.Int() : reader.Rest.Length), separateValue, mark);
+        return new StoredRow(
+            version,
+            null,
+            expiry,
+            keyBytes + (separateValue ? reader.Int() : reader.Rest.Length),
+            separateValue,
+            mark
+        );
     }
 
     public static RowWriter Batch(RowWriter to, Batch batch)
@@ -205,7 +232,10 @@ internal static class RowFormat
             reader.Long();
             ExpiresAt = (_flags & ExpiresFlag) != 0 ? new DateTimeOffset(reader.Long(), TimeSpan.Zero) : null;
             ContentType = Core.Model.Entries.Entry.SharedContentType(reader.Text());
-            ValueBytes = IsValueSeparate ? reader.Int() : IsTombstone ? 0 : reader.Rest.Length;
+            ValueBytes =
+                IsValueSeparate ? reader.Int()
+                : IsTombstone ? 0
+                : reader.Rest.Length;
             Value = reader.Rest;
         }
 

@@ -34,14 +34,31 @@ internal sealed class StorageInstruments : IDisposable
     {
         (_time, _advancedAt, _disk) = (time, time.GetTimestamp(), new DriveInfo(Path.GetFullPath(path)));
         _freeBytes = FreeBytes ?? -1;
-        _freeBytesReading = new(() => Task.Run(() => Interlocked.Exchange(ref _freeBytes, FreeBytes ?? -1)), TimeSpan.FromSeconds(1), time);
+        _freeBytesReading = new(
+            () => Task.Run(() => Interlocked.Exchange(ref _freeBytes, FreeBytes ?? -1)),
+            TimeSpan.FromSeconds(1),
+            time
+        );
         _node = new("node", node);
         _meter = new Meter("Diststore.Storage");
         _batches = _meter.CreateCounter<long>("diststore.storage.batches", "{batch}", "Atomic batches written.");
-        _fsyncs = _meter.CreateCounter<long>("diststore.storage.fsyncs", "{fsync}", "Syncs of the log; many batches may share one.");
+        _fsyncs = _meter.CreateCounter<long>(
+            "diststore.storage.fsyncs",
+            "{fsync}",
+            "Syncs of the log; many batches may share one."
+        );
         _fsyncDuration = _meter.CreateHistogram(
-            "diststore.storage.fsync.duration", "s", "Duration of syncs of the log.", tags: null, NodeMeters.LatencyBuckets);
-        _bytes = _meter.CreateCounter<long>("diststore.storage.written", "By", "Keys and rows written, before the engine's own work.");
+            "diststore.storage.fsync.duration",
+            "s",
+            "Duration of syncs of the log.",
+            tags: null,
+            NodeMeters.LatencyBuckets
+        );
+        _bytes = _meter.CreateCounter<long>(
+            "diststore.storage.written",
+            "By",
+            "Keys and rows written, before the engine's own work."
+        );
     }
 
     /// <summary>Number of log syncs.</summary>
@@ -69,7 +86,9 @@ internal sealed class StorageInstruments : IDisposable
     {
         Gauge("diststore.storage.entries", "{entry}", "Applied entries without tombstones.", () => state().Entries);
         Gauge("diststore.storage.local_entries", "{entry}", "Local-only entries.", () => state().LocalEntries);
-        Gauge("diststore.storage.pending", "{batch}", "Batches persisted but not applied.", () => state().Pending.Count);
+        Gauge("diststore.storage.pending", "{batch}", "Batches persisted but not applied.", () =>
+            state().Pending.Count
+        );
         Gauge("diststore.storage.applied", "{sequence}", "The last applied sequence.", () => state().Applied.Sequence);
         Gauge("diststore.storage.data", "By", "Keys and values of applied entries.", () => state().LiveBytes);
         Gauge("diststore.disk.free", "By", "Free bytes of the file system of the data directory.", () => FreeBytes);
@@ -133,5 +152,10 @@ internal sealed class StorageInstruments : IDisposable
     }
 
     private void Gauge(string name, string unit, string description, Func<long?> value) =>
-        _meter.CreateObservableGauge<long>(name, () => value() is { } known ? [new(known, _node)] : [], unit, description);
+        _meter.CreateObservableGauge<long>(
+            name,
+            () => value() is { } known ? [new(known, _node)] : [],
+            unit,
+            description
+        );
 }

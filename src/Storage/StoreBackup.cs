@@ -21,7 +21,10 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
             using RowIterator rows = engine.Scan(ColumnFamily.Entries, snapshot, fillCache: false);
             using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
             var chunk = new RowWriter();
-            EngineReadOptions options = new EngineReadOptions().SetVerifyChecksums(true).SetFillCache(false).SetSnapshot(snapshot);
+            EngineReadOptions options = new EngineReadOptions()
+                .SetVerifyChecksums(true)
+                .SetFillCache(false)
+                .SetSnapshot(snapshot);
             StoreState state = await threads.RunAsync(() => StartBackup(snapshot, rows, chunk));
             long bytes = 0;
             bool more;
@@ -33,8 +36,7 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
                 await destination.WriteAsync(chunk.Written.ToArray(), cancellationToken);
                 bytes += chunk.Written.Length;
                 chunk.Clear();
-            }
-            while (more);
+            } while (more);
             byte[] checksum = hash.GetHashAndReset();
             await destination.WriteAsync(checksum, cancellationToken);
             return new BackupInfo(ownClusterId, state.Applied, state.Entries, bytes + checksum.Length);
@@ -58,7 +60,9 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
             if (clusterId != options.ClusterId)
             {
                 throw new StoreOpenException(
-                    StoreOpenProblem.OtherCluster, $"the backup is of the cluster '{clusterId}', not of '{options.ClusterId}'");
+                    StoreOpenProblem.OtherCluster,
+                    $"the backup is of the cluster '{clusterId}', not of '{options.ClusterId}'"
+                );
             }
 
             file.Position = start;
@@ -77,9 +81,14 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
         {
             throw new StoreOpenException(StoreOpenProblem.Corrupt, $"the file cannot be restored: {e.Message}", e);
         }
-        catch (Exception e) when (e is RocksDbException or StoreFailedException or IOException or UnauthorizedAccessException)
+        catch (Exception e)
+            when (e is RocksDbException or StoreFailedException or IOException or UnauthorizedAccessException)
         {
-            throw new StoreOpenException(StoreOpenProblem.Unusable, $"the data directory {options.Path} cannot be written to: {e.Message}", e);
+            throw new StoreOpenException(
+                StoreOpenProblem.Unusable,
+                $"the data directory {options.Path} cannot be written to: {e.Message}",
+                e
+            );
         }
         finally
         {
@@ -104,7 +113,9 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
 
         // The digest stays that of the backed-up store. So a scrub finds whether the backup had all its entries.
         state = builder.Finish(
-            Guid.NewGuid(), state.Restored(Guid.NewGuid(), RandomNumberGenerator.GetInt32(int.MaxValue), Guid.NewGuid()));
+            Guid.NewGuid(),
+            state.Restored(Guid.NewGuid(), RandomNumberGenerator.GetInt32(int.MaxValue), Guid.NewGuid())
+        );
         return new BackupInfo(clusterId, state.Applied, state.Entries, file.Position);
     }
 
@@ -115,10 +126,13 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
         StoreState state = summary is null ? StoreState.Empty : MetaRows.ReadSummary(summary);
         if (summary is null || !state.IsFullySynced)
         {
-            throw new InvalidOperationException("there is nothing to back up: the store is empty, or a full sync is in progress");
+            throw new InvalidOperationException(
+                "there is nothing to back up: the store is empty, or a full sync is in progress"
+            );
         }
 
-        byte[] epochs = engine.Get(ColumnFamily.Meta, MetaRows.Epochs, options) ?? new RowWriter().Int(0).Written.ToArray();
+        byte[] epochs = engine.Get(ColumnFamily.Meta, MetaRows.Epochs, options)
+            ?? new RowWriter().Int(0).Written.ToArray();
         BackupFile.WriteHead(chunk, ownClusterId, summary, epochs);
         rows.Seek([]);
         return state;
@@ -138,7 +152,11 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
             }
 
             Entry entry = entries.Read(RowFormat.Text(rows.Key), rows.Key, rows.Row, options);
-            BackupFile.WriteEntry(chunk, rows.Key, RowFormat.Entry(row.Clear(), entry, RowFormat.Mark(rows.Row)).Written);
+            BackupFile.WriteEntry(
+                chunk,
+                rows.Key,
+                RowFormat.Entry(row.Clear(), entry, RowFormat.Mark(rows.Row)).Written
+            );
         }
 
         return true;

@@ -40,7 +40,10 @@ internal static class StoreOpening
 
         if (isManifestCut)
         {
-            throw new StoreOpenException(StoreOpenProblem.Truncated, $"the manifest in the data directory {path} was cut off");
+            throw new StoreOpenException(
+                StoreOpenProblem.Truncated,
+                $"the manifest in the data directory {path} was cut off"
+            );
         }
 
         using RocksDb db = OpenEngine(options, isReadOnly: true);
@@ -49,7 +52,9 @@ internal static class StoreOpening
         if (identity is null)
         {
             // Without any writes, the process ended while it created the store.
-            return sequence == 0 && mayBeNew ? true : throw Damaged(path, "its identity is missing, as after an interrupted restore");
+            return sequence == 0 && mayBeNew
+                ? true
+                : throw Damaged(path, "its identity is missing, as after an interrupted restore");
         }
 
         int format = Read(path, () => MetaRows.ReadFormat(identity));
@@ -57,21 +62,25 @@ internal static class StoreOpening
         {
             throw new StoreOpenException(
                 StoreOpenProblem.OtherFormat,
-                $"the data directory {path} was written by another release (format {format}, this one reads {MetaRows.Format})");
+                $"the data directory {path} was written by another release (format {format}, this one reads {MetaRows.Format})"
+            );
         }
 
         string cluster = Read(path, () => MetaRows.ReadIdentity(identity)).ClusterId;
         if (cluster != options.ClusterId)
         {
             throw new StoreOpenException(
-                StoreOpenProblem.OtherCluster, $"the data directory {path} belongs to the cluster '{cluster}', not to '{options.ClusterId}'");
+                StoreOpenProblem.OtherCluster,
+                $"the data directory {path} belongs to the cluster '{cluster}', not to '{options.ClusterId}'"
+            );
         }
 
         return sequence >= watermark
             ? false
             : throw new StoreOpenException(
                 StoreOpenProblem.Truncated,
-                $"the log in the data directory {path} was cut off or is damaged: only {sequence} of its {watermark} records can be read");
+                $"the log in the data directory {path} was cut off or is damaged: only {sequence} of its {watermark} records can be read"
+            );
     }
 
     /// <summary>Opens the store for writing, and creates it if it is new.</summary>
@@ -83,7 +92,11 @@ internal static class StoreOpening
             if (isNew)
             {
                 using var batch = new WriteBatch();
-                MetaRows.WriteIdentity((name, row) => batch.Put(db[ColumnFamily.Meta], name, row), options.ClusterId, Guid.NewGuid());
+                MetaRows.WriteIdentity(
+                    (name, row) => batch.Put(db[ColumnFamily.Meta], name, row),
+                    options.ClusterId,
+                    Guid.NewGuid()
+                );
                 Read(options.Path, () =>
                 {
                     db.WriteSynced(batch);
@@ -116,7 +129,10 @@ internal static class StoreOpening
         LogPosition last = state.Applied;
         foreach (Batch batch in pending)
         {
-            last = batch.Before == last ? batch.Last : throw new InvalidDataException($"the pending batch {batch.Last} does not follow {last}");
+            last =
+                batch.Before == last
+                    ? batch.Last
+                    : throw new InvalidDataException($"the pending batch {batch.Last} does not follow {last}");
         }
 
         return new OpenedStore(id, state with { Pending = pending.ToImmutable() });
@@ -126,7 +142,9 @@ internal static class StoreOpening
     {
         try
         {
-            return isReadOnly ? RocksDb.OpenReadOnly(options.Path, options.BlockBytes) : RocksDb.Open(options.Path, options.BlockBytes);
+            return isReadOnly
+                ? RocksDb.OpenReadOnly(options.Path, options.BlockBytes)
+                : RocksDb.Open(options.Path, options.BlockBytes);
         }
         catch (RocksDbException e)
         {
@@ -167,15 +185,19 @@ internal static class StoreOpening
 
     private static StoreOpenException Translate(string path, RocksDbException e) =>
         IsLocked(e.Message)
-            ? new StoreOpenException(StoreOpenProblem.InUse, $"the data directory {path} is in use by another process", e)
-            : IsDamage(e.Message)
-                ? Damaged(path, e.Message, e)
-                : new StoreOpenException(
-                    e.Message.StartsWith("IO error: No space left on device", StringComparison.Ordinal)
-                        ? StoreOpenProblem.DiskFull
-                        : StoreOpenProblem.Unusable,
-                    $"the data directory {path} cannot be opened: {e.Message}",
-                    e);
+            ? new StoreOpenException(
+                StoreOpenProblem.InUse,
+                $"the data directory {path} is in use by another process",
+                e
+            )
+        : IsDamage(e.Message) ? Damaged(path, e.Message, e)
+        : new StoreOpenException(
+            e.Message.StartsWith("IO error: No space left on device", StringComparison.Ordinal)
+                ? StoreOpenProblem.DiskFull
+                : StoreOpenProblem.Unusable,
+            $"the data directory {path} cannot be opened: {e.Message}",
+            e
+        );
 
     // The message contains the path, which may contain any of these words. Therefore compare the start and the end.
     private static bool IsLocked(string message) =>
@@ -189,6 +211,6 @@ internal static class StoreOpening
         || message.StartsWith("Invalid argument", StringComparison.Ordinal)
         || message.Contains("No such file", StringComparison.Ordinal);
 
-    private static StoreOpenException Damaged(string path, string reason, Exception? inner = null) => new(
-        StoreOpenProblem.Corrupt, $"the store in the data directory {path} is damaged: {reason}", inner);
+    private static StoreOpenException Damaged(string path, string reason, Exception? inner = null) =>
+        new(StoreOpenProblem.Corrupt, $"the store in the data directory {path} is damaged: {reason}", inner);
 }

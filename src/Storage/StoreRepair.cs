@@ -25,7 +25,8 @@ internal static class StoreRepair
         RocksStoreOptions options,
         IRepairSource source,
         Action<KeyVersion> missing,
-        CancellationToken cancellationToken = default)
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(options);
         ArgumentNullException.ThrowIfNull(source);
@@ -40,8 +41,14 @@ internal static class StoreRepair
             CopyReadable(damaged, builder, cancellationToken);
             var search = new Search(damaged, builder, source, missing, options.TimeProvider.GetUtcNow());
             await search.RunAsync(cancellationToken);
-            RepairedStore Describe() => damaged.State.Repaired(
-                damaged.Id, Guid.NewGuid(), builder.Counted, damaged.IsLogIntact, isIndexIntact: search.FoundAll);
+            RepairedStore Describe() =>
+                damaged.State.Repaired(
+                    damaged.Id,
+                    Guid.NewGuid(),
+                    builder.Counted,
+                    damaged.IsLogIntact,
+                    isIndexIntact: search.FoundAll
+                );
             RepairedStore repaired = Describe();
             if (!repaired.IsComplete)
             {
@@ -52,7 +59,8 @@ internal static class StoreRepair
             builder.Finish(repaired.Id, repaired.State);
             return repaired;
         }
-        catch (Exception e) when (e is RocksDbException or StoreFailedException or IOException or UnauthorizedAccessException)
+        catch (Exception e)
+            when (e is RocksDbException or StoreFailedException or IOException or UnauthorizedAccessException)
         {
             throw StoreOpenException.Of("the store cannot be repaired", e);
         }
@@ -72,7 +80,13 @@ internal static class StoreRepair
     }
 
     /// <summary>Compares the new store with the change index, and searches the versions that it lacks.</summary>
-    private sealed class Search(DamagedStore damaged, StoreBuilder builder, IRepairSource source, Action<KeyVersion> missing, DateTimeOffset now)
+    private sealed class Search(
+        DamagedStore damaged,
+        StoreBuilder builder,
+        IRepairSource source,
+        Action<KeyVersion> missing,
+        DateTimeOffset now
+    )
     {
         private readonly List<KeyVersion> _wanted = [];
 
@@ -110,7 +124,11 @@ internal static class StoreRepair
                 while (await source.ReadIndexAsync(node, after) is { Length: > 0 } page)
                 {
                     cancellationToken.ThrowIfCancellationRequested();
-                    foreach (KeyVersion version in page.Where(row => damaged.State.Epochs.Contains(row.Version, damaged.State.Applied)))
+                    foreach (
+                        KeyVersion version in page.Where(row =>
+                            damaged.State.Epochs.Contains(row.Version, damaged.State.Applied)
+                        )
+                    )
                     {
                         await CompareAsync(version);
                     }
@@ -152,9 +170,11 @@ internal static class StoreRepair
 
         private async Task AskAsync()
         {
-            for (int asked = 0; asked < _wanted.Count;)
+            for (int asked = 0; asked < _wanted.Count; )
             {
-                IReadOnlyList<Entry?> answers = await source.ReadVersionsAsync(_wanted.GetRange(asked, _wanted.Count - asked));
+                IReadOnlyList<Entry?> answers = await source.ReadVersionsAsync(
+                    _wanted.GetRange(asked, _wanted.Count - asked)
+                );
                 foreach (Entry? answer in answers)
                 {
                     Take(_wanted[asked++], answer);

@@ -9,7 +9,11 @@ namespace Diststore.Storage;
 
 /// <summary>Reads ranges of rows, one page or step a call. The caller must have entered the engine. Thread-safe.</summary>
 internal sealed class StoreScanner(
-    Engine engine, EntryRows entryRows, ExpiryScanWatermark expiries, ScanSnapshots<Snapshot> snapshots)
+    Engine engine,
+    EntryRows entryRows,
+    ExpiryScanWatermark expiries,
+    ScanSnapshots<Snapshot> snapshots
+)
 {
     // Rows read for one page. Rows of local-only entries include long values.
     private const int MaxScanBytes = 4 << 20;
@@ -104,7 +108,11 @@ internal sealed class StoreScanner(
         int count = 0;
         StoreState state = StateOf(snapshot);
         using RowIterator rows = engine.Scan(ColumnFamily.Entries, snapshot, fillCache: false);
-        for (SeekPast(rows, scan.After, begin); rows.IsValid && rows.Key.StartsWith(prefix) && rows.Key[0] != 0; rows.Next())
+        for (
+            SeekPast(rows, scan.After, begin);
+            rows.IsValid && rows.Key.StartsWith(prefix) && rows.Key[0] != 0;
+            rows.Next()
+        )
         {
             bool isFull = heads.Count >= scan.MaxKeys || (heads.Count > 0 && shown >= scan.MaxBytes);
             if (isFull || count >= HeadScan.MaxRows || read >= MaxScanBytes)
@@ -155,15 +163,26 @@ internal sealed class StoreScanner(
 
             string key = RowFormat.Text(row.Rest);
             Entry entry = entryRows.Read(key, row.Rest, options)
-                ?? throw engine.Fail("reading changes", $"the change index names '{key}', which has no entry", isDamage: true);
+                ?? throw engine.Fail(
+                    "reading changes",
+                    $"the change index names '{key}', which has no entry",
+                    isDamage: true
+                );
             entries.Add(entry);
             bytes += entry.SizeBytes;
         }
 
         long through = more ? entries[^1].Version.Sequence : end;
         return new ChangePage(
-            entries.DrainToImmutable(), through, !more, state.Applied, epochs, state.CompactedThrough,
-            state.Idempotency.ExpiredThrough, state.ShortIdempotency.ExpiredThrough);
+            entries.DrainToImmutable(),
+            through,
+            !more,
+            state.Applied,
+            epochs,
+            state.CompactedThrough,
+            state.Idempotency.ExpiredThrough,
+            state.ShortIdempotency.ExpiredThrough
+        );
     }
 
     public ChangeIndexPage ReadChangeIndex(long since, int maxRows)
@@ -196,7 +215,14 @@ internal sealed class StoreScanner(
         }
 
         long through = more ? found[^1].Sequence : end;
-        return new ChangeIndexPage(found.DrainToImmutable(), through, !more, state.Applied, epochs, state.CompactedThrough);
+        return new ChangeIndexPage(
+            found.DrainToImmutable(),
+            through,
+            !more,
+            state.Applied,
+            epochs,
+            state.CompactedThrough
+        );
     }
 
     public List<EntryHead> ReadExpired(DateTimeOffset now, int limit)
@@ -209,7 +235,11 @@ internal sealed class StoreScanner(
             using Snapshot snapshot = engine.Snapshot();
             EngineReadOptions options = ScanOptions(snapshot);
             using RowIterator rows = engine.Scan(ColumnFamily.Expiries, snapshot, fillCache: false);
-            for (rows.Seek(new RowWriter().Long(Math.Max(from, 0)).Written); heads.Count < limit && rows.IsValid; rows.Next())
+            for (
+                rows.Seek(new RowWriter().Long(Math.Max(from, 0)).Written);
+                heads.Count < limit && rows.IsValid;
+                rows.Next()
+            )
             {
                 var row = new RowReader(rows.Key);
                 long at = row.Long();
@@ -220,8 +250,14 @@ internal sealed class StoreScanner(
                 }
 
                 string key = RowFormat.Text(row.Rest);
-                heads.Add(engine.Get(ColumnFamily.Entries, row.Rest, value => RowFormat.ReadHead(key, value), options)
-                    ?? throw engine.Fail("reading what expired", $"the expiry index names '{key}', which has no entry", isDamage: true));
+                heads.Add(
+                    engine.Get(ColumnFamily.Entries, row.Rest, value => RowFormat.ReadHead(key, value), options)
+                        ?? throw engine.Fail(
+                            "reading what expired",
+                            $"the expiry index names '{key}', which has no entry",
+                            isDamage: true
+                        )
+                );
             }
 
             expiries.Raise(first);
@@ -230,7 +266,11 @@ internal sealed class StoreScanner(
     }
 
     // Returns the oldest tombstones from a row on, and the row to continue with if there are more.
-    public (List<AgedTombstone> Found, byte[]? Next) ReadTombstones(byte[]? from, DateTimeOffset orderedBefore, long keepFrom)
+    public (List<AgedTombstone> Found, byte[]? Next) ReadTombstones(
+        byte[]? from,
+        DateTimeOffset orderedBefore,
+        long keepFrom
+    )
     {
         var found = new List<AgedTombstone>();
         int count = 0;
@@ -306,7 +346,8 @@ internal sealed class StoreScanner(
     private static EngineReadOptions ScanOptions(Snapshot snapshot) =>
         new EngineReadOptions().SetVerifyChecksums(true).SetFillCache(false).SetSnapshot(snapshot);
 
-    private static void SeekChange(RowIterator rows, long since) => rows.Seek(new RowWriter().Long(since < 0 ? 0 : since + 1).Written);
+    private static void SeekChange(RowIterator rows, long since) =>
+        rows.Seek(new RowWriter().Long(since < 0 ? 0 : since + 1).Written);
 
     private EpochHistory EpochsOf(EngineReadOptions options) =>
         engine.Get(ColumnFamily.Meta, MetaRows.Epochs, MetaRows.ReadEpochs, options) ?? EpochHistory.Empty;
@@ -315,6 +356,7 @@ internal sealed class StoreScanner(
     private StoreState StateOf(Snapshot snapshot)
     {
         EngineReadOptions options = new EngineReadOptions().SetVerifyChecksums(true).SetSnapshot(snapshot);
-        return engine.Get(ColumnFamily.Meta, MetaRows.Summary, static row => MetaRows.ReadSummary(row), options) ?? StoreState.Empty;
+        return engine.Get(ColumnFamily.Meta, MetaRows.Summary, static row => MetaRows.ReadSummary(row), options)
+            ?? StoreState.Empty;
     }
 }

@@ -14,7 +14,10 @@ internal sealed class StoreScrub : IDisposable
     private const long MaxStepBytes = 1 << 20;
 
     // Long values are read with their entries.
-    private static readonly ColumnFamily[] Families = [.. Enum.GetValues<ColumnFamily>().Where(static family => family != ColumnFamily.Values)];
+    private static readonly ColumnFamily[] Families =
+    [
+        .. Enum.GetValues<ColumnFamily>().Where(static family => family != ColumnFamily.Values),
+    ];
 
     private readonly Engine _engine;
     private readonly Snapshot _snapshot;
@@ -29,7 +32,8 @@ internal sealed class StoreScrub : IDisposable
         _engine = engine;
         _snapshot = engine.Snapshot();
         EngineReadOptions options = new EngineReadOptions().SetVerifyChecksums(true).SetSnapshot(_snapshot);
-        _state = engine.Get(ColumnFamily.Meta, MetaRows.Summary, static row => MetaRows.ReadSummary(row), options) ?? StoreState.Empty;
+        _state = engine.Get(ColumnFamily.Meta, MetaRows.Summary, static row => MetaRows.ReadSummary(row), options)
+            ?? StoreState.Empty;
     }
 
     /// <summary>Reads the next rows. Returns <see langword="null"/> while more are left.</summary>
@@ -42,7 +46,8 @@ internal sealed class StoreScrub : IDisposable
         {
             ColumnFamily family = Families[_family];
             using RowIterator all = _engine.Scan(family, _snapshot, fillCache: false);
-            using RowIterator? values = family == ColumnFamily.Entries ? _engine.Scan(ColumnFamily.Values, _snapshot, fillCache: false) : null;
+            using RowIterator? values =
+                family == ColumnFamily.Entries ? _engine.Scan(ColumnFamily.Values, _snapshot, fillCache: false) : null;
             bool isAtValue = false;
             for (all.Seek(_next); all.IsValid; all.Next())
             {
@@ -56,7 +61,9 @@ internal sealed class StoreScrub : IDisposable
                 bytes += all.Key.Length + all.Row.Length;
                 if (family is ColumnFamily.Entries or ColumnFamily.Local && !RowFormat.IsTombstone(all.Row))
                 {
-                    ReadOnlySpan<byte> value = RowFormat.HasSeparateValue(all.Row) ? FindValue(all.Key, all.Row, values!, ref isAtValue) : default;
+                    ReadOnlySpan<byte> value = RowFormat.HasSeparateValue(all.Row)
+                        ? FindValue(all.Key, all.Row, values!, ref isAtValue)
+                        : default;
                     bytes += value.Length;
                     Add(family, all.Key, all.Row, value);
                 }
@@ -85,7 +92,12 @@ internal sealed class StoreScrub : IDisposable
         : null;
 
     // Both families have the same order, so the next value is near.
-    private ReadOnlySpan<byte> FindValue(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row, RowIterator values, ref bool isAtValue)
+    private ReadOnlySpan<byte> FindValue(
+        ReadOnlySpan<byte> key,
+        ReadOnlySpan<byte> row,
+        RowIterator values,
+        ref bool isAtValue
+    )
     {
         if (!isAtValue)
         {
@@ -98,7 +110,10 @@ internal sealed class StoreScrub : IDisposable
             values.Next();
         }
 
-        return values.IsValid && values.Key.SequenceEqual(key) && RowFormat.TryReadValue(row, values.Row, out ReadOnlySpan<byte> value)
+        return
+            values.IsValid
+            && values.Key.SequenceEqual(key)
+            && RowFormat.TryReadValue(row, values.Row, out ReadOnlySpan<byte> value)
             ? value
             : throw _engine.Fail("scrubbing", $"the value of key '{RowFormat.Text(key)}' is missing", isDamage: true);
     }

@@ -41,7 +41,8 @@ internal sealed class StoreWriter
         StorageInstruments instruments,
         RocksStoreOptions options,
         ExpiryScanWatermark expiries,
-        OpenedStore opened)
+        OpenedStore opened
+    )
     {
         _engine = engine;
         _cache = cache;
@@ -75,7 +76,11 @@ internal sealed class StoreWriter
     public AppendResult Append(long epoch, Batch appended)
     {
         AppendStatus status = State.EvaluateAppend(epoch, appended);
-        if (status == AppendStatus.Persisted && State.WithAppended(appended) is var next && !ReferenceEquals(next, State))
+        if (
+            status == AppendStatus.Persisted
+            && State.WithAppended(appended) is var next
+            && !ReferenceEquals(next, State)
+        )
         {
             using var batch = NewBatch();
             batch.PutPending(appended);
@@ -166,9 +171,14 @@ internal sealed class StoreWriter
 
         ReadOnlySpan<byte> key = changes.Key[sizeof(long)..];
         int length = key.Length;
-        return _engine.Get<StoredRow?>(ColumnFamily.Entries, key, row => RowFormat.ReadStored(length, row)) is { } header
+        return
+            _engine.Get<StoredRow?>(ColumnFamily.Entries, key, row => RowFormat.ReadStored(length, row)) is { } header
             ? header.Version
-            : throw _engine.Fail("reading", $"the change index names '{Encoding.UTF8.GetString(key)}', which has no entry", isDamage: true);
+            : throw _engine.Fail(
+                "reading",
+                $"the change index names '{Encoding.UTF8.GetString(key)}', which has no entry",
+                isDamage: true
+            );
     }
 
     // Replaces the counts in `next` by those of the batch, and deletes the rows of batches that are no longer pending.
@@ -271,7 +281,10 @@ internal sealed class StoreWriter
         {
             // The cleanup has seen all rows of the range, so a key in the range without a header has no row.
             bool isInRange = after is null || KeyOrder.Instance.Compare(entry.Key, after) > 0;
-            ExistingRow row = existing.TryGetValue(entry.Key, out StoredRow old) ? ExistingRow.Entry(old) : isInRange ? ExistingRow.None : default;
+            ExistingRow row =
+                existing.TryGetValue(entry.Key, out StoredRow old) ? ExistingRow.Entry(old)
+                : isInRange ? ExistingRow.None
+                : default;
             batch.Put(entry, now, row);
         }
 
@@ -306,7 +319,14 @@ internal sealed class StoreWriter
         foreach ((long ticks, long sequence, string key) in found)
         {
             // If the index row still exists, the tombstone was not replaced.
-            if (sequence <= end && _engine.Get(ColumnFamily.Tombstones, RowFormat.TombstoneKey(_row, ticks, sequence, key).Written, static _ => true))
+            if (
+                sequence <= end
+                && _engine.Get(
+                    ColumnFamily.Tombstones,
+                    RowFormat.TombstoneKey(_row, ticks, sequence, key).Written,
+                    static _ => true
+                )
+            )
             {
                 batch.Remove(key, ExistingRow.Entry(new StoredRow(new LogPosition(0, sequence), ticks, null, 0)));
                 compactedThrough = Math.Max(compactedThrough, sequence);
@@ -321,7 +341,12 @@ internal sealed class StoreWriter
     /// Removes expired idempotency records, unless they were replaced since the scan, and records how far they are
     /// purged. Returns false and changes nothing if a sync has started since the scan.
     /// </summary>
-    public bool PurgeIdempotencyRecords(IdempotencyPurge purge, List<ExpiredIdempotencyRow> found, long through, long syncs)
+    public bool PurgeIdempotencyRecords(
+        IdempotencyPurge purge,
+        List<ExpiredIdempotencyRow> found,
+        long through,
+        long syncs
+    )
     {
         if (syncs != _syncs)
         {
@@ -348,11 +373,18 @@ internal sealed class StoreWriter
     {
         KeyPage page = cleanup.Page;
         byte[]? first = after is null ? null : RowFormat.Key(after);
-        byte[]? last = !page.HasMore ? null : page.Entries.Length > 0 ? RowFormat.Key(page.Entries[^1].Key) : first;
+        byte[]? last =
+            !page.HasMore ? null
+            : page.Entries.Length > 0 ? RowFormat.Key(page.Entries[^1].Key)
+            : first;
         int scanned = 0;
         int removed = 0;
         using RowIterator rows = _engine.Scan(ColumnFamily.Entries, null, fillCache: false);
-        for (rows.Seek(cleanup.ResumeKey ?? first ?? []); rows.IsValid && (last is null || rows.Key.SequenceCompareTo(last) <= 0); rows.Next())
+        for (
+            rows.Seek(cleanup.ResumeKey ?? first ?? []);
+            rows.IsValid && (last is null || rows.Key.SequenceCompareTo(last) <= 0);
+            rows.Next()
+        )
         {
             if (first is not null && rows.Key.SequenceEqual(first))
             {
@@ -389,7 +421,8 @@ internal sealed class StoreWriter
 
         public KeyPage Page => page;
 
-        public HashSet<string> Keys => _keys ??= page.Entries.Select(static entry => entry.Key).ToHashSet(StringComparer.Ordinal);
+        public HashSet<string> Keys =>
+            _keys ??= page.Entries.Select(static entry => entry.Key).ToHashSet(StringComparer.Ordinal);
 
         public Dictionary<string, StoredRow> Existing { get; } = new(StringComparer.Ordinal);
 
@@ -411,7 +444,10 @@ internal readonly record struct ExpiredIdempotencyRow(long Sequence, string Key,
         int bytes = new RowReader(row).Int();
         bool hasSeparateValue = bytes - key.Length > RowFormat.MaxInlineBytes; // the key is ASCII
         return new ExpiredIdempotencyRow(
-            sequence, key, ExistingRow.Entry(new StoredRow(new LogPosition(0, sequence), null, null, bytes, hasSeparateValue)));
+            sequence,
+            key,
+            ExistingRow.Entry(new StoredRow(new LogPosition(0, sequence), null, null, bytes, hasSeparateValue))
+        );
     }
 }
 

@@ -10,7 +10,15 @@ public sealed class AddressOrderTests
     [Fact]
     public async Task The_first_address_is_used_again_once_it_responds()
     {
-        Script script = new Script().NoConnection().Answers(200).Answers(200).NoConnection().Answers(200).Answers(200).Answers(200).Answers(200);
+        Script script = new Script()
+            .NoConnection()
+            .Answers(200)
+            .Answers(200)
+            .NoConnection()
+            .Answers(200)
+            .Answers(200)
+            .Answers(200)
+            .Answers(200);
         using DiststoreClient client = Create(script, AddressOrder.AsListed);
 
         Assert.Equal("ab", await ReadAsync());
@@ -46,8 +54,13 @@ public sealed class AddressOrderTests
     [Fact]
     public void Only_one_call_at_a_time_tries_a_first_address_that_failed()
     {
-        var selector = new EndpointSelector(new DiststoreClientOptions { AddressOrder = AddressOrder.AsListed, TimeProvider = _time }
-            .AddAddresses("http://a", "http://b", "http://c"));
+        var selector = new EndpointSelector(
+            new DiststoreClientOptions { AddressOrder = AddressOrder.AsListed, TimeProvider = _time }.AddAddresses(
+                "http://a",
+                "http://b",
+                "http://c"
+            )
+        );
         Assert.Equal(1, selector.MoveOn(0));
         Assert.Equal(2, selector.MoveOn(1));
         _time.Advance(EndpointSelector.ReturnDelay);
@@ -66,10 +79,11 @@ public sealed class AddressOrderTests
     }
 
     // The random source selects the second address.
-    private DiststoreClient Create(Script script, AddressOrder order) => script.Client(options =>
-    {
-        options.AddressOrder = order;
-        options.TimeProvider = _time;
-        options.RandomSource = static () => 0.9;
-    });
+    private DiststoreClient Create(Script script, AddressOrder order) =>
+        script.Client(options =>
+        {
+            options.AddressOrder = order;
+            options.TimeProvider = _time;
+            options.RandomSource = static () => 0.9;
+        });
 }

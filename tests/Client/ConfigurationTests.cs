@@ -24,12 +24,18 @@ public sealed class ConfigurationTests : IDisposable
         using DiststoreClient client = node.CreateClient();
         await client.PutAsync("config/app/Mail/Sender", "a@example.org");
         await client.PutAsync("config/application/Mail/Sender", "other");
-        await client.PutAsync("config/app/Mail", """{"Retries":3,"Hosts":["m1","m2"],"Sender":"x"}""", new PutOptions { ContentType = "application/json" });
+        await client.PutAsync(
+            "config/app/Mail",
+            """{"Retries":3,"Hosts":["m1","m2"],"Sender":"x"}""",
+            new PutOptions { ContentType = "application/json" }
+        );
 
         using var configuration = new ConfigurationManager();
         configuration.AddInMemoryCollection([new("Diststore:Addresses:0", node.Address.ToString())]);
         configuration.AddDiststore("config/app/");
-        await using ServiceProvider services = new ServiceCollection().Configure<MailOptions>(configuration.GetSection("Mail")).BuildServiceProvider();
+        await using ServiceProvider services = new ServiceCollection()
+            .Configure<MailOptions>(configuration.GetSection("Mail"))
+            .BuildServiceProvider();
         IOptionsMonitor<MailOptions> monitor = services.GetRequiredService<IOptionsMonitor<MailOptions>>();
 
         MailOptions first = monitor.CurrentValue;
@@ -43,8 +49,7 @@ public sealed class ConfigurationTests : IDisposable
         do
         {
             Assert.True(observed.TryTake(out changed, Deadline));
-        }
-        while (changed.Sender == first.Sender); // the first values can be announced after the start
+        } while (changed.Sender == first.Sender); // the first values can be announced after the start
 
         Assert.Equal("b@example.org", changed.Sender);
 
@@ -66,11 +71,14 @@ public sealed class ConfigurationTests : IDisposable
         using DiststoreClient client = node.CreateClient();
         await client.PutAsync("c/a", "1");
         using var errors = new BlockingCollection<Exception>();
-        using var configuration = (ConfigurationRoot)new ConfigurationBuilder().AddDiststore("c/", options =>
-        {
-            options.Client.Addresses.Add(node.Address);
-            options.OnError = errors.Add;
-        }).Build();
+        using var configuration = (ConfigurationRoot)
+            new ConfigurationBuilder()
+                .AddDiststore("c/", options =>
+                {
+                    options.Client.Addresses.Add(node.Address);
+                    options.OnError = errors.Add;
+                })
+                .Build();
 
         await client.PutAsync("c/b", json, new PutOptions { ContentType = "application/json" });
         Assert.True(errors.TryTake(out Exception? error, Deadline));
@@ -78,7 +86,9 @@ public sealed class ConfigurationTests : IDisposable
         Assert.Equal(("1", null), (configuration["a"], configuration["b"]));
 
         var reloaded = new TaskCompletionSource();
-        configuration.GetReloadToken().RegisterChangeCallback(static state => ((TaskCompletionSource)state!).SetResult(), reloaded);
+        configuration
+            .GetReloadToken()
+            .RegisterChangeCallback(static state => ((TaskCompletionSource)state!).SetResult(), reloaded);
         await client.PutAsync("c/b", "2");
         await reloaded.Task.WaitAsync(Deadline);
         Assert.Equal("2", configuration["b"]);
@@ -90,18 +100,21 @@ public sealed class ConfigurationTests : IDisposable
         await using DiststoreTestNode node = await DiststoreTestNode.StartAsync();
         using DiststoreClient client = node.CreateClient();
         using var errors = new BlockingCollection<Exception>();
-        using var configuration = (ConfigurationRoot)new ConfigurationBuilder().AddDiststore("c/", options =>
-        {
-            options.Client.Addresses.Add(node.Address);
-            options.OnError = error =>
-            {
-                errors.Add(error);
-                if (error is FormatException)
+        using var configuration = (ConfigurationRoot)
+            new ConfigurationBuilder()
+                .AddDiststore("c/", options =>
                 {
-                    throw new InvalidTimeZoneException("a failure that nobody expects");
-                }
-            };
-        }).Build();
+                    options.Client.Addresses.Add(node.Address);
+                    options.OnError = error =>
+                    {
+                        errors.Add(error);
+                        if (error is FormatException)
+                        {
+                            throw new InvalidTimeZoneException("a failure that nobody expects");
+                        }
+                    };
+                })
+                .Build();
 
         await client.PutAsync("c/a", "{", new PutOptions { ContentType = "application/json" });
 
@@ -121,15 +134,18 @@ public sealed class ConfigurationTests : IDisposable
         var network = new Network { IsDown = true };
         var errors = new ConcurrentQueue<Exception>();
 
-        using var configuration = (ConfigurationRoot)new ConfigurationBuilder().AddDiststore("c/", options =>
-        {
-            options.Client.AddAddresses("http://a:1");
-            options.Client.CreateHandler = network.Connect;
-            options.LastKnownFile = file;
-            options.StartTimeout = TimeSpan.FromMilliseconds(200);
-            options.Optional = true;
-            options.OnError = errors.Enqueue;
-        }).Build();
+        using var configuration = (ConfigurationRoot)
+            new ConfigurationBuilder()
+                .AddDiststore("c/", options =>
+                {
+                    options.Client.AddAddresses("http://a:1");
+                    options.Client.CreateHandler = network.Connect;
+                    options.LastKnownFile = file;
+                    options.StartTimeout = TimeSpan.FromMilliseconds(200);
+                    options.Optional = true;
+                    options.OnError = errors.Enqueue;
+                })
+                .Build();
 
         Assert.Null(configuration["a"]);
         Assert.Contains(errors, static error => error is JsonException or ArgumentException);
@@ -146,10 +162,15 @@ public sealed class ConfigurationTests : IDisposable
         using DiststoreClient client = node.CreateClient();
         await client.PutAsync("c/", bytes, new PutOptions { ContentType = "application/json" });
 
-        using var configuration = (ConfigurationRoot)new ConfigurationBuilder()
-            .AddDiststore("c/", options => options.Client.Addresses.Add(node.Address)).Build();
+        using var configuration = (ConfigurationRoot)
+            new ConfigurationBuilder()
+                .AddDiststore("c/", options => options.Client.Addresses.Add(node.Address))
+                .Build();
 
-        Assert.Equal(new ConfigurationBuilder().AddJsonStream(new MemoryStream(bytes)).Build().AsEnumerable(), configuration.AsEnumerable());
+        Assert.Equal(
+            new ConfigurationBuilder().AddJsonStream(new MemoryStream(bytes)).Build().AsEnumerable(),
+            configuration.AsEnumerable()
+        );
     }
 
     [Fact]
@@ -157,10 +178,15 @@ public sealed class ConfigurationTests : IDisposable
     {
         await using DiststoreTestNode node = await DiststoreTestNode.StartAsync();
         using DiststoreClient client = node.CreateClient();
-        await client.PutAsync("c/a", Encoding.Latin1.GetBytes("""{"name":"Müller"}"""), new PutOptions { ContentType = "application/json" });
+        await client.PutAsync(
+            "c/a",
+            Encoding.Latin1.GetBytes("""{"name":"Müller"}"""),
+            new PutOptions { ContentType = "application/json" }
+        );
 
-        var refused = Assert.Throws<InvalidOperationException>(
-            () => new ConfigurationBuilder().AddDiststore("c/", options => options.Client.Addresses.Add(node.Address)).Build());
+        var refused = Assert.Throws<InvalidOperationException>(() =>
+            new ConfigurationBuilder().AddDiststore("c/", options => options.Client.Addresses.Add(node.Address)).Build()
+        );
 
         Assert.IsType<FormatException>(refused.InnerException);
     }
@@ -170,10 +196,14 @@ public sealed class ConfigurationTests : IDisposable
     {
         await using DiststoreTestNode node = await DiststoreTestNode.StartAsync();
         using DiststoreClient client = node.CreateClient();
-        using var configuration = (ConfigurationRoot)new ConfigurationBuilder()
-            .AddDiststore("c/", options => options.Client.Addresses.Add(node.Address)).Build();
+        using var configuration = (ConfigurationRoot)
+            new ConfigurationBuilder()
+                .AddDiststore("c/", options => options.Client.Addresses.Add(node.Address))
+                .Build();
         var seen = new ConcurrentQueue<string?>();
-        using IDisposable _ = ChangeToken.OnChange(configuration.GetReloadToken, () => seen.Enqueue(configuration["a"]));
+        using IDisposable _ = ChangeToken.OnChange(configuration.GetReloadToken, () =>
+            seen.Enqueue(configuration["a"])
+        );
         await client.PutAsync("c/a", "1");
         await Eventually.TrueAsync(() => seen.Contains("1"));
 
@@ -200,7 +230,9 @@ public sealed class ConfigurationTests : IDisposable
 
     [Fact]
     public void The_file_needs_a_name() =>
-        Assert.Throws<ArgumentException>(() => new ConfigurationBuilder().AddDiststore("c/", static options => options.LastKnownFile = ""));
+        Assert.Throws<ArgumentException>(() =>
+            new ConfigurationBuilder().AddDiststore("c/", static options => options.LastKnownFile = "")
+        );
 
     [Theory]
     [InlineData("application/json; charset=utf-8", true)]
@@ -213,8 +245,10 @@ public sealed class ConfigurationTests : IDisposable
         using DiststoreClient client = node.CreateClient();
         await client.PutAsync("c/a", """{"b":1}""", new PutOptions { ContentType = contentType });
 
-        using var configuration = (ConfigurationRoot)new ConfigurationBuilder()
-            .AddDiststore("c/", options => options.Client.Addresses.Add(node.Address)).Build();
+        using var configuration = (ConfigurationRoot)
+            new ConfigurationBuilder()
+                .AddDiststore("c/", options => options.Client.Addresses.Add(node.Address))
+                .Build();
 
         Assert.Equal(isJson ? (null, "1") : ("""{"b":1}""", null), (configuration["a"], configuration["a:b"]));
     }
@@ -238,7 +272,9 @@ public sealed class ConfigurationTests : IDisposable
 
         await client.PutAsync("c/a/b", "2");
         var network = new Network { IsDown = true };
-        InvalidOperationException refused = Assert.Throws<InvalidOperationException>(() => Build(network, TimeSpan.FromMilliseconds(200), optional: false));
+        InvalidOperationException refused = Assert.Throws<InvalidOperationException>(() =>
+            Build(network, TimeSpan.FromMilliseconds(200), optional: false)
+        );
         Assert.Contains("'c/'", refused.Message, StringComparison.Ordinal);
 
         using ConfigurationRoot configuration = Build(network, TimeSpan.FromMilliseconds(200), optional: true);
@@ -246,18 +282,23 @@ public sealed class ConfigurationTests : IDisposable
         network.IsDown = false;
         await Eventually.TrueAsync(() => configuration["a:b"] == "2");
 
-        ConfigurationRoot Build(Network network, TimeSpan timeout, bool optional) => (ConfigurationRoot)new ConfigurationBuilder().AddDiststore("c/", options =>
-        {
-            options.Client.Addresses.Add(node.Address);
-            options.Client.CreateHandler = () => network.Connect();
-            options.LastKnownFile = file;
-            options.StartTimeout = timeout;
-            options.Optional = optional;
-        }).Build();
+        ConfigurationRoot Build(Network network, TimeSpan timeout, bool optional) =>
+            (ConfigurationRoot)
+                new ConfigurationBuilder()
+                    .AddDiststore("c/", options =>
+                    {
+                        options.Client.Addresses.Add(node.Address);
+                        options.Client.CreateHandler = () => network.Connect();
+                        options.LastKnownFile = file;
+                        options.StartTimeout = timeout;
+                        options.Optional = optional;
+                    })
+                    .Build();
     }
 
     [Fact]
-    public void A_prefix_must_end_with_a_slash() => Assert.Throws<ArgumentException>(() => new ConfigurationBuilder().AddDiststore("config/app"));
+    public void A_prefix_must_end_with_a_slash() =>
+        Assert.Throws<ArgumentException>(() => new ConfigurationBuilder().AddDiststore("config/app"));
 
     private sealed class MailOptions
     {

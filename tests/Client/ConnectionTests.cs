@@ -26,14 +26,16 @@ public sealed class ConnectionTests
 
         await client.DeleteAsync("first");
         var unkeyed = new WriteOptions { IsRetryable = false };
-        await Assert.ThrowsAsync<DiststoreOutcomeUnknownException>(() => call switch
-        {
-            "delete_local" => client.Node().DeleteAsync("k"),
-            "put_local" => client.Node().PutAsync("k", ""),
-            "unkeyed_delete" => client.DeleteAsync("k", unkeyed),
-            "unkeyed_add" => client.IncrementAsync("k", 1, new IncrementOptions { IsRetryable = false }),
-            _ => client.Cluster.StepDownAsync(),
-        });
+        await Assert.ThrowsAsync<DiststoreOutcomeUnknownException>(() =>
+            call switch
+            {
+                "delete_local" => client.Node().DeleteAsync("k"),
+                "put_local" => client.Node().PutAsync("k", ""),
+                "unkeyed_delete" => client.DeleteAsync("k", unkeyed),
+                "unkeyed_add" => client.IncrementAsync("k", 1, new IncrementOptions { IsRetryable = false }),
+                _ => client.Cluster.StepDownAsync(),
+            }
+        );
 
         await end.CancelAsync();
         await serving;
@@ -48,7 +50,10 @@ public sealed class ConnectionTests
         var requests = new List<string>();
         using var end = new CancellationTokenSource();
         Task serving = ServeAsync(proxy, requests, end.Token);
-        var options = new DiststoreClientOptions { ConfigureHandler = handler => handler.Proxy = new WebProxy($"http://{proxy.LocalEndpoint}") };
+        var options = new DiststoreClientOptions
+        {
+            ConfigureHandler = handler => handler.Proxy = new WebProxy($"http://{proxy.LocalEndpoint}"),
+        };
         using var client = new DiststoreClient(options.AddAddresses("http://node.example:8181"));
         await client.DeleteAsync("k");
         await end.CancelAsync();

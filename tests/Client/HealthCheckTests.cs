@@ -18,7 +18,9 @@ public sealed class HealthCheckTests : IAsyncLifetime
         _node = await DiststoreTestNode.StartAsync();
         var services = new ServiceCollection();
         services.AddLogging();
-        services.AddDiststoreClient(options => options.AddAddresses($"{_node.Address}").CreateHandler = _network.Connect);
+        services.AddDiststoreClient(options =>
+            options.AddAddresses($"{_node.Address}").CreateHandler = _network.Connect
+        );
         services.AddHealthChecks().AddDiststore(timeout: TimeSpan.FromSeconds(30));
         _services = services.BuildServiceProvider();
     }
@@ -43,37 +45,51 @@ public sealed class HealthCheckTests : IAsyncLifetime
     {
         _network.BeforeSending = static request =>
         {
-            HttpResponseMessage? response = request.RequestUri!.AbsolutePath != "/v1/cluster" ? null : new HttpResponseMessage(HttpStatusCode.OK)
-            {
-                Headers = { { "Diststore-Node", "a" } },
-                Content = JsonContent.Create(new
-                {
-                    node = "a",
-                    masters = (object?)null,
-                    nodes = Array.Empty<object>(),
-                    writesRefused = "quota-reached",
-                    writesRefusedBecause = "the quota of 1 GiB is reached",
-                }),
-            };
+            HttpResponseMessage? response =
+                request.RequestUri!.AbsolutePath != "/v1/cluster"
+                    ? null
+                    : new HttpResponseMessage(HttpStatusCode.OK)
+                    {
+                        Headers = { { "Diststore-Node", "a" } },
+                        Content = JsonContent.Create(
+                            new
+                            {
+                                node = "a",
+                                masters = (object?)null,
+                                nodes = Array.Empty<object>(),
+                                writesRefused = "quota-reached",
+                                writesRefusedBecause = "the quota of 1 GiB is reached",
+                            }
+                        ),
+                    };
             return response;
         };
 
         HealthReportEntry result = await CheckAsync();
 
         Assert.Equal(HealthStatus.Degraded, result.Status);
-        Assert.Equal("Reads work, but writes are refused (quota-reached): the quota of 1 GiB is reached.", result.Description);
+        Assert.Equal(
+            "Reads work, but writes are refused (quota-reached): the quota of 1 GiB is reached.",
+            result.Description
+        );
     }
 
     [Fact]
     public async Task If_only_the_state_of_the_cluster_cannot_be_read_the_reason_says_so()
     {
         _network.BeforeSending = static request =>
-            request.RequestUri!.AbsolutePath == "/v1/cluster" ? new HttpResponseMessage(HttpStatusCode.Forbidden) : null;
+            request.RequestUri!.AbsolutePath == "/v1/cluster"
+                ? new HttpResponseMessage(HttpStatusCode.Forbidden)
+                : null;
 
         HealthReportEntry result = await CheckAsync();
 
         Assert.Equal(HealthStatus.Degraded, result.Status);
-        Assert.StartsWith("Reads work, but it is unknown whether writes do: ", result.Description, StringComparison.Ordinal);
+        Assert.StartsWith(
+            "Reads work, but it is unknown whether writes do: ",
+            result.Description,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]

@@ -13,7 +13,11 @@ public sealed class IdempotencyTests : IAsyncLifetime
     public async Task InitializeAsync()
     {
         _server = await TestServer.StartAsync();
-        _client = new DiststoreClient(new DiststoreClientOptions { CreateHandler = () => _network }.AddAddresses($"http://127.0.0.1:{_server.Port}"));
+        _client = new DiststoreClient(
+            new DiststoreClientOptions { CreateHandler = () => _network }.AddAddresses(
+                $"http://127.0.0.1:{_server.Port}"
+            )
+        );
     }
 
     public async Task DisposeAsync()
@@ -38,7 +42,9 @@ public sealed class IdempotencyTests : IAsyncLifetime
     [Fact]
     public async Task A_conditional_put_is_told_of_its_first_success()
     {
-        WriteResult put = await LosingAsync(() => _client.PutAsync("k", "v", new PutOptions { Condition = WriteCondition.IfAbsent }));
+        WriteResult put = await LosingAsync(() =>
+            _client.PutAsync("k", "v", new PutOptions { Condition = WriteCondition.IfAbsent })
+        );
 
         Assert.Equal((WriteStatus.Created, true), (put.Status, put.IsReplayed));
         Assert.Equal(put.Version, (await _client.GetAsync("k"))!.Version);
@@ -48,10 +54,13 @@ public sealed class IdempotencyTests : IAsyncLifetime
     [Fact]
     public async Task A_touch_changes_the_time_alone()
     {
-        EntryVersion version = (await _client.PutAsync("k", "v", new PutOptions { Expiry = TimeSpan.FromHours(1) })).Version!.Value;
+        EntryVersion version = (await _client.PutAsync("k", "v", new PutOptions { Expiry = TimeSpan.FromHours(1) }))
+            .Version!
+            .Value;
 
-        WriteResult touched = await LosingAsync(
-            () => _client.TouchAsync("k", Expiry.Never, new WriteOptions { Condition = WriteCondition.IfVersion(version) }));
+        WriteResult touched = await LosingAsync(() =>
+            _client.TouchAsync("k", Expiry.Never, new WriteOptions { Condition = WriteCondition.IfVersion(version) })
+        );
         Assert.Equal((WriteStatus.Touched, true), (touched.Status, touched.IsReplayed));
         EntryInfo info = await _client.ListAsync("k").SingleAsync();
         Assert.Equal((null, touched.Version, 1L), (info.ExpiresAt, info.Version, info.Size));
@@ -63,22 +72,37 @@ public sealed class IdempotencyTests : IAsyncLifetime
     [Fact]
     public async Task A_transaction_is_done_once_and_whole()
     {
-        EntryVersion version = (await _client.PutAsync("a", "1", new PutOptions { Expiry = TimeSpan.FromHours(1) })).Version!.Value;
-        DiststoreTransaction transaction = new DiststoreTransaction().IfVersion("a", version).IfAbsent("p")
-            .Increment("a", 41).Put("p", "ä", expiry: TimeSpan.FromSeconds(1.5)).Delete("d").Put("b",
-                new byte[] { 0 }, "a/b", Expiry.At(DateTimeOffset.MaxValue));
+        EntryVersion version = (await _client.PutAsync("a", "1", new PutOptions { Expiry = TimeSpan.FromHours(1) }))
+            .Version!
+            .Value;
+        DiststoreTransaction transaction = new DiststoreTransaction()
+            .IfVersion("a", version)
+            .IfAbsent("p")
+            .Increment("a", 41)
+            .Put("p", "ä", expiry: TimeSpan.FromSeconds(1.5))
+            .Delete("d")
+            .Put("b", new byte[] { 0 }, "a/b", Expiry.At(DateTimeOffset.MaxValue));
 
         TransactionResult done = await LosingAsync(() => _client.TransactAsync(transaction));
         Assert.Equal((TransactionStatus.Committed, true), (done.Status, done.IsReplayed));
         Assert.Equal(["a 42", "p ", "d ", "b "], done.Results.Select(static result => $"{result.Key} {result.Number}"));
         Assert.Null(done.Results[2].Version);
         Assert.Equal(done.Sequence, _server.Store.Replicated["b"].Version.Sequence);
-        Assert.Equal(("42", "ä", "a/b"), (await TextAsync("a"), await TextAsync("p"), (await _client.GetInfoAsync("b"))!.ContentType));
+        Assert.Equal(
+            ("42", "ä", "a/b"),
+            (await TextAsync("a"), await TextAsync("p"), (await _client.GetInfoAsync("b"))!.ContentType)
+        );
         TransactionResult failed = await _client.TransactAsync(transaction);
         Assert.Equal(TransactionStatus.ConditionFailed, failed.Status);
         Assert.Equal([0, 1], failed.FailedConditions);
-        Assert.Equal(TransactionStatus.Conflict, (await _client.TransactAsync(new DiststoreTransaction().Increment("p"))).Status);
-        Assert.Equal(TransactionStatus.Conflict, (await _client.TransactAsync(new DiststoreTransaction().Touch("none", Expiry.Never))).Status);
+        Assert.Equal(
+            TransactionStatus.Conflict,
+            (await _client.TransactAsync(new DiststoreTransaction().Increment("p"))).Status
+        );
+        Assert.Equal(
+            TransactionStatus.Conflict,
+            (await _client.TransactAsync(new DiststoreTransaction().Touch("none", Expiry.Never))).Status
+        );
         DiststoreTransaction touch = new DiststoreTransaction().Touch("p", Expiry.At(DateTimeOffset.MaxValue));
         Assert.Equal(TransactionStatus.Committed, (await _client.TransactAsync(touch)).Status);
 
@@ -104,13 +128,20 @@ public sealed class IdempotencyTests : IAsyncLifetime
         _server.Store.Write = new Core.Model.WriteResult(WriteOutcome.Unknown, default, "n1");
         TimeSpan delay = TimeSpan.FromMinutes(2); // leaves no time for a second attempt
         using var client = new DiststoreClient(
-            new DiststoreClientOptions { FirstRetryDelay = delay, MaxRetryDelay = delay }.AddAddresses($"http://127.0.0.1:{_server.Port}"));
-        var unknown = await Assert.ThrowsAsync<DiststoreOutcomeUnknownException>(
-            () => client.PutAsync("k", "v", new PutOptions { IdempotencyKey = "mine" }));
+            new DiststoreClientOptions { FirstRetryDelay = delay, MaxRetryDelay = delay }.AddAddresses(
+                $"http://127.0.0.1:{_server.Port}"
+            )
+        );
+        var unknown = await Assert.ThrowsAsync<DiststoreOutcomeUnknownException>(() =>
+            client.PutAsync("k", "v", new PutOptions { IdempotencyKey = "mine" })
+        );
         Assert.Equal(DiststoreProblem.OutcomeUnknown, unknown.Problem);
         _server.Store.Write = null;
 
-        Assert.Equal(WriteStatus.Created, (await _client.PutAsync("k", "v", new PutOptions { IdempotencyKey = unknown.IdempotencyKey })).Status);
+        Assert.Equal(
+            WriteStatus.Created,
+            (await _client.PutAsync("k", "v", new PutOptions { IdempotencyKey = unknown.IdempotencyKey })).Status
+        );
     }
 
     private async Task<T> LosingAsync<T>(Func<Task<T>> call)
@@ -129,10 +160,16 @@ public sealed class IdempotencyTests : IAsyncLifetime
 
         public int Requests { get; private set; }
 
-        protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+        protected override async Task<HttpResponseMessage> SendAsync(
+            HttpRequestMessage request,
+            CancellationToken cancellationToken
+        )
         {
             HttpResponseMessage answer = await base.SendAsync(request, cancellationToken);
-            if (request.Headers.TryGetValues("Idempotency-Position", out IEnumerable<string>? position) && position.Contains("none"))
+            if (
+                request.Headers.TryGetValues("Idempotency-Position", out IEnumerable<string>? position)
+                && position.Contains("none")
+            )
             {
                 return answer; // it only fetches a position
             }

@@ -11,7 +11,11 @@ public sealed class InstrumentTests
     public async Task A_call_is_one_duration_whatever_it_took()
     {
         using var metrics = new Collector();
-        using DiststoreClient client = new Script().Refuses(503, "busy").Answers(201).Refuses(400, "bad-request").Client(meters: metrics.Factory);
+        using DiststoreClient client = new Script()
+            .Refuses(503, "busy")
+            .Answers(201)
+            .Refuses(400, "bad-request")
+            .Client(meters: metrics.Factory);
 
         await client.PutAsync("k", "v");
         await Assert.ThrowsAsync<DiststoreRequestException>(() => client.GetAsync("k"));
@@ -23,7 +27,8 @@ public sealed class InstrumentTests
                 "db.client.operation.duration db.operation.name=get db.response.status_code=400 db.system.name=diststore error.type=bad-request "
                     + "server.address=b server.port=2",
             ],
-            metrics.Taken);
+            metrics.Taken
+        );
     }
 
     [Fact]
@@ -39,13 +44,19 @@ public sealed class InstrumentTests
             ActivityStopped = activity => Add(activity),
         };
         ActivitySource.AddActivityListener(listener);
-        using DiststoreClient client = new Script().Loses().Answers(204, "", ("ETag", "\"1-1\"")).Refuses(507, "over-quota").Client();
+        using DiststoreClient client = new Script()
+            .Loses()
+            .Answers(204, "", ("ETag", "\"1-1\""))
+            .Refuses(507, "over-quota")
+            .Client();
 
         await client.TouchAsync("k", Expiry.Never);
         await Assert.ThrowsAsync<DiststoreRequestException>(() => client.IncrementAsync("k"));
 
         Assert.Equal(["touch", "add"], ended.Select(static activity => activity.DisplayName));
-        Assert.All(ended, static activity => Assert.Equal((ActivityKind.Client, "diststore"), (activity.Kind, activity.GetTagItem("db.system.name"))));
+        Assert.All(ended, static activity =>
+            Assert.Equal((ActivityKind.Client, "diststore"), (activity.Kind, activity.GetTagItem("db.system.name")))
+        );
         Assert.Equal(("b", 2), (ended[0].GetTagItem("server.address"), ended[0].GetTagItem("server.port")));
         Assert.Equal("204", ended[0].GetTagItem("db.response.status_code"));
         Assert.Equal((ActivityStatusCode.Unset, "retry"), (ended[0].Status, Assert.Single(ended[0].Events).Name));
@@ -94,7 +105,9 @@ public sealed class InstrumentTests
         {
             lock (Taken)
             {
-                Taken.Add($"{instrument.Name} {string.Join(' ', tags.ToArray().Select(static tag => $"{tag.Key}={tag.Value}").Order(StringComparer.Ordinal))}");
+                Taken.Add(
+                    $"{instrument.Name} {string.Join(' ', tags.ToArray().Select(static tag => $"{tag.Key}={tag.Value}").Order(StringComparer.Ordinal))}"
+                );
             }
         }
     }

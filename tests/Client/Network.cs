@@ -29,21 +29,28 @@ internal sealed class Network
     /// <summary>Runs before a request is sent. A result is the response, and the request is not sent.</summary>
     public Func<HttpRequestMessage, HttpResponseMessage?>? BeforeSending { get; set; }
 
-    public HttpMessageHandler Connect() => new Handler(this, new SocketsHttpHandler
-    {
-        UseProxy = false,
-        ConnectCallback = async (context, cancellationToken) =>
-        {
-            var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
-            _sockets.Enqueue(socket);
-            await socket.ConnectAsync(context.DnsEndPoint, cancellationToken);
-            return new NetworkStream(socket, ownsSocket: true);
-        },
-    });
+    public HttpMessageHandler Connect() =>
+        new Handler(
+            this,
+            new SocketsHttpHandler
+            {
+                UseProxy = false,
+                ConnectCallback = async (context, cancellationToken) =>
+                {
+                    var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+                    _sockets.Enqueue(socket);
+                    await socket.ConnectAsync(context.DnsEndPoint, cancellationToken);
+                    return new NetworkStream(socket, ownsSocket: true);
+                },
+            }
+        );
 
     private sealed class Handler(Network network, HttpMessageHandler inner) : DelegatingHandler(inner)
     {
-        protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+        protected override async Task<HttpResponseMessage> SendAsync(
+            HttpRequestMessage request,
+            CancellationToken cancellationToken
+        )
         {
             network.Methods.Enqueue(request.Method);
             if (network.IsDown)

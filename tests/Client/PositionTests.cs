@@ -11,7 +11,8 @@ public sealed class PositionTests
     public async Task A_write_fetches_a_position_unless_the_client_has_a_recent_one()
     {
         var time = new TestTime();
-        Script script = new Script().Refuses(409, "outdated-position", (Header, "a"))
+        Script script = new Script()
+            .Refuses(409, "outdated-position", (Header, "a"))
             .Answers(204, "", (Header, "b"))
             .Answers(204, "", (Header, "c"))
             .Refuses(409, "outdated-position", (Header, "d"))
@@ -29,7 +30,8 @@ public sealed class PositionTests
     [Fact]
     public async Task After_a_lost_attempt_the_position_stays_and_an_outdated_write_is_unknown()
     {
-        Script script = new Script().Refuses(409, "outdated-position", (Header, "a"))
+        Script script = new Script()
+            .Refuses(409, "outdated-position", (Header, "a"))
             .Loses()
             .Refuses(409, "outdated-position", (Header, "b"));
         using DiststoreClient client = script.Client();

@@ -28,7 +28,8 @@ public sealed partial class ReadmeTests
         #region follow
         private readonly TaskCompletionSource _ready = new();
 
-        public ImmutableDictionary<string, string> Current { get; private set; } = ImmutableDictionary<string, string>.Empty;
+        public ImmutableDictionary<string, string> Current { get; private set; } =
+            ImmutableDictionary<string, string>.Empty;
 
         protected override async Task ExecuteAsync(CancellationToken stoppingToken)
         {
@@ -109,7 +110,9 @@ public sealed partial class ReadmeTests
         {
             end.ThrowIfCancellationRequested();
             Tokens.Add(token);
-            return Tokens.Count == 1 ? throw new DiststoreUnavailableException("away") : Task.FromResult(Reported.TrySetResult());
+            return Tokens.Count == 1
+                ? throw new DiststoreUnavailableException("away")
+                : Task.FromResult(Reported.TrySetResult());
         }
 
         #region job
@@ -117,7 +120,11 @@ public sealed partial class ReadmeTests
         {
             while (!stoppingToken.IsCancellationRequested)
             {
-                await using DiststoreLease lease = await client.AcquireLeaseAsync("locks/report", TimeSpan.FromSeconds(10), stoppingToken);
+                await using DiststoreLease lease = await client.AcquireLeaseAsync(
+                    "locks/report",
+                    TimeSpan.FromSeconds(10),
+                    stoppingToken
+                );
                 using var end = CancellationTokenSource.CreateLinkedTokenSource(lease.Lost, stoppingToken);
                 using var timer = new PeriodicTimer(TimeSpan.FromMinutes(1));
                 try
@@ -125,10 +132,14 @@ public sealed partial class ReadmeTests
                     do
                     {
                         await CreateReportAsync(lease.FencingToken, end.Token);
-                    }
-                    while (await timer.WaitForNextTickAsync(end.Token));
+                    } while (await timer.WaitForNextTickAsync(end.Token));
                 }
-                catch (Exception e) when (e is OperationCanceledException or DiststoreUnavailableException or DiststoreOutcomeUnknownException)
+                catch (Exception e)
+                    when (e
+                            is OperationCanceledException
+                                or DiststoreUnavailableException
+                                or DiststoreOutcomeUnknownException
+                    )
                 {
                     // The lease is lost, the cluster is away, or the host stops. If it does not stop, wait for the lease again.
                 }

@@ -46,7 +46,8 @@ public sealed partial class ReadmeTests : IAsyncLifetime
     [Fact]
     public async Task Start()
     {
-        string a = $"http://127.0.0.1:{_server.Port}", b = "http://127.0.0.1:1";
+        string a = $"http://127.0.0.1:{_server.Port}",
+            b = "http://127.0.0.1:1";
         var output = new StringWriter();
         void Print(string text) => output.WriteLine(text);
 
@@ -99,7 +100,10 @@ public sealed partial class ReadmeTests : IAsyncLifetime
 
         Assert.Equal(1, requests);
         List<EntryInfo> stored = await client.ListAsync().ToListAsync();
-        Assert.Equal(["login/7", "requests/alice"], stored.Where(static info => info.ExpiresAt is not null).Select(static info => info.Key));
+        Assert.Equal(
+            ["login/7", "requests/alice"],
+            stored.Where(static info => info.ExpiresAt is not null).Select(static info => info.Key)
+        );
     }
 
     [Fact]
@@ -111,7 +115,10 @@ public sealed partial class ReadmeTests : IAsyncLifetime
         #region condition
         DiststoreEntry before = (await client.GetAsync("greeting", ReadOptions.Strong))!;
         WriteResult result = await client.PutAsync(
-            "greeting", before.GetText() + "!", new PutOptions { Condition = WriteCondition.IfVersion(before.Version!.Value) });
+            "greeting",
+            before.GetText() + "!",
+            new PutOptions { Condition = WriteCondition.IfVersion(before.Version!.Value) }
+        );
         if (result.Status == WriteStatus.ConditionFailed)
         {
             // Another client changed the value. Read it again.
@@ -126,7 +133,9 @@ public sealed partial class ReadmeTests : IAsyncLifetime
     {
         Script script = new Script().Loses().Loses().Answers(200, "1", ("Diststore-Sequence", "1"));
         // The delay leaves no time for a second attempt.
-        using DiststoreClient client = script.Client(static options => options.FirstRetryDelay = options.MaxRetryDelay = TimeSpan.FromMinutes(2));
+        using DiststoreClient client = script.Client(static options =>
+            options.FirstRetryDelay = options.MaxRetryDelay = TimeSpan.FromMinutes(2)
+        );
         long visits = 0;
 
         #region unknown
@@ -153,15 +162,19 @@ public sealed partial class ReadmeTests : IAsyncLifetime
     [Fact]
     public async Task Transactions()
     {
-        using DiststoreClient client = new Script().Answers(200, """{"results":[{"key":"a","number":"1"},{"key":"b","number":"3"}]}""").Client();
+        using DiststoreClient client = new Script()
+            .Answers(200, """{"results":[{"key":"a","number":"1"},{"key":"b","number":"3"}]}""")
+            .Client();
         EntryVersion version = EntryVersion.Parse("1-1");
 
         #region transaction
-        TransactionResult moved = await client.TransactAsync(new DiststoreTransaction()
-            .IfVersion("account/a/limits", version)
-            .Increment("account/a", -100)
-            .Increment("account/b", 100)
-            .Put("log/17", "100 from a to b", expiry: TimeSpan.FromDays(90)));
+        TransactionResult moved = await client.TransactAsync(
+            new DiststoreTransaction()
+                .IfVersion("account/a/limits", version)
+                .Increment("account/a", -100)
+                .Increment("account/b", 100)
+                .Put("log/17", "100 from a to b", expiry: TimeSpan.FromDays(90))
+        );
         #endregion
 
         Assert.Equal(TransactionStatus.Committed, moved.Status);
@@ -192,7 +205,8 @@ public sealed partial class ReadmeTests : IAsyncLifetime
     {
         DiststoreClient client = _client;
         using var folder = new TempDirectory();
-        string path = folder["file"], copy = folder["copy"];
+        string path = folder["file"],
+            copy = folder["copy"];
         await File.WriteAllTextAsync(path, "large");
 
         #region stream
@@ -270,7 +284,8 @@ public sealed partial class ReadmeTests : IAsyncLifetime
         var services = new ServiceCollection();
         IConfiguration configuration = new ConfigurationBuilder()
             .AddJsonStream(new MemoryStream(Encoding.UTF8.GetBytes(Settings().Match(Readme()).Groups[1].Value)))
-            .AddInMemoryCollection([new("Diststore:Addresses:0", $"http://127.0.0.1:{_server.Port}")]).Build();
+            .AddInMemoryCollection([new("Diststore:Addresses:0", $"http://127.0.0.1:{_server.Port}")])
+            .Build();
 
         #region services
         services.AddDiststoreClient().Bind(configuration.GetSection("Diststore"));
@@ -300,7 +315,9 @@ public sealed partial class ReadmeTests : IAsyncLifetime
     private static string Dedented(string code)
     {
         string[] lines = code.TrimEnd().Split('\n');
-        int indent = lines.Where(static line => line.Length > 0).Min(static line => line.Length - line.TrimStart().Length);
+        int indent = lines
+            .Where(static line => line.Length > 0)
+            .Min(static line => line.Length - line.TrimStart().Length);
         return string.Join('\n', lines.Select(line => line.Length > 0 ? line[indent..] : "")) + "\n";
     }
 

@@ -57,12 +57,16 @@ public sealed partial class RetryTests
     [Fact]
     public async Task Attempts_get_more_time_after_a_timeout()
     {
-        using DiststoreClient client = new Script().Hangs().Hangs().Hangs().Client(options =>
-        {
-            options.TimeProvider = _time;
-            options.Timeout = TimeSpan.FromSeconds(16);
-            options.FirstRetryDelay = options.MaxRetryDelay = TimeSpan.FromSeconds(2);
-        });
+        using DiststoreClient client = new Script()
+            .Hangs()
+            .Hangs()
+            .Hangs()
+            .Client(options =>
+            {
+                options.TimeProvider = _time;
+                options.Timeout = TimeSpan.FromSeconds(16);
+                options.FirstRetryDelay = options.MaxRetryDelay = TimeSpan.FromSeconds(2);
+            });
 
         Task<DiststoreEntry?> get = client.GetAsync("k");
         foreach (int seconds in new[] { 2, 1, 4, 1, 8 })
@@ -111,19 +115,28 @@ public sealed partial class RetryTests
         Task<WriteResult> put = client.PutAsync("k", "v");
         _time.JumpWall(TimeSpan.FromMinutes(1));
         await _time.FireAsync(TimeSpan.FromSeconds(2));
-        Assert.Equal(1, (await Assert.ThrowsAsync<DiststoreOutcomeUnknownException>(() => put.WaitAsync(TimeSpan.FromSeconds(30)))).Attempts);
+        Assert.Equal(
+            1,
+            (
+                await Assert.ThrowsAsync<DiststoreOutcomeUnknownException>(() =>
+                    put.WaitAsync(TimeSpan.FromSeconds(30))
+                )
+            ).Attempts
+        );
         Assert.Single(script.Sent);
     }
 
     [Fact]
     public async Task A_long_value_may_take_all_of_the_call_s_time_to_be_sent()
     {
-        using DiststoreClient client = new Script().Hangs().Client(options =>
-        {
-            options.TimeProvider = _time;
-            options.AttemptTimeout = TimeSpan.FromSeconds(10);
-            options.Timeout = TimeSpan.FromSeconds(15);
-        });
+        using DiststoreClient client = new Script()
+            .Hangs()
+            .Client(options =>
+            {
+                options.TimeProvider = _time;
+                options.AttemptTimeout = TimeSpan.FromSeconds(10);
+                options.Timeout = TimeSpan.FromSeconds(15);
+            });
 
         Task<WriteResult> put = client.PutAsync("k", new byte[2 << 20]);
         await _time.FireAsync(TimeSpan.FromSeconds(15));
@@ -146,7 +159,11 @@ public sealed partial class RetryTests
     [Fact]
     public async Task An_unknown_outcome_stays_unknown_after_later_failures()
     {
-        Script script = new Script().Loses().Refuses(503, "nothing-done").Refuses(503, "nothing-done").Refuses(503, "nothing-done");
+        Script script = new Script()
+            .Loses()
+            .Refuses(503, "nothing-done")
+            .Refuses(503, "nothing-done")
+            .Refuses(503, "nothing-done");
         using DiststoreClient client = script.Client(FourAttempts);
 
         Task<WriteResult> delete = client.DeleteAsync("k");
@@ -159,7 +176,9 @@ public sealed partial class RetryTests
     [Fact]
     public async Task If_the_last_attempt_is_cut_short_the_exception_has_the_earlier_reason()
     {
-        using DiststoreClient client = new Script().Throws(new HttpRequestException(HttpRequestError.SecureConnectionError, "wrong certificate")).Hangs()
+        using DiststoreClient client = new Script()
+            .Throws(new HttpRequestException(HttpRequestError.SecureConnectionError, "wrong certificate"))
+            .Hangs()
             .Client(options =>
             {
                 options.TimeProvider = _time;
@@ -179,7 +198,11 @@ public sealed partial class RetryTests
     [Fact]
     public async Task If_no_attempt_was_applied_the_exception_says_so()
     {
-        Script script = new Script().Refuses(503, "nothing-done").Refuses(503, "nothing-done").Refuses(503, "nothing-done").Refuses(503, "nothing-done");
+        Script script = new Script()
+            .Refuses(503, "nothing-done")
+            .Refuses(503, "nothing-done")
+            .Refuses(503, "nothing-done")
+            .Refuses(503, "nothing-done");
         using DiststoreClient client = script.Client(FourAttempts);
 
         Task<WriteResult> put = client.PutAsync("k", "v");
@@ -246,14 +269,26 @@ public sealed partial class RetryTests
 
     private sealed class SlowBody(Stream body) : HttpMessageHandler
     {
-        protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken) =>
-            Task.FromResult(new HttpResponseMessage { Headers = { { "Diststore-Node", "a" }, { "ETag", "\"1-1\"" } }, Content = new StreamContent(body) });
+        protected override Task<HttpResponseMessage> SendAsync(
+            HttpRequestMessage request,
+            CancellationToken cancellationToken
+        ) =>
+            Task.FromResult(
+                new HttpResponseMessage
+                {
+                    Headers = { { "Diststore-Node", "a" }, { "ETag", "\"1-1\"" } },
+                    Content = new StreamContent(body),
+                }
+            );
     }
 
     // Waits for a connection, so that the body is never read.
     private sealed class NeverConnected : HttpMessageHandler
     {
-        protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+        protected override async Task<HttpResponseMessage> SendAsync(
+            HttpRequestMessage request,
+            CancellationToken cancellationToken
+        )
         {
             await new TaskCompletionSource().Task.WaitAsync(cancellationToken);
             throw new InvalidOperationException("this never ends");

@@ -16,16 +16,23 @@ public sealed partial class RetryTests
 
         Assert.Equal(WriteStatus.Created, (await client.PutAsync("k", "v")).Status);
 
-        Assert.Equal(["http://a:1/v1/kv/k", "http://b:2/v1/kv/k"], script.Sent.Select(static sent => sent.Uri.OriginalString));
+        Assert.Equal(
+            ["http://a:1/v1/kv/k", "http://b:2/v1/kv/k"],
+            script.Sent.Select(static sent => sent.Uri.OriginalString)
+        );
     }
 
     [Fact]
     public async Task The_reason_of_a_server_is_reported_although_later_addresses_refuse_the_connection()
     {
-        Script script = Enumerable.Range(0, 5000).Aggregate(new Script().Refuses(503, "nothing-done"), static (next, _) => next.NoConnection());
+        Script script = Enumerable
+            .Range(0, 5000)
+            .Aggregate(new Script().Refuses(503, "nothing-done"), static (next, _) => next.NoConnection());
         using DiststoreClient client = script.Client(static options => options.Timeout = TimeSpan.FromSeconds(2));
 
-        DiststoreUnavailableException failure = await Assert.ThrowsAsync<DiststoreUnavailableException>(() => client.GetAsync("k"));
+        DiststoreUnavailableException failure = await Assert.ThrowsAsync<DiststoreUnavailableException>(() =>
+            client.GetAsync("k")
+        );
 
         Assert.Equal(DiststoreProblem.NothingDone, failure.Problem);
         Assert.True(script.Sent.Count > 1);
@@ -34,16 +41,27 @@ public sealed partial class RetryTests
     [Fact]
     public async Task A_write_is_sent_again_with_the_same_key_and_the_same_body()
     {
-        Script script = new Script().Refuses(503, "outcome-unknown").Loses().NoConnection().Refuses(500, "failed").Answers(502, "<html>")
+        Script script = new Script()
+            .Refuses(503, "outcome-unknown")
+            .Loses()
+            .NoConnection()
+            .Refuses(500, "failed")
+            .Answers(502, "<html>")
             .Answers(204, "", ("Idempotency-Replayed", "true"), ("Diststore-Sequence", "7"), ("ETag", "\"1-7\""));
         using DiststoreClient client = script.Client();
 
         WriteResult result = await client.PutAsync("k", "v");
 
-        Assert.Equal((WriteStatus.Replaced, true, 7L, "1-7"), (result.Status, result.IsReplayed, result.Sequence!.Value, result.Version.ToString()));
+        Assert.Equal(
+            (WriteStatus.Replaced, true, 7L, "1-7"),
+            (result.Status, result.IsReplayed, result.Sequence!.Value, result.Version.ToString())
+        );
         Assert.Equal(6, script.Sent.Count);
         Assert.Equal("v", Assert.Single(script.Sent.Select(static sent => sent.Text).Distinct()));
-        Assert.Matches("^\"[0-9a-f]{32}\"$", Assert.Single(script.Sent.Select(static sent => sent.Header("Idempotency-Key")).Distinct()));
+        Assert.Matches(
+            "^\"[0-9a-f]{32}\"$",
+            Assert.Single(script.Sent.Select(static sent => sent.Header("Idempotency-Key")).Distinct())
+        );
     }
 
     [Fact]
@@ -66,16 +84,30 @@ public sealed partial class RetryTests
     {
         using DiststoreClient client = new Script().Loses().Refuses(401, "unauthorized").Client();
 
-        Assert.Equal(DiststoreProblem.Unauthorized, (await Assert.ThrowsAsync<DiststoreOutcomeUnknownException>(() => client.DeleteAsync("k"))).Problem);
+        Assert.Equal(
+            DiststoreProblem.Unauthorized,
+            (await Assert.ThrowsAsync<DiststoreOutcomeUnknownException>(() => client.DeleteAsync("k"))).Problem
+        );
     }
 
     [Fact]
     public async Task A_refusal_by_who_knows_the_data_does()
     {
-        using DiststoreClient client = new Script().Loses().Refuses(412, "condition-failed").Loses().Refuses(507, "over-quota").Client();
+        using DiststoreClient client = new Script()
+            .Loses()
+            .Refuses(412, "condition-failed")
+            .Loses()
+            .Refuses(507, "over-quota")
+            .Client();
 
-        Assert.Equal(WriteStatus.ConditionFailed, (await client.PutAsync("k", "v", new PutOptions { Condition = WriteCondition.IfAbsent })).Status);
-        Assert.Equal(DiststoreProblem.OverQuota, (await Assert.ThrowsAsync<DiststoreRequestException>(() => client.PutAsync("k", "v"))).Problem);
+        Assert.Equal(
+            WriteStatus.ConditionFailed,
+            (await client.PutAsync("k", "v", new PutOptions { Condition = WriteCondition.IfAbsent })).Status
+        );
+        Assert.Equal(
+            DiststoreProblem.OverQuota,
+            (await Assert.ThrowsAsync<DiststoreRequestException>(() => client.PutAsync("k", "v"))).Problem
+        );
     }
 
     [Fact]
@@ -85,7 +117,11 @@ public sealed partial class RetryTests
         Script script = new Script().NoConnection().Refuses(503, "busy", RetryAfter).Loses();
         using DiststoreClient client = script.Client();
 
-        Assert.Null((await Assert.ThrowsAsync<DiststoreOutcomeUnknownException>(() => client.PutAsync("k", "v", unkeyed))).IdempotencyKey);
+        Assert.Null(
+            (
+                await Assert.ThrowsAsync<DiststoreOutcomeUnknownException>(() => client.PutAsync("k", "v", unkeyed))
+            ).IdempotencyKey
+        );
 
         Assert.Equal(3, script.Sent.Count);
         Assert.All(script.Sent, static sent => Assert.Null(sent.Header("Idempotency-Key")));
@@ -94,7 +130,11 @@ public sealed partial class RetryTests
     [Fact]
     public async Task A_local_only_write_goes_on_only_where_it_was_not_sent()
     {
-        Script script = new Script().NoConnection().Refuses(503, "busy", RetryAfter).Loses().Refuses(503, "outcome-unknown");
+        Script script = new Script()
+            .NoConnection()
+            .Refuses(503, "busy", RetryAfter)
+            .Loses()
+            .Refuses(503, "outcome-unknown");
         using DiststoreClient client = script.Client();
 
         await Assert.ThrowsAsync<DiststoreUnavailableException>(() => client.Node("n1").PutAsync("k", "v"));
@@ -111,8 +151,15 @@ public sealed partial class RetryTests
         Script script = new Script().Refuses(503, "outcome-unknown").Refuses(409, "conflict");
         using DiststoreClient client = script.Client();
 
-        Assert.Null((await Assert.ThrowsAsync<DiststoreOutcomeUnknownException>(() => client.Cluster.StepDownAsync("n1"))).IdempotencyKey);
-        Assert.Equal(DiststoreProblem.Conflict, (await Assert.ThrowsAsync<DiststoreRequestException>(() => client.Cluster.StepDownAsync("n1"))).Problem);
+        Assert.Null(
+            (
+                await Assert.ThrowsAsync<DiststoreOutcomeUnknownException>(() => client.Cluster.StepDownAsync("n1"))
+            ).IdempotencyKey
+        );
+        Assert.Equal(
+            DiststoreProblem.Conflict,
+            (await Assert.ThrowsAsync<DiststoreRequestException>(() => client.Cluster.StepDownAsync("n1"))).Problem
+        );
 
         Assert.Equal(2, script.Sent.Count);
     }
@@ -120,7 +167,12 @@ public sealed partial class RetryTests
     [Fact]
     public async Task A_read_is_repeated_whatever_went_wrong()
     {
-        Script script = new Script().Loses().Refuses(500, "failed").Answers(502).Throws(new IOException("broke")).Answers(200, "v");
+        Script script = new Script()
+            .Loses()
+            .Refuses(500, "failed")
+            .Answers(502)
+            .Throws(new IOException("broke"))
+            .Answers(200, "v");
         using DiststoreClient client = script.Client();
 
         Assert.Equal("v", (await client.GetAsync("k"))!.GetText());
@@ -158,7 +210,9 @@ public sealed partial class RetryTests
     [Fact]
     public async Task A_success_that_is_no_node_s_leaves_a_write_s_outcome_unknown()
     {
-        Script script = new Script().Then(static (_, _) => Task.FromResult(new HttpResponseMessage(System.Net.HttpStatusCode.Created))).Answers(204)
+        Script script = new Script()
+            .Then(static (_, _) => Task.FromResult(new HttpResponseMessage(System.Net.HttpStatusCode.Created)))
+            .Answers(204)
             .Answers(200, "many", ("ETag", "\"1-1\""));
         using DiststoreClient client = script.Client();
 
@@ -178,7 +232,10 @@ public sealed partial class RetryTests
         await asked.Task;
         await cancellation.CancelAsync();
 
-        Assert.Equal(cancellation.Token, (await Assert.ThrowsAnyAsync<OperationCanceledException>(() => get)).CancellationToken);
+        Assert.Equal(
+            cancellation.Token,
+            (await Assert.ThrowsAnyAsync<OperationCanceledException>(() => get)).CancellationToken
+        );
     }
 
     [Fact]
@@ -214,7 +271,11 @@ public sealed partial class RetryTests
 
         await client.PutAsync("k", seekable);
         Assert.Equal(["123", "123"], script.Sent.Select(static sent => sent.Text));
-        Assert.NotNull((await Assert.ThrowsAsync<DiststoreOutcomeUnknownException>(() => client.PutAsync("k", once))).IdempotencyKey);
+        Assert.NotNull(
+            (
+                await Assert.ThrowsAsync<DiststoreOutcomeUnknownException>(() => client.PutAsync("k", once))
+            ).IdempotencyKey
+        );
         Assert.Equal("0123", script.Sent.Last().Text);
         Assert.True(seekable.CanRead && once.CanRead);
     }
@@ -229,10 +290,14 @@ public sealed partial class RetryTests
         Assert.Equal("\"a\\\"b\\\\c d\"", script.Only.Header("Idempotency-Key"));
         foreach (string wrong in (string[])["", new('a', 256), "ä", "a\n"])
         {
-            await Assert.ThrowsAsync<ArgumentException>(() => client.DeleteAsync("k", new WriteOptions { IdempotencyKey = wrong }));
+            await Assert.ThrowsAsync<ArgumentException>(() =>
+                client.DeleteAsync("k", new WriteOptions { IdempotencyKey = wrong })
+            );
         }
 
-        await Assert.ThrowsAsync<ArgumentException>(() => client.DeleteAsync("k", new WriteOptions { IdempotencyKey = "a", IsRetryable = false }));
+        await Assert.ThrowsAsync<ArgumentException>(() =>
+            client.DeleteAsync("k", new WriteOptions { IdempotencyKey = "a", IsRetryable = false })
+        );
         Assert.Single(script.Sent);
     }
 
@@ -246,7 +311,10 @@ public sealed partial class RetryTests
         await client.DeleteAsync("k");
         await client.DeleteAsync("k");
 
-        Assert.Equal(["Bearer token1", "Bearer token1", "Bearer token2"], script.Sent.Select(static sent => sent.Header("Authorization")));
+        Assert.Equal(
+            ["Bearer token1", "Bearer token1", "Bearer token2"],
+            script.Sent.Select(static sent => sent.Header("Authorization"))
+        );
     }
 
     [Fact]
@@ -256,7 +324,12 @@ public sealed partial class RetryTests
 
         Assert.Equal(
             DiststoreProblem.IdempotencyKeyReused,
-            (await Assert.ThrowsAsync<DiststoreRequestException>(() => client.DeleteAsync("k", new WriteOptions { IdempotencyKey = "a" }))).Problem);
+            (
+                await Assert.ThrowsAsync<DiststoreRequestException>(() =>
+                    client.DeleteAsync("k", new WriteOptions { IdempotencyKey = "a" })
+                )
+            ).Problem
+        );
     }
 
     [Fact]
@@ -277,7 +350,8 @@ public sealed partial class RetryTests
 
         Assert.Equal(
             [50, 100, 200, 400, 800, 1_000, 1_000],
-            Enumerable.Range(1, 7).Select(attempt => Math.Round(longest.GetDelay(attempt, 3, null).TotalMilliseconds)));
+            Enumerable.Range(1, 7).Select(attempt => Math.Round(longest.GetDelay(attempt, 3, null).TotalMilliseconds))
+        );
         Assert.Equal(Ms(25), shortest.GetDelay(1, 3, TimeSpan.FromSeconds(1)));
         Assert.Equal(Ms(700), shortest.GetDelay(3, 3, Ms(700)));
         Assert.Equal(Ms(1_000), shortest.GetDelay(3, 3, TimeSpan.FromHours(1)));

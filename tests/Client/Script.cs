@@ -38,10 +38,12 @@ internal sealed class Script : HttpMessageHandler
         Then((_, _) => Task.FromResult(Response(status, new StreamContent(body), [("Content-Type", contentType)])));
 
     /// <summary>A problem response.</summary>
-    public Script Refuses(int status, string word, params (string Name, string Value)[] headers) => Answers(
-        status,
-        $$"""{"type":"urn:diststore:problem:{{word}}","title":"t","status":{{status}},"detail":"because"}""",
-        [("Content-Type", "application/problem+json"), .. headers]);
+    public Script Refuses(int status, string word, params (string Name, string Value)[] headers) =>
+        Answers(
+            status,
+            $$"""{"type":"urn:diststore:problem:{{word}}","title":"t","status":{{status}},"detail":"because"}""",
+            [("Content-Type", "application/problem+json"), .. headers]
+        );
 
     public Script Throws(Exception error) => Then((_, _) => Task.FromException<HttpResponseMessage>(error));
 
@@ -50,12 +52,15 @@ internal sealed class Script : HttpMessageHandler
     public Script Loses() => Throws(new HttpRequestException(HttpRequestError.ResponseEnded, "lost"));
 
     /// <summary>Never responds. Completes <paramref name="arrived"/> when the request has arrived.</summary>
-    public Script Hangs(TaskCompletionSource? arrived = null) => Then(async (_, cancellationToken) =>
-    {
-        arrived?.TrySetResult();
-        await new TaskCompletionSource().Task.WaitAsync(cancellationToken);
-        throw new InvalidOperationException("this never ends");
-    });
+    public Script Hangs(TaskCompletionSource? arrived = null) =>
+        Then(
+            async (_, cancellationToken) =>
+            {
+                arrived?.TrySetResult();
+                await new TaskCompletionSource().Task.WaitAsync(cancellationToken);
+                throw new InvalidOperationException("this never ends");
+            }
+        );
 
     /// <summary>Creates a client of two servers that share this script, with minimal delays.</summary>
     public DiststoreClient Client(Action<DiststoreClientOptions>? configure = null, IMeterFactory? meters = null)
@@ -71,11 +76,19 @@ internal sealed class Script : HttpMessageHandler
         return new DiststoreClient(options, meterFactory: meters);
     }
 
-    protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+    protected override async Task<HttpResponseMessage> SendAsync(
+        HttpRequestMessage request,
+        CancellationToken cancellationToken
+    )
     {
         byte[] body = request.Content is null ? [] : await request.Content.ReadAsByteArrayAsync(cancellationToken);
-        var headers = request.Headers.Concat(request.Content?.Headers.AsEnumerable() ?? [])
-            .ToDictionary(static header => header.Key, static header => string.Join(", ", header.Value), StringComparer.OrdinalIgnoreCase);
+        var headers = request
+            .Headers.Concat(request.Content?.Headers.AsEnumerable() ?? [])
+            .ToDictionary(
+                static header => header.Key,
+                static header => string.Join(", ", header.Value),
+                StringComparer.OrdinalIgnoreCase
+            );
         var sent = new Sent(request.Method.Method, request.RequestUri!, headers, body);
         Sent.Enqueue(sent);
         return _answers.TryDequeue(out Func<Sent, CancellationToken, Task<HttpResponseMessage>>? answer)

@@ -10,16 +10,27 @@ public sealed partial class ServerTests
     {
         await _client.PutAsync("a", "1");
         using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(30));
-        await using IAsyncEnumerator<Change> changes = _client.WatchAsync(cancellationToken: deadline.Token).GetAsyncEnumerator(deadline.Token);
+        await using IAsyncEnumerator<Change> changes = _client
+            .WatchAsync(cancellationToken: deadline.Token)
+            .GetAsyncEnumerator(deadline.Token);
 
         Assert.True(await changes.MoveNextAsync());
         Change put = changes.Current;
-        Assert.Equal((ChangeKind.Put, "a", "1", "1-1"), (put.Kind, put.Key, put.Entry!.GetText(), put.Version.ToString()));
+        Assert.Equal(
+            (ChangeKind.Put, "a", "1", "1-1"),
+            (put.Kind, put.Key, put.Entry!.GetText(), put.Version.ToString())
+        );
         _server.Store.Change(new Entry("a", null, null, new LogPosition(1, 9)));
         Assert.True(await changes.MoveNextAsync());
-        Assert.Equal((ChangeKind.Delete, "a", (DiststoreEntry?)null), (changes.Current.Kind, changes.Current.Key, changes.Current.Entry));
+        Assert.Equal(
+            (ChangeKind.Delete, "a", (DiststoreEntry?)null),
+            (changes.Current.Kind, changes.Current.Key, changes.Current.Entry)
+        );
         var rest = new WatchOptions { Since = put.Id, Live = false };
-        Assert.Equal([ChangeKind.Delete], await _client.WatchAsync(rest).Select(static change => change.Kind).ToListAsync());
+        Assert.Equal(
+            [ChangeKind.Delete],
+            await _client.WatchAsync(rest).Select(static change => change.Kind).ToListAsync()
+        );
         Assert.True(await _client.CanResumeAsync(put.Id!));
         _server.Store.Changes = static _ => new ChangesResult(ChangesOutcome.Gone, [], "n1");
         // At another position, because reads of the same one are shared for a while.
@@ -38,7 +49,8 @@ public sealed partial class ServerTests
         Change change = await _client.WatchAsync(new WatchOptions { Key = "k", IncludeValues = false }).FirstAsync();
 
         // Like a node whose copy is complete through the first write.
-        _server.Store.Shown = result => _server.Store.AskedRead!.Value.MinSequence > copy.Version.Sequence ? result : result with { Entry = copy };
+        _server.Store.Shown = result =>
+            _server.Store.AskedRead!.Value.MinSequence > copy.Version.Sequence ? result : result with { Entry = copy };
         Assert.Equal("old", (await _client.GetAsync("k"))!.GetText());
         DiststoreEntry entry = (await _client.GetAsync("k", new ReadOptions { MinSequence = change.Sequence }))!;
 
@@ -54,11 +66,16 @@ public sealed partial class ServerTests
         await _client.PutAsync("ab", "2");
         using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(30));
 
-        Assert.Equal(["Reset  ", "Put a 1", "Ready  ", "Put a 3"], await FollowAsync(new WatchOptions { Key = "a" }, 4));
+        Assert.Equal(
+            ["Reset  ", "Put a 1", "Ready  ", "Put a 3"],
+            await FollowAsync(new WatchOptions { Key = "a" }, 4)
+        );
         Assert.Equal(["Reset  ", "Ready  ", "Put aa 4"], await FollowAsync(new WatchOptions { Key = "aa" }, 3));
         var heads = new WatchOptions { Prefix = "a", IncludeValues = false };
         Assert.Equal(["Reset  ", "Put a ", "Put aa ", "Put ab ", "Ready  ", "Put a "], await FollowAsync(heads, 6));
-        await Assert.ThrowsAsync<ArgumentException>(async () => await _client.FollowAsync(new WatchOptions { Key = "a", Prefix = "a" }).FirstAsync());
+        await Assert.ThrowsAsync<ArgumentException>(async () =>
+            await _client.FollowAsync(new WatchOptions { Key = "a", Prefix = "a" }).FirstAsync()
+        );
 
         async Task<List<string>> FollowAsync(WatchOptions options, int count)
         {

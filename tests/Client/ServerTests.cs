@@ -12,8 +12,35 @@ namespace Diststore.Client.Tests;
 public sealed partial class ServerTests : IAsyncLifetime
 {
     private static readonly Gen<string> Key = Gen.Frequency(
-        (3, Gen.String[Gen.OneOf(Gen.Char["./%+ ?#&=\\\"'\n\r~:@"], Gen.Char['\u0001', '\u07ff'], Gen.Char["aé漢"]), 1, 12]),
-        (1, Gen.OneOf(".", "..", "...", "/", "//", "a/../b", "../..", "%2e%2E", "a%2Fb", "+", " ", "\ud83d\ude00", "?a=b", "#", new string('ä', 512))));
+        (
+            3,
+            Gen.String[
+                Gen.OneOf(Gen.Char["./%+ ?#&=\\\"'\n\r~:@"], Gen.Char['\u0001', '\u07ff'], Gen.Char["aé漢"]),
+                1,
+                12
+            ]
+        ),
+        (
+            1,
+            Gen.OneOf(
+                ".",
+                "..",
+                "...",
+                "/",
+                "//",
+                "a/../b",
+                "../..",
+                "%2e%2E",
+                "a%2Fb",
+                "+",
+                " ",
+                "\ud83d\ude00",
+                "?a=b",
+                "#",
+                new string('ä', 512)
+            )
+        )
+    );
 
     private TestServer _server = null!;
     private DiststoreClient _client = null!;
@@ -36,7 +63,10 @@ public sealed partial class ServerTests : IAsyncLifetime
         WriteResult created = await _client.PutAsync("k", "vä");
         DiststoreEntry entry = (await _client.GetAsync("k"))!;
 
-        Assert.Equal((WriteStatus.Created, true, 1L, "n1"), (created.Status, created.IsApplied, created.Sequence, created.Node));
+        Assert.Equal(
+            (WriteStatus.Created, true, 1L, "n1"),
+            (created.Status, created.IsApplied, created.Sequence, created.Node)
+        );
         Assert.Equal(("k", "vä", "text/plain; charset=utf-8"), (entry.Key, entry.GetText(), entry.ContentType));
         Assert.Equal((created.Version, "n1"), (entry.Version, entry.Info.Node));
         Assert.Equal(3, entry.Info.Size);
@@ -52,29 +82,33 @@ public sealed partial class ServerTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Any_key_arrives_unchanged() => await Key.SampleAsync(
-        async key =>
-        {
-            _server.Store.ForgetAbove(0);
-            await _client.PutAsync(key, "v");
-            Assert.Equal([key], _server.Store.Replicated.Keys);
-            Assert.Equal("v", (await _client.GetAsync(key))!.GetText());
-            Assert.Equal("v", (await _client.GetAnywhereAsync(key))!.GetText());
-            Assert.Equal([key], await _client.ListAsync(key).Select(static entry => entry.Key).ToListAsync());
-            Assert.Equal([key], await _client.Node().ListKeysAsync().ToListAsync());
-            Assert.Equal("v", (await _client.GetManyAsync([key]).SingleAsync()).Value!.GetText());
-            Change seen = await _client.WatchAsync(new WatchOptions { Key = key }).FirstAsync();
-            Assert.Equal((key, "v"), (seen.Key, seen.Entry!.GetText()));
-            TransactionResult moved = await _client.TransactAsync(new DiststoreTransaction().IfExists(key).Put(key, "x"));
-            Assert.Equal(TransactionStatus.Committed, moved.Status);
-            Assert.Equal([key], _server.Store.Replicated.Keys);
-            await _client.Node("n1").PutAsync(key, "w");
-            Assert.Equal([key], _server.Store.LocalOnly.Keys);
-            Assert.True((await _client.DeleteAsync(key)).IsApplied);
-            return true;
-        },
-        iter: LongRun.Inputs(300),
-        threads: 1);
+    public async Task Any_key_arrives_unchanged() =>
+        await Key.SampleAsync(
+            async key =>
+            {
+                _server.Store.ForgetAbove(0);
+                await _client.PutAsync(key, "v");
+                Assert.Equal([key], _server.Store.Replicated.Keys);
+                Assert.Equal("v", (await _client.GetAsync(key))!.GetText());
+                Assert.Equal("v", (await _client.GetAnywhereAsync(key))!.GetText());
+                Assert.Equal([key], await _client.ListAsync(key).Select(static entry => entry.Key).ToListAsync());
+                Assert.Equal([key], await _client.Node().ListKeysAsync().ToListAsync());
+                Assert.Equal("v", (await _client.GetManyAsync([key]).SingleAsync()).Value!.GetText());
+                Change seen = await _client.WatchAsync(new WatchOptions { Key = key }).FirstAsync();
+                Assert.Equal((key, "v"), (seen.Key, seen.Entry!.GetText()));
+                TransactionResult moved = await _client.TransactAsync(
+                    new DiststoreTransaction().IfExists(key).Put(key, "x")
+                );
+                Assert.Equal(TransactionStatus.Committed, moved.Status);
+                Assert.Equal([key], _server.Store.Replicated.Keys);
+                await _client.Node("n1").PutAsync(key, "w");
+                Assert.Equal([key], _server.Store.LocalOnly.Keys);
+                Assert.True((await _client.DeleteAsync(key)).IsApplied);
+                return true;
+            },
+            iter: LongRun.Inputs(300),
+            threads: 1
+        );
 
     [Fact]
     public async Task Invalid_keys_are_not_sent()
@@ -94,14 +128,23 @@ public sealed partial class ServerTests : IAsyncLifetime
     {
         WriteResult first = await _client.PutAsync("k", "1", new PutOptions { Condition = WriteCondition.IfAbsent });
 
-        Assert.Equal(WriteStatus.ConditionFailed, (await _client.PutAsync("k", "2", new PutOptions { Condition = WriteCondition.IfAbsent })).Status);
+        Assert.Equal(
+            WriteStatus.ConditionFailed,
+            (await _client.PutAsync("k", "2", new PutOptions { Condition = WriteCondition.IfAbsent })).Status
+        );
         var ifFirst = new PutOptions { Condition = WriteCondition.IfVersion(first.Version!.Value) };
         Assert.Equal(WriteStatus.Replaced, (await _client.PutAsync("k", "2", ifFirst)).Status);
         WriteResult failed = await _client.PutAsync("k", "3", ifFirst);
         Assert.Equal((WriteStatus.ConditionFailed, false), (failed.Status, failed.IsApplied));
-        var other = new WriteOptions { Condition = WriteCondition.IfNotVersion((await _client.GetAsync("k"))!.Version!.Value) };
+        var other = new WriteOptions
+        {
+            Condition = WriteCondition.IfNotVersion((await _client.GetAsync("k"))!.Version!.Value),
+        };
         Assert.Equal(WriteStatus.ConditionFailed, (await _client.DeleteAsync("k", other)).Status);
-        Assert.Equal(WriteStatus.Deleted, (await _client.DeleteAsync("k", new WriteOptions { Condition = WriteCondition.IfExists })).Status);
+        Assert.Equal(
+            WriteStatus.Deleted,
+            (await _client.DeleteAsync("k", new WriteOptions { Condition = WriteCondition.IfExists })).Status
+        );
     }
 
     [Fact]
@@ -109,8 +152,10 @@ public sealed partial class ServerTests : IAsyncLifetime
     {
         EntryVersion first = (await _client.PutAsync("k", "1")).Version!.Value;
 
-        Assert.Equal(new ConditionalReadResult(ConditionalReadStatus.Unchanged, null),
-            await _client.GetIfChangedAsync("k", EntryVersion.Parse(first.ToString())));
+        Assert.Equal(
+            new ConditionalReadResult(ConditionalReadStatus.Unchanged, null),
+            await _client.GetIfChangedAsync("k", EntryVersion.Parse(first.ToString()))
+        );
         await _client.PutAsync("k", "2");
         ConditionalReadResult changed = await _client.GetIfChangedAsync("k", first);
         Assert.Equal((ConditionalReadStatus.Changed, "2"), (changed.Status, changed.Entry!.GetText()));
@@ -127,10 +172,15 @@ public sealed partial class ServerTests : IAsyncLifetime
 
         Assert.Equal((value.Length, 0L, (long?)value.Length), await ReadAsync(null, value));
         Assert.Equal((4, 2L, value.Length), await ReadAsync(new ValueRange(2, 5), value[2..6]));
-        Assert.Equal((4, value.Length - 4L, value.Length), await ReadAsync(new ValueRange(value.Length - 4) { IfVersion = version }, value[^4..]));
+        Assert.Equal(
+            (4, value.Length - 4L, value.Length),
+            await ReadAsync(new ValueRange(value.Length - 4) { IfVersion = version }, value[^4..])
+        );
         await _client.PutAsync("k", "other");
         Assert.Equal((5, 0L, 5), await ReadAsync(new ValueRange(2, 3) { IfVersion = version }, "other"u8.ToArray()));
-        var refused = await Assert.ThrowsAsync<DiststoreRequestException>(() => _client.OpenReadAsync("k", new ValueRange(5)));
+        var refused = await Assert.ThrowsAsync<DiststoreRequestException>(() =>
+            _client.OpenReadAsync("k", new ValueRange(5))
+        );
         Assert.Equal(DiststoreProblem.Range, refused.Problem);
 
         async Task<(int, long, long?)> ReadAsync(ValueRange? range, byte[] expected)
@@ -151,8 +201,11 @@ public sealed partial class ServerTests : IAsyncLifetime
         await client.PutAsync("k", new byte[(64 * 1024) + 1]);
 
         Assert.Equal(64 * 1024, (await client.GetAsync("least"))!.Value.Length);
-        Assert.Contains("MaxResponseBytes", (await Assert.ThrowsAsync<DiststoreResponseException>(() => client.GetAsync("k"))).Message,
-            StringComparison.Ordinal);
+        Assert.Contains(
+            "MaxResponseBytes",
+            (await Assert.ThrowsAsync<DiststoreResponseException>(() => client.GetAsync("k"))).Message,
+            StringComparison.Ordinal
+        );
         await using OpenedEntry opened = (await client.OpenReadAsync("k"))!;
         Assert.Equal((64 * 1024) + 1, opened.TotalSize);
     }
@@ -165,7 +218,9 @@ public sealed partial class ServerTests : IAsyncLifetime
 
         EntryInfo listed = await _client.ListAsync("k").SingleAsync();
         Assert.Equal(DateTimeOffset.UnixEpoch.AddSeconds(1.5), listed.ExpiresAt);
-        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() => _client.PutAsync("k", "v", new PutOptions { Expiry = Expiry.After(TimeSpan.Zero) }));
+        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() =>
+            _client.PutAsync("k", "v", new PutOptions { Expiry = Expiry.After(TimeSpan.Zero) })
+        );
     }
 
     [Fact]
@@ -174,9 +229,15 @@ public sealed partial class ServerTests : IAsyncLifetime
         await _client.PutJsonAsync("k", new Point(1, 2), PointContext.Default.Point);
 
         DiststoreEntry entry = (await _client.GetAsync("k"))!;
-        Assert.Equal(("application/json", new Point(1, 2)), (entry.ContentType, entry.GetJson(PointContext.Default.Point)));
+        Assert.Equal(
+            ("application/json", new Point(1, 2)),
+            (entry.ContentType, entry.GetJson(PointContext.Default.Point))
+        );
         DiststoreEntry<Point> point = (await _client.GetJsonAsync("k", PointContext.Default.Point))!;
-        Assert.Equal(("k", new Point(1, 2), entry.Version, "n1"), (point.Key, point.Value, point.Version, point.Info.Node));
+        Assert.Equal(
+            ("k", new Point(1, 2), entry.Version, "n1"),
+            (point.Key, point.Value, point.Version, point.Info.Node)
+        );
         Assert.Null(await _client.GetJsonAsync("none", PointContext.Default.Point));
         foreach (string invalid in (string[])["null", "[", "7"])
         {
@@ -191,9 +252,14 @@ public sealed partial class ServerTests : IAsyncLifetime
         await _client.PutAsync("lease", "node-1", new PutOptions { Expiry = TimeSpan.FromSeconds(5) });
         await _client.TouchAsync("lease", TimeSpan.FromSeconds(5));
 
-        Assert.Equal(TransactionStatus.Committed, (await _client.TransactAsync(new DiststoreTransaction().IfValue("lease", "node-1").Put("k", "1"))).Status);
+        Assert.Equal(
+            TransactionStatus.Committed,
+            (await _client.TransactAsync(new DiststoreTransaction().IfValue("lease", "node-1").Put("k", "1"))).Status
+        );
         await _client.PutAsync("lease", "node-2");
-        TransactionResult late = await _client.TransactAsync(new DiststoreTransaction().IfValue("lease", "node-1"u8.ToArray()).Put("k", "2"));
+        TransactionResult late = await _client.TransactAsync(
+            new DiststoreTransaction().IfValue("lease", "node-1"u8.ToArray()).Put("k", "2")
+        );
         Assert.Equal((TransactionStatus.ConditionFailed, 0), (late.Status, Assert.Single(late.FailedConditions)));
         Assert.Equal("1", (await _client.GetAsync("k"))!.GetText());
     }
@@ -211,10 +277,20 @@ public sealed partial class ServerTests : IAsyncLifetime
         List<EntryInfo> all = await _client.ListAsync("a/", threes).ToListAsync();
 
         Assert.Equal(Enumerable.Range(0, 25).Select(static i => $"a/{i:D2}"), all.Select(static entry => entry.Key));
-        Assert.All(all, static entry => Assert.True(entry is { Version: not null, Size: 1 or 2, ContentType: "text/plain; charset=utf-8", Node: "n1" }));
-        Assert.Equal(["a/23", "a/24", "b"], await _client.ListAsync("", threes with { After = "a/22" }).Select(static entry => entry.Key).ToListAsync());
+        Assert.All(all, static entry =>
+            Assert.True(
+                entry is { Version: not null, Size: 1 or 2, ContentType: "text/plain; charset=utf-8", Node: "n1" }
+            )
+        );
+        Assert.Equal(
+            ["a/23", "a/24", "b"],
+            await _client.ListAsync("", threes with { After = "a/22" }).Select(static entry => entry.Key).ToListAsync()
+        );
         List<DiststoreEntry> entries = await _client.ListEntriesAsync("a/", threes).ToListAsync();
-        Assert.Equal(Enumerable.Range(0, 25).Select(static i => $"{i}"), entries.Select(static entry => entry.GetText()));
+        Assert.Equal(
+            Enumerable.Range(0, 25).Select(static i => $"{i}"),
+            entries.Select(static entry => entry.GetText())
+        );
         Assert.Equal(new KeyCount(25, 10 + 30), await _client.CountAsync("a/"));
         Assert.False(_server.Store.AskedList!.IsStrong);
         await _client.ListAsync("", new ListOptions { Consistency = Consistency.Strong }).ToListAsync();
@@ -232,7 +308,10 @@ public sealed partial class ServerTests : IAsyncLifetime
         IReadOnlyList<DiststoreEntry?> snapshot = await _client.GetSnapshotAsync(keys);
 
         Assert.Equal(keys, many.Select(static pair => pair.Key));
-        Assert.Equal(["00FF", "", "31", "31"], many.Select(static pair => Convert.ToHexString((pair.Value?.Value ?? default).Span)));
+        Assert.Equal(
+            ["00FF", "", "31", "31"],
+            many.Select(static pair => Convert.ToHexString((pair.Value?.Value ?? default).Span))
+        );
         Assert.Equal(["漢+/%", null, "a", "a"], snapshot.Select(static entry => entry?.Key));
         Assert.Equal("n1", snapshot[0]!.Info.Node);
         Assert.Equal("text/plain; charset=utf-8", snapshot[2]!.ContentType);
@@ -243,16 +322,31 @@ public sealed partial class ServerTests : IAsyncLifetime
     {
         await _client.GetAsync("k", ReadOptions.Strong);
         Assert.True(_server.Store.AskedRead!.Value.IsStrong);
-        await _client.GetAsync("k", new ReadOptions { MaxAge = TimeSpan.FromSeconds(2.9), MaxStale = TimeSpan.MaxValue, NoStore = true, MinSequence = 9 });
-        Assert.Equal((TimeSpan.FromSeconds(2), 9L), (_server.Store.AskedRead.Value.MaxAge, _server.Store.AskedRead.Value.MinSequence));
-        var nothing = await Assert.ThrowsAsync<DiststoreRequestException>(() => _client.GetAsync("k", new ReadOptions { OnlyIfCached = true }));
+        await _client.GetAsync(
+            "k",
+            new ReadOptions
+            {
+                MaxAge = TimeSpan.FromSeconds(2.9),
+                MaxStale = TimeSpan.MaxValue,
+                NoStore = true,
+                MinSequence = 9,
+            }
+        );
+        Assert.Equal(
+            (TimeSpan.FromSeconds(2), 9L),
+            (_server.Store.AskedRead.Value.MaxAge, _server.Store.AskedRead.Value.MinSequence)
+        );
+        var nothing = await Assert.ThrowsAsync<DiststoreRequestException>(() =>
+            _client.GetAsync("k", new ReadOptions { OnlyIfCached = true })
+        );
         Assert.Equal(DiststoreProblem.NotCached, nothing.Problem);
     }
 
     [Fact]
     public async Task A_session_shows_its_own_writes_to_its_own_reads()
     {
-        DiststoreClient session = _client.StartSession(), another = _client.StartSession(7);
+        DiststoreClient session = _client.StartSession(),
+            another = _client.StartSession(7);
         await session.GetAsync("k");
         Assert.Equal(0, _server.Store.AskedRead!.Value.MinSequence);
 
@@ -286,24 +380,40 @@ public sealed partial class ServerTests : IAsyncLifetime
         Assert.True(await node.DeleteAsync("k"));
         Assert.False(await node.DeleteAsync("k"));
         Assert.Null(await node.GetAsync("k"));
-        Assert.Equal(DiststoreProblem.NoSuchNode, (await Assert.ThrowsAsync<DiststoreRequestException>(() => _client.Node("x").PutAsync("k", "v"))).Problem);
-        Assert.Equal(DiststoreProblem.NoSuchNode, (await Assert.ThrowsAsync<DiststoreRequestException>(() => _client.Node("x").GetAsync("k"))).Problem);
+        Assert.Equal(
+            DiststoreProblem.NoSuchNode,
+            (await Assert.ThrowsAsync<DiststoreRequestException>(() => _client.Node("x").PutAsync("k", "v"))).Problem
+        );
+        Assert.Equal(
+            DiststoreProblem.NoSuchNode,
+            (await Assert.ThrowsAsync<DiststoreRequestException>(() => _client.Node("x").GetAsync("k"))).Problem
+        );
     }
 
     [Fact]
     public async Task Operators_can_read_and_change_the_cluster()
     {
-        Assert.Equal((null, true), ((await _client.Cluster.GetAsync()).WritesRefused, (await _client.Cluster.GetAsync()).IsRegistryReachable));
+        Assert.Equal(
+            (null, true),
+            ((await _client.Cluster.GetAsync()).WritesRefused, (await _client.Cluster.GetAsync()).IsRegistryReachable)
+        );
         _server.Store.Availability = Availability.Unreachable("no node answers");
         ClusterState state = await _client.Cluster.GetAsync();
 
         Assert.Equal(
             ("no-node", "no node answers", false, "no node answers"),
-            (state.WritesRefused, state.WritesRefusedBecause, state.IsRegistryReachable, state.NoFailoverBecause));
+            (state.WritesRefused, state.WritesRefusedBecause, state.IsRegistryReachable, state.NoFailoverBecause)
+        );
         MastersState masters = state.Masters!;
-        Assert.Equal((0L, 3L, "n1", null, false), (masters.Number, masters.Epoch, masters.Primary, masters.Secondary, masters.IsWritable));
+        Assert.Equal(
+            (0L, 3L, "n1", null, false),
+            (masters.Number, masters.Epoch, masters.Primary, masters.Secondary, masters.IsWritable)
+        );
         Assert.Equal(new MissingNode("n2", DateTimeOffset.UnixEpoch), Assert.Single(masters.Missing));
-        Assert.Equal(("n1", "primary", true), (Assert.Single(state.Nodes).Name, state.Nodes[0].Role, state.Nodes[0].IsReachable));
+        Assert.Equal(
+            ("n1", "primary", true),
+            (Assert.Single(state.Nodes).Name, state.Nodes[0].Role, state.Nodes[0].IsReachable)
+        );
         Assert.True(await _client.Cluster.IsReadyAsync());
         await _client.Cluster.StepDownAsync("n1");
         await _client.Cluster.SetMaintenanceAsync("n1", TimeSpan.FromMinutes(1));
@@ -316,7 +426,10 @@ public sealed partial class ServerTests : IAsyncLifetime
     [Fact]
     public async Task A_backup_comes_as_a_stream()
     {
-        _server.Store.BackupParts = new Queue<byte[]>([[1, 2], [3]]);
+        _server.Store.BackupParts = new Queue<byte[]>([
+            [1, 2],
+            [3],
+        ]);
         await using Stream backup = await _client.Cluster.OpenBackupAsync();
         var all = new MemoryStream();
         await backup.CopyToAsync(all);
@@ -345,7 +458,9 @@ public sealed partial class ServerTests : IAsyncLifetime
     public async Task A_long_value_that_is_refused_is_not_sent_again_and_again(string token, string problem)
     {
         using DiststoreClient client = Client(options => options.Token = token);
-        var refused = await Assert.ThrowsAsync<DiststoreRequestException>(() => client.PutAsync("k", new byte[32 << 20]));
+        var refused = await Assert.ThrowsAsync<DiststoreRequestException>(() =>
+            client.PutAsync("k", new byte[32 << 20])
+        );
         Assert.Equal((problem, 1), (refused.Problem, refused.Attempts));
     }
 
@@ -364,7 +479,11 @@ public sealed partial class ServerTests : IAsyncLifetime
 
     private DiststoreClient Client(Action<DiststoreClientOptions>? configure = null)
     {
-        var options = new DiststoreClientOptions { Addresses = [new Uri($"http://127.0.0.1:{_server.Port}")], Token = "secret" };
+        var options = new DiststoreClientOptions
+        {
+            Addresses = [new Uri($"http://127.0.0.1:{_server.Port}")],
+            Token = "secret",
+        };
         configure?.Invoke(options);
         return new DiststoreClient(options);
     }

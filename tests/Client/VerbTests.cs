@@ -14,12 +14,17 @@ public sealed class VerbTests
         Script script = new Script()
             .Answers(200, Entries(1_000, next: null), ("Age", "2"))
             .Answers(200, """{"entries":[null],"next":1}""")
-            .Answers(200, """
+            .Answers(
+                200,
+                """
                 {"entries":[{"key":"k1001","version":"1-9","contentType":"t","size":1,"value":"YQ==","expiresAt":"2030-01-02T03:04:05.678Z"}],"next":null}
-                """);
+                """
+            );
         using DiststoreClient client = script.Client();
 
-        List<KeyValuePair<string, DiststoreEntry?>> read = await client.GetManyAsync(keys, ReadOptions.Strong).ToListAsync();
+        List<KeyValuePair<string, DiststoreEntry?>> read = await client
+            .GetManyAsync(keys, ReadOptions.Strong)
+            .ToListAsync();
 
         Assert.Equal(keys, read.Select(static pair => pair.Key));
         Assert.Equal(TimeSpan.FromSeconds(2), read[0].Value!.Info.Age);
@@ -28,7 +33,12 @@ public sealed class VerbTests
         Assert.Equal(new DateTimeOffset(2030, 1, 2, 3, 4, 5, 678, TimeSpan.Zero), read[1_001].Value!.Info.ExpiresAt);
         Sent[] sent = [.. script.Sent];
         Assert.All(sent, static request => Assert.Equal(("POST", "/v1/read"), (request.Method, request.Target)));
-        Assert.All(sent, static request => Assert.Equal(("application/json", "no-cache"), (request.Header("Content-Type"), request.Header("Cache-Control"))));
+        Assert.All(sent, static request =>
+            Assert.Equal(
+                ("application/json", "no-cache"),
+                (request.Header("Content-Type"), request.Header("Cache-Control"))
+            )
+        );
         Assert.Equal("""{"keys":["k1000","k1001"]}""", sent[1].Text);
         Assert.Equal("""{"keys":["k1001"]}""", sent[2].Text);
     }
@@ -62,7 +72,9 @@ public sealed class VerbTests
     {
         using DiststoreClient client = new Script().Answers(200, """{"entries":[],"next":0}""").Client();
 
-        await Assert.ThrowsAsync<DiststoreResponseException>(async () => await client.GetManyAsync(["a"]).ToListAsync());
+        await Assert.ThrowsAsync<DiststoreResponseException>(async () =>
+            await client.GetManyAsync(["a"]).ToListAsync()
+        );
     }
 
     [Fact]
@@ -103,14 +115,23 @@ public sealed class VerbTests
     [Fact]
     public async Task A_prefix_is_deleted_in_pieces()
     {
-        Script script = new Script().Answers(200, """{"deleted":10000,"more":true}""").Refuses(503, "busy").Answers(200, """{"deleted":5,"more":false}""")
-            .Answers(200, """{"deleted":3,"more":false}""").Loses();
+        Script script = new Script()
+            .Answers(200, """{"deleted":10000,"more":true}""")
+            .Refuses(503, "busy")
+            .Answers(200, """{"deleted":5,"more":false}""")
+            .Answers(200, """{"deleted":3,"more":false}""")
+            .Loses();
         using DiststoreClient client = script.Client();
 
         Assert.Equal(10_005, await client.DeletePrefixAsync("a/+"));
         Assert.Equal(3, await client.DeleteAllAsync());
-        Assert.Equal(["/v1/kv?prefix=a%2F%2B", "/v1/kv?all=yes"], script.Sent.Select(static sent => sent.Target).Distinct());
-        Assert.All(script.Sent, static sent => Assert.Equal(("DELETE", null), (sent.Method, sent.Header("Idempotency-Key"))));
+        Assert.Equal(
+            ["/v1/kv?prefix=a%2F%2B", "/v1/kv?all=yes"],
+            script.Sent.Select(static sent => sent.Target).Distinct()
+        );
+        Assert.All(script.Sent, static sent =>
+            Assert.Equal(("DELETE", null), (sent.Method, sent.Header("Idempotency-Key")))
+        );
         await Assert.ThrowsAsync<DiststoreOutcomeUnknownException>(() => client.DeletePrefixAsync("a"));
         await Assert.ThrowsAsync<ArgumentException>(() => client.DeletePrefixAsync(""));
         Assert.Equal(5, script.Sent.Count);
@@ -120,20 +141,37 @@ public sealed class VerbTests
     public async Task A_value_is_touched()
     {
         var moment = new DateTimeOffset(2030, 1, 2, 5, 4, 5, 678, TimeSpan.FromHours(2));
-        Script script = new Script().Answers(204, "", Written).Answers(204, "", Written).Answers(204, "", Written).Refuses(404, "no-such-key");
+        Script script = new Script()
+            .Answers(204, "", Written)
+            .Answers(204, "", Written)
+            .Answers(204, "", Written)
+            .Refuses(404, "no-such-key");
         using DiststoreClient client = script.Client();
 
         WriteResult touched = await client.TouchAsync("k", TimeSpan.FromSeconds(2));
-        await client.TouchAsync("k", Expiry.Never, new WriteOptions { Condition = WriteCondition.IfVersion(touched.Version!.Value) });
+        await client.TouchAsync(
+            "k",
+            Expiry.Never,
+            new WriteOptions { Condition = WriteCondition.IfVersion(touched.Version!.Value) }
+        );
         await client.TouchAsync("k", Expiry.At(moment));
         Assert.Equal(WriteStatus.NotFound, (await client.TouchAsync("k", Expiry.Never)).Status);
 
-        Assert.Equal((WriteStatus.Touched, "3-14", 14L), (touched.Status, touched.Version.ToString(), touched.Sequence));
+        Assert.Equal(
+            (WriteStatus.Touched, "3-14", 14L),
+            (touched.Status, touched.Version.ToString(), touched.Sequence)
+        );
         Sent[] sent = [.. script.Sent];
         Assert.All(sent, static request => Assert.Equal(("PATCH", 0), (request.Method, request.Body.Length)));
         Assert.Equal(
-            ["/v1/kv/k?ttl=2", "/v1/kv/k?ttl=none", "/v1/kv/k?expiresAt=2030-01-02T03%3A04%3A05.678Z", "/v1/kv/k?ttl=none"],
-            sent.Select(static request => request.Target));
+            [
+                "/v1/kv/k?ttl=2",
+                "/v1/kv/k?ttl=none",
+                "/v1/kv/k?expiresAt=2030-01-02T03%3A04%3A05.678Z",
+                "/v1/kv/k?ttl=none",
+            ],
+            sent.Select(static request => request.Target)
+        );
         Assert.Equal("\"3-14\"", sent[1].Header("If-Match"));
         Assert.All(sent, static request => Assert.NotNull(request.Header("Idempotency-Key")));
     }
@@ -147,14 +185,22 @@ public sealed class VerbTests
         await client.PutAsync("k", "v", new PutOptions { Expiry = Expiry.At(DateTimeOffset.UnixEpoch) });
         await client.PutAsync("k", "v", new PutOptions { Expiry = TimeSpan.FromMilliseconds(1), ContentType = "a/b" });
 
-        Assert.Equal(["/v1/kv/k?expiresAt=1970-01-01T00%3A00%3A00.000Z", "/v1/kv/k?ttl=0.001"], script.Sent.Select(static sent => sent.Target));
-        Assert.Equal(["text/plain; charset=utf-8", "a/b"], script.Sent.Select(static sent => sent.Header("Content-Type")));
+        Assert.Equal(
+            ["/v1/kv/k?expiresAt=1970-01-01T00%3A00%3A00.000Z", "/v1/kv/k?ttl=0.001"],
+            script.Sent.Select(static sent => sent.Target)
+        );
+        Assert.Equal(
+            ["text/plain; charset=utf-8", "a/b"],
+            script.Sent.Select(static sent => sent.Header("Content-Type"))
+        );
     }
 
     [Fact]
     public async Task Reads_return_the_time_until_expiry()
     {
-        using DiststoreClient client = new Script().Answers(200, "v", ("Diststore-Expires-In", "3"), ("Age", "1")).Client();
+        using DiststoreClient client = new Script()
+            .Answers(200, "v", ("Diststore-Expires-In", "3"), ("Age", "1"))
+            .Client();
 
         EntryInfo info = (await client.GetAsync("k"))!.Info;
         Assert.Equal((TimeSpan.FromSeconds(3), TimeSpan.FromSeconds(1)), (info.ExpiresIn, info.Age));
@@ -163,20 +209,32 @@ public sealed class VerbTests
     [Fact]
     public async Task A_number_is_added_to()
     {
-        Script script = new Script().Answers(200, "-5", Written).Answers(200, $"{long.MinValue}", Written)
-            .Refuses(409, "conflict").Refuses(412, "condition-failed");
+        Script script = new Script()
+            .Answers(200, "-5", Written)
+            .Answers(200, $"{long.MinValue}", Written)
+            .Refuses(409, "conflict")
+            .Refuses(412, "condition-failed");
         using DiststoreClient client = script.Client();
 
-        IncrementResult added = await client.IncrementAsync("a b", -7, new IncrementOptions { ExpiryIfCreated = TimeSpan.FromMinutes(1) });
+        IncrementResult added = await client.IncrementAsync(
+            "a b",
+            -7,
+            new IncrementOptions { ExpiryIfCreated = TimeSpan.FromMinutes(1) }
+        );
         Assert.Equal((IncrementStatus.Incremented, -5L, 14L), (added.Status, added.Number, added.Sequence));
         Assert.Equal(long.MinValue, (await client.IncrementAsync("k")).Number);
         IncrementResult none = await client.IncrementAsync("k");
         Assert.Equal(IncrementStatus.NotANumber, none.Status);
         Assert.Throws<InvalidOperationException>(() => none.Number);
-        Assert.Equal(IncrementStatus.ConditionFailed,
-            (await client.IncrementAsync("k", 1, new IncrementOptions { Condition = WriteCondition.IfExists })).Status);
+        Assert.Equal(
+            IncrementStatus.ConditionFailed,
+            (await client.IncrementAsync("k", 1, new IncrementOptions { Condition = WriteCondition.IfExists })).Status
+        );
 
-        Assert.Equal(["/v1/kv/a%20b?add=-7&ttl=60", "/v1/kv/k?add=1", "/v1/kv/k?add=1", "/v1/kv/k?add=1"], script.Sent.Select(static sent => sent.Target));
+        Assert.Equal(
+            ["/v1/kv/a%20b?add=-7&ttl=60", "/v1/kv/k?add=1", "/v1/kv/k?add=1", "/v1/kv/k?add=1"],
+            script.Sent.Select(static sent => sent.Target)
+        );
         Assert.All(script.Sent, static sent => Assert.Equal(("POST", 0), (sent.Method, sent.Body.Length)));
     }
 
@@ -190,30 +248,47 @@ public sealed class VerbTests
                 {"results":[{"key":"p","version":"1-5"},{"key":"d","version":null},
                 {"key":"n","version":"1-6","number":"9223372036854775807"},{"key":"t","version":"1-7"}]}
                 """,
-                ("Diststore-Sequence", "7"))
-            .Answers(412, """{"type":"urn:diststore:problem:condition-failed","failed":[0,2]}""", ("Content-Type", "application/problem+json"))
+                ("Diststore-Sequence", "7")
+            )
+            .Answers(
+                412,
+                """{"type":"urn:diststore:problem:condition-failed","failed":[0,2]}""",
+                ("Content-Type", "application/problem+json")
+            )
             .Refuses(409, "conflict");
         using DiststoreClient client = script.Client();
         DiststoreTransaction transaction = new DiststoreTransaction()
-            .IfVersion("v", EntryVersion.Parse("3-14")).IfExists("e").IfAbsent("a").IfValue("w", "ä")
-            .Put("p", "ä", expiry: TimeSpan.FromSeconds(1.5)).Delete("d").Increment("n", 2).Touch("t",
-                Expiry.Never).Touch("u", Expiry.At(DateTimeOffset.UnixEpoch));
+            .IfVersion("v", EntryVersion.Parse("3-14"))
+            .IfExists("e")
+            .IfAbsent("a")
+            .IfValue("w", "ä")
+            .Put("p", "ä", expiry: TimeSpan.FromSeconds(1.5))
+            .Delete("d")
+            .Increment("n", 2)
+            .Touch("t", Expiry.Never)
+            .Touch("u", Expiry.At(DateTimeOffset.UnixEpoch));
 
         TransactionResult done = await client.TransactAsync(transaction);
         Assert.Equal((TransactionStatus.Committed, 7L), (done.Status, done.Sequence));
         Assert.Equal(
-            ["p 1-5 ", "d  ", "n 1-6 9223372036854775807", "t 1-7 "], done.Results.Select(static result => $"{result.Key} {result.Version} {result.Number}"));
+            ["p 1-5 ", "d  ", "n 1-6 9223372036854775807", "t 1-7 "],
+            done.Results.Select(static result => $"{result.Key} {result.Version} {result.Number}")
+        );
         TransactionResult failed = await client.TransactAsync(transaction);
         Assert.Equal(TransactionStatus.ConditionFailed, failed.Status);
         Assert.Equal([0, 2], failed.FailedConditions);
         TransactionResult conflict = await client.TransactAsync(transaction);
         Assert.Equal((TransactionStatus.Conflict, "because"), (conflict.Status, conflict.Detail));
 
-        const string Conditions = """[{"key":"v","version":"3-14"},{"key":"e","exists":true},{"key":"a","exists":false},{"key":"w","value":"w6Q="}]""";
+        const string Conditions =
+            """[{"key":"v","version":"3-14"},{"key":"e","exists":true},{"key":"a","exists":false},{"key":"w","value":"w6Q="}]""";
         const string Put = """{"put":"p","value":"w6Q=","contentType":"text/plain; charset=utf-8","ttl":1.5}""";
-        const string Others = """{"delete":"d"},{"add":"n","by":2},{"touch":"t","ttl":"none"},{"touch":"u","expiresAt":"1970-01-01T00:00:00.000Z"}""";
+        const string Others =
+            """{"delete":"d"},{"add":"n","by":2},{"touch":"t","ttl":"none"},{"touch":"u","expiresAt":"1970-01-01T00:00:00.000Z"}""";
         Assert.Equal(
-            $$"""{"conditions":{{Conditions}},"operations":[{{Put}},{{Others}}]}""", Assert.Single(script.Sent.Select(static sent => sent.Text).Distinct()));
+            $$"""{"conditions":{{Conditions}},"operations":[{{Put}},{{Others}}]}""",
+            Assert.Single(script.Sent.Select(static sent => sent.Text).Distinct())
+        );
         Assert.All(script.Sent, static sent => Assert.Equal(("POST", "/v1/transaction"), (sent.Method, sent.Target)));
     }
 
@@ -257,14 +332,23 @@ public sealed class VerbTests
         Assert.Equal([null], await session.GetSnapshotAsync(["k"]));
         await session.CountAsync();
         Assert.Empty(await session.ListAsync().ToListAsync());
-        Assert.Equal([null, null, null, "8", "8", "8"], script.Sent.Select(static sent => sent.Header("Diststore-Min-Sequence")));
+        Assert.Equal(
+            [null, null, null, "8", "8", "8"],
+            script.Sent.Select(static sent => sent.Header("Diststore-Min-Sequence"))
+        );
     }
 
     private static string Entries(int count, int? next)
     {
         var text = new StringBuilder("""{"entries":[""");
         text.AppendJoin(
-            ',', Enumerable.Range(0, count).Select(static i => $$"""{"key":"k{{i}}","version":"1-{{i + 1}}","contentType":"t","size":0,"value":""}"""));
+            ',',
+            Enumerable
+                .Range(0, count)
+                .Select(static i =>
+                    $$"""{"key":"k{{i}}","version":"1-{{i + 1}}","contentType":"t","size":0,"value":""}"""
+                )
+        );
         return text.Append($"],\"next\":{next?.ToString(provider: null) ?? "null"}}}").ToString();
     }
 }

@@ -22,7 +22,14 @@ internal sealed record AccessToken(string? Text, string? Role, bool HasPrefix = 
 /// <param name="Shows">A part of the successful response to a token with a prefix.</param>
 /// <param name="TakesPrefixes">Whether tokens with a prefix can use the route.</param>
 internal sealed record AccessCase(
-    string Route, string? Role, string Target, string? Body = null, string Headers = "", string Shows = "", bool TakesPrefixes = true)
+    string Route,
+    string? Role,
+    string Target,
+    string? Body = null,
+    string Headers = "",
+    string Shows = "",
+    bool TakesPrefixes = true
+)
 {
     /// <summary>Whether the request names a key. It is refused if the key is outside of the token's prefix.</summary>
     public bool NamesKey => $"{Target}{Body}".Contains("{k}", StringComparison.Ordinal);
@@ -93,10 +100,20 @@ internal static class AccessMatrix
         new("POST /local", "write", "/local", "key={k}&value=v", Form),
         new("DELETE /local/{key}", "write", "/local/{k}"),
         new("DELETE /v1/kv", "write", "/v1/kv?prefix={k}"),
-        new("POST /v1/transaction", "write", "/v1/transaction", $$"""{"operations":[{"delete":"{{Inside}}"},{"put":"{k}/new","value":""}]}""", Json),
         new(
-            "POST /v1/transaction", "write", "/v1/transaction",
-            $$"""{"conditions":[{"key":"{k}","exists":true}],"operations":[{"delete":"{{Inside}}"}]}""", Json),
+            "POST /v1/transaction",
+            "write",
+            "/v1/transaction",
+            $$"""{"operations":[{"delete":"{{Inside}}"},{"put":"{k}/new","value":""}]}""",
+            Json
+        ),
+        new(
+            "POST /v1/transaction",
+            "write",
+            "/v1/transaction",
+            $$"""{"conditions":[{"key":"{k}","exists":true}],"operations":[{"delete":"{{Inside}}"}]}""",
+            Json
+        ),
         new("POST /v1/cluster/backup", "admin", "/v1/cluster/backup"),
         new("POST /v1/cluster/step-down", "admin", "/v1/cluster/step-down?node=nobody"),
         new("POST /v1/cluster/maintenance", "admin", "/v1/cluster/maintenance?node=nobody&for=1"),
@@ -109,16 +126,27 @@ internal static class AccessMatrix
     ];
 
     /// <summary>The lines of the tokens file.</summary>
-    public static string[] FileLines { get; } = [.. Tokens.Where(static token => token.Role is not null).Select(static token =>
-        $"{token.Text} {token.Role} {Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(token.Text!)))}"
-        + (token.HasPrefix ? " " + Uri.EscapeDataString(Prefix) : ""))];
+    public static string[] FileLines { get; } =
+    [
+        .. Tokens
+            .Where(static token => token.Role is not null)
+            .Select(static token =>
+                $"{token.Text} {token.Role} {Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(token.Text!)))}"
+                + (token.HasPrefix ? " " + Uri.EscapeDataString(Prefix) : "")
+            ),
+    ];
 
     /// <summary>Sends all requests with a token. Returns the first problem, or null.</summary>
     /// <param name="token">The token.</param>
     /// <param name="address">The address of the server.</param>
     /// <param name="port">Its port.</param>
     /// <param name="check">Checks method and target, status, headers and body. Returns the problem, or null.</param>
-    public static async Task<string?> RunAsync(AccessToken token, string address, int port, Func<string, int, string, string, string?>? check = null)
+    public static async Task<string?> RunAsync(
+        AccessToken token,
+        string address,
+        int port,
+        Func<string, int, string, string, string?>? check = null
+    )
     {
         string before = await SeedAsync(address, port);
         foreach (AccessCase row in Cases)
@@ -126,14 +154,28 @@ internal static class AccessMatrix
             foreach (string key in row.NamesKey ? new[] { Inside, Before, After } : [""])
             {
                 string authorization = token.Text is null ? "" : $"Authorization: Bearer {token.Text}\r\n";
-                var step = new VerbStep($"{row.Route.Split(' ')[0]} {row.Target}", 0, Body: row.Body, Headers: row.Headers + authorization);
+                var step = new VerbStep(
+                    $"{row.Route.Split(' ')[0]} {row.Target}",
+                    0,
+                    Body: row.Body,
+                    Headers: row.Headers + authorization
+                );
                 (int status, string headers, string body) = await VerbScenarios.SendAsync(step, key, address, port);
                 int refusal = RefusalOf(token, row, isOutside: row.NamesKey && key != Inside);
-                string? problem = (refusal != 0 ? status != refusal : status is 401 or 403 or 500 or 503) ? $"status {status} instead of {refusal}"
-                    : token.HasPrefix && body.Contains(Secret, StringComparison.Ordinal) ? "the response shows another key"
-                    : token.HasPrefix && refusal == 0 && !body.Contains(row.Shows, StringComparison.Ordinal) ? $"the response lacks {row.Shows}"
+                string? problem =
+                    (refusal != 0 ? status != refusal : status is 401 or 403 or 500 or 503)
+                        ? $"status {status} instead of {refusal}"
+                    : token.HasPrefix && body.Contains(Secret, StringComparison.Ordinal)
+                        ? "the response shows another key"
+                    : token.HasPrefix && refusal == 0 && !body.Contains(row.Shows, StringComparison.Ordinal)
+                        ? $"the response lacks {row.Shows}"
                     : refusal != 0 && await ReadAsync(address, port) != before ? "the refused request changed something"
-                    : check?.Invoke($"{row.Route.Split(' ')[0]} {row.Target.Replace("{k}", key, StringComparison.Ordinal)}", status, headers, body);
+                    : check?.Invoke(
+                        $"{row.Route.Split(' ')[0]} {row.Target.Replace("{k}", key, StringComparison.Ordinal)}",
+                        status,
+                        headers,
+                        body
+                    );
                 if (problem is not null)
                 {
                     return $"{row.Route} {row.Target} {row.Body} for {key} with {token}: {problem}\n{headers}\n\n{body}";
@@ -159,7 +201,9 @@ internal static class AccessMatrix
         string[] roles = ["read", "write", "admin"];
         return row.Role is null ? 0
             : token.Role is null ? 401
-            : Array.IndexOf(roles, token.Role) < Array.IndexOf(roles, row.Role) || (token.HasPrefix && (isOutside || !row.TakesPrefixes)) ? 403
+            : Array.IndexOf(roles, token.Role) < Array.IndexOf(roles, row.Role)
+            || (token.HasPrefix && (isOutside || !row.TakesPrefixes))
+                ? 403
             : 0;
     }
 
@@ -185,6 +229,16 @@ internal static class AccessMatrix
         return status is 200 or 201 ? answer : throw new InvalidOperationException($"{request}: {status} {answer}");
     }
 
-    private static Task<(int Status, string Headers, string Body)> SendAsAdminAsync(string request, string? body, string address, int port) =>
-        VerbScenarios.SendAsync(new VerbStep(request, 0, Body: body, Headers: $"Authorization: Bearer {Tokens[^1].Text}\r\n"), "", address, port);
+    private static Task<(int Status, string Headers, string Body)> SendAsAdminAsync(
+        string request,
+        string? body,
+        string address,
+        int port
+    ) =>
+        VerbScenarios.SendAsync(
+            new VerbStep(request, 0, Body: body, Headers: $"Authorization: Bearer {Tokens[^1].Text}\r\n"),
+            "",
+            address,
+            port
+        );
 }

@@ -32,7 +32,11 @@ public sealed class DiststoreTestNode : IAsyncDisposable
     private DiststoreTestNode(WebApplication app, Node node)
     {
         (_app, _node) = (app, node);
-        Address = new Uri(app.Services.GetRequiredService<IServer>().Features.GetRequiredFeature<IServerAddressesFeature>().Addresses.Single());
+        Address = new Uri(
+            app.Services.GetRequiredService<IServer>()
+                .Features.GetRequiredFeature<IServerAddressesFeature>()
+                .Addresses.Single()
+        );
     }
 
     /// <summary>The address of the HTTP API, such as <c>http://127.0.0.1:41234</c>.</summary>
@@ -42,12 +46,23 @@ public sealed class DiststoreTestNode : IAsyncDisposable
     /// <param name="time">The clock by which entries expire, or null for the system's.</param>
     /// <param name="cancellationToken">Ends the start.</param>
     /// <exception cref="InvalidOperationException">The node did not start within its timeouts, on a very busy machine.</exception>
-    public static async Task<DiststoreTestNode> StartAsync(TimeProvider? time = null, CancellationToken cancellationToken = default)
+    public static async Task<DiststoreTestNode> StartAsync(
+        TimeProvider? time = null,
+        CancellationToken cancellationToken = default
+    )
     {
         time ??= TimeProvider.System;
         var transport = new SingleNodeTransport(Name, time, new Random());
         var store = new MemoryStore(Guid.NewGuid(), time);
-        var node = new Node(new NodeSettings { Name = Name }, store, transport, new NodeScheduler(), time, new Random(), NullLogger<Node>.Instance);
+        var node = new Node(
+            new NodeSettings { Name = Name },
+            store,
+            transport,
+            new NodeScheduler(),
+            time,
+            new Random(),
+            NullLogger<Node>.Instance
+        );
         transport.Node = node;
 
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
@@ -55,7 +70,10 @@ public sealed class DiststoreTestNode : IAsyncDisposable
         builder.ListenOn(IPAddress.Loopback, port: 0);
         builder.Services.AddDiststoreHttp(static options => options.Name = Name);
         builder.Services.AddSingleton(time);
-        builder.Services.AddSingleton<IClusterStats>(static services => new SingleNodeStats(Name, services.GetRequiredService<IRequestStats>()));
+        builder.Services.AddSingleton<IClusterStats>(static services => new SingleNodeStats(
+            Name,
+            services.GetRequiredService<IRequestStats>()
+        ));
         builder.Services.AddSingleton<IClusterEvents>(new NoEvents(Name));
         builder.Services.AddSingleton<IDiststore>(node).AddSingleton<INodeAccess>(node);
         WebApplication app = builder.Build();
@@ -66,8 +84,14 @@ public sealed class DiststoreTestNode : IAsyncDisposable
             await app.StartAsync(cancellationToken).ConfigureAwait(false);
 
             // A strong read waits for the election of the primary.
-            ReadResult read = await node.GetAsync("ready", new Core.Model.Entries.ReadOptions(IsStrong: true), cancellationToken).ConfigureAwait(false);
-            return read.Outcome == ReadOutcome.NotFound ? new DiststoreTestNode(app, node)
+            ReadResult read = await node.GetAsync(
+                    "ready",
+                    new Core.Model.Entries.ReadOptions(IsStrong: true),
+                    cancellationToken
+                )
+                .ConfigureAwait(false);
+            return read.Outcome == ReadOutcome.NotFound
+                ? new DiststoreTestNode(app, node)
                 : throw new InvalidOperationException($"The node did not become the primary: {read.Detail}.");
         }
         catch
@@ -91,7 +115,12 @@ public sealed class DiststoreTestNode : IAsyncDisposable
     private sealed class SingleNodeStats(string name, IRequestStats requests) : IClusterStats
     {
         public Task<ClusterStats> GetStatsAsync() =>
-            Task.FromResult(new ClusterStats(name, [new MemberStats(requests.Read(withKeys: false), IsGateway: false, IsReachable: true)]));
+            Task.FromResult(
+                new ClusterStats(
+                    name,
+                    [new MemberStats(requests.Read(withKeys: false), IsGateway: false, IsReachable: true)]
+                )
+            );
 
         public Task<HotKeys> GetHotKeysAsync()
         {
@@ -103,7 +132,8 @@ public sealed class DiststoreTestNode : IAsyncDisposable
 
     private sealed class NoEvents(string name) : IClusterEvents
     {
-        public ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellationToken = default) => new(new EventList(name, []));
+        public ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellationToken = default) =>
+            new(new EventList(name, []));
 
         public ValueTask ReportAsync(OperatorRequest request) => default;
     }

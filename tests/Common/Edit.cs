@@ -14,15 +14,18 @@ internal readonly record struct Edit(EditKind Kind, int At, byte Value, int Leng
     private const int MaxLength = 40;
 
     /// <summary>Generates one to four edits.</summary>
-    public static Gen<Edit[]> Some { get; } = Gen.Select(
-        Gen.Enum<EditKind>(),
-        Gen.Int[0, 4000],
-        Gen.OneOf(Gen.Byte, Gen.OneOf((byte)0, (byte)1, (byte)0x80, (byte)0xFF)),
-        Gen.Int[1, MaxLength],
-        static (kind, at, value, length) => new Edit(kind, at, value, length)).Array[1, 4];
+    public static Gen<Edit[]> Some { get; } =
+        Gen.Select(
+            Gen.Enum<EditKind>(),
+            Gen.Int[0, 4000],
+            Gen.OneOf(Gen.Byte, Gen.OneOf((byte)0, (byte)1, (byte)0x80, (byte)0xFF)),
+            Gen.Int[1, MaxLength],
+            static (kind, at, value, length) => new Edit(kind, at, value, length)
+        ).Array[1, 4];
 
     /// <summary>Applies edits one after the other.</summary>
-    public static byte[] All(byte[] bytes, IEnumerable<Edit> edits) => edits.Aggregate(bytes, static (spoiled, edit) => edit.Of(spoiled));
+    public static byte[] All(byte[] bytes, IEnumerable<Edit> edits) =>
+        edits.Aggregate(bytes, static (spoiled, edit) => edit.Of(spoiled));
 
     private byte[] Of(byte[] bytes)
     {

@@ -21,7 +21,11 @@ internal static class Eventually
     /// The time limit, counted from this call. If the machine stands still meanwhile, it is <see cref="Timeout"/> longer.
     /// </param>
     /// <param name="explain">Returns details for the failure message, such as the output of the programs.</param>
-    public static async Task<T> GetAsync<T>(Func<Task<(T? Value, string? Problem)>> probe, TimeSpan deadline, Func<string>? explain = null)
+    public static async Task<T> GetAsync<T>(
+        Func<Task<(T? Value, string? Problem)>> probe,
+        TimeSpan deadline,
+        Func<string>? explain = null
+    )
         where T : class
     {
         var clock = Stopwatch.StartNew();
@@ -45,7 +49,9 @@ internal static class Eventually
 
             if (clock.Elapsed > deadline && (clock.Elapsed > deadline + Timeout || !Stalls.WasOneWithin(clock.Elapsed)))
             {
-                Assert.Fail($"not within {deadline.TotalSeconds:0.#} s, but still after {clock.Elapsed.TotalSeconds:0.#} s: {problem}\n{explain?.Invoke()}");
+                Assert.Fail(
+                    $"not within {deadline.TotalSeconds:0.#} s, but still after {clock.Elapsed.TotalSeconds:0.#} s: {problem}\n{explain?.Invoke()}"
+                );
             }
 
             await Task.Delay((int)Math.Clamp(clock.ElapsedMilliseconds / 20, 1, MaxIntervalMilliseconds)); // polls: there is no event to wait for
@@ -54,31 +60,36 @@ internal static class Eventually
 
     /// <summary>Polls until <paramref name="problem"/> returns null.</summary>
     public static Task TrueAsync(Func<Task<string?>> problem, TimeSpan deadline, Func<string>? explain = null) =>
-        GetAsync(
-            async () => await problem() is { } wrong ? (null, wrong) : ("", (string?)null),
-            deadline,
-            explain);
+        GetAsync(async () => await problem() is { } wrong ? (null, wrong) : ("", (string?)null), deadline, explain);
 
     /// <summary>Polls until a condition holds, at most for <see cref="Timeout"/>.</summary>
-    public static Task TrueAsync(Func<Task<bool>> condition, Func<string>? explain = null, [CallerArgumentExpression(nameof(condition))] string what = "") =>
-        TrueAsync(async () => await condition() ? null : what, Timeout, explain);
+    public static Task TrueAsync(
+        Func<Task<bool>> condition,
+        Func<string>? explain = null,
+        [CallerArgumentExpression(nameof(condition))] string what = ""
+    ) => TrueAsync(async () => await condition() ? null : what, Timeout, explain);
 
     /// <summary>Polls until a condition holds, at most for <see cref="Timeout"/>.</summary>
-    public static Task TrueAsync(Func<bool> condition, Func<string>? explain = null, [CallerArgumentExpression(nameof(condition))] string what = "") =>
-        TrueAsync(() => Task.FromResult(condition()), explain, what);
+    public static Task TrueAsync(
+        Func<bool> condition,
+        Func<string>? explain = null,
+        [CallerArgumentExpression(nameof(condition))] string what = ""
+    ) => TrueAsync(() => Task.FromResult(condition()), explain, what);
 
     /// <summary>Polls until a condition holds whose calls may fail or hang meanwhile, as those to a cluster that changes.</summary>
-    public static Task TrueAsync(string what, Func<Task<bool>> condition, TimeSpan? within = null) => TrueAsync(
-        async () =>
-        {
-            try
+    public static Task TrueAsync(string what, Func<Task<bool>> condition, TimeSpan? within = null) =>
+        TrueAsync(
+            async () =>
             {
-                return await condition().WaitAsync(within ?? Timeout) ? null : $"not true that {what}";
-            }
-            catch (Exception e)
-            {
-                return $"not true that {what}: {e}";
-            }
-        },
-        within ?? Timeout);
+                try
+                {
+                    return await condition().WaitAsync(within ?? Timeout) ? null : $"not true that {what}";
+                }
+                catch (Exception e)
+                {
+                    return $"not true that {what}: {e}";
+                }
+            },
+            within ?? Timeout
+        );
 }

@@ -26,12 +26,17 @@ internal static class LinearizabilityChecker
         // search is short.
         HashSet<long> seen =
         [
-            .. operations.SelectMany(static o => o.Outcome == OperationOutcome.Unknown ? new[] { o.Expected } : [o.Value, o.Expected]),
+            .. operations.SelectMany(static o =>
+                o.Outcome == OperationOutcome.Unknown ? new[] { o.Expected } : [o.Value, o.Expected]
+            ),
         ];
         Operation[] likely =
         [
-            .. operations.Where(
-                o => o.Outcome != OperationOutcome.Unknown || seen.Contains(o.Value) || o.Kind is OperationKind.Delete or OperationKind.Add),
+            .. operations.Where(o =>
+                o.Outcome != OperationOutcome.Unknown
+                || seen.Contains(o.Value)
+                || o.Kind is OperationKind.Delete or OperationKind.Add
+            ),
         ];
         string? violation = new Search(likely).Run();
         return violation is null || likely.Length == operations.Count ? violation : new Search([.. operations]).Run();
@@ -43,7 +48,8 @@ internal static class LinearizabilityChecker
         private readonly HashSet<State> _tried = [];
         private int _longest;
 
-        public Search(Operation[] operations) => _operations = [.. operations.OrderBy(static operation => operation.Began)];
+        public Search(Operation[] operations) =>
+            _operations = [.. operations.OrderBy(static operation => operation.Began)];
 
         public string? Run()
         {
@@ -122,21 +128,24 @@ internal static class LinearizabilityChecker
         }
 
         // Returns the value after the operation, or null if the operation would have had another result.
-        private static long? Apply(Operation operation, long value) => (operation.Kind, operation.Outcome) switch
-        {
-            (OperationKind.Read, OperationOutcome.Existed) => value == operation.Value ? value : null,
-            (OperationKind.Read, _) => value == 0 ? value : null,
-            (OperationKind.Put, OperationOutcome.Existed) => value != 0 ? operation.Value : null,
-            (OperationKind.Put, OperationOutcome.Absent) => value == 0 ? operation.Value : null,
-            (OperationKind.Put, _) => operation.Value,
-            (OperationKind.Delete, OperationOutcome.Existed) => value != 0 ? 0 : null,
-            (OperationKind.Delete, OperationOutcome.Absent) => value == 0 ? 0 : null,
-            (OperationKind.Delete, _) => 0,
-            (OperationKind.Add, OperationOutcome.Existed) => value + operation.Value == operation.Expected ? operation.Expected : null,
-            (OperationKind.Add, _) => value + operation.Value,
-            (OperationKind.Swap, OperationOutcome.Refused) => value != operation.Expected ? value : null,
-            _ => value == operation.Expected ? operation.Value : null,
-        };
+        private static long? Apply(Operation operation, long value) =>
+            (operation.Kind, operation.Outcome) switch
+            {
+                (OperationKind.Read, OperationOutcome.Existed) => value == operation.Value ? value : null,
+                (OperationKind.Read, _) => value == 0 ? value : null,
+                (OperationKind.Put, OperationOutcome.Existed) => value != 0 ? operation.Value : null,
+                (OperationKind.Put, OperationOutcome.Absent) => value == 0 ? operation.Value : null,
+                (OperationKind.Put, _) => operation.Value,
+                (OperationKind.Delete, OperationOutcome.Existed) => value != 0 ? 0 : null,
+                (OperationKind.Delete, OperationOutcome.Absent) => value == 0 ? 0 : null,
+                (OperationKind.Delete, _) => 0,
+                (OperationKind.Add, OperationOutcome.Existed) => value + operation.Value == operation.Expected
+                    ? operation.Expected
+                    : null,
+                (OperationKind.Add, _) => value + operation.Value,
+                (OperationKind.Swap, OperationOutcome.Refused) => value != operation.Expected ? value : null,
+                _ => value == operation.Expected ? operation.Value : null,
+            };
 
         private readonly record struct State(Bits Done, long Value);
     }

@@ -216,15 +216,16 @@ public sealed class MemoryStore : IStore
         return ValueTask.CompletedTask;
     }
 
-    private StoreState WithCounts(StoreState state) => state with
-    {
-        Entries = _liveEntries,
-        LiveBytes = _liveBytes,
-        Digest = _digest,
-        Idempotency = state.Idempotency with { Count = _idempotencyRecords },
-        ShortIdempotency = state.ShortIdempotency with { Count = _shortIdempotencyRecords },
-        ShortIdempotencyBytes = _shortIdempotencyBytes,
-    };
+    private StoreState WithCounts(StoreState state) =>
+        state with
+        {
+            Entries = _liveEntries,
+            LiveBytes = _liveBytes,
+            Digest = _digest,
+            Idempotency = state.Idempotency with { Count = _idempotencyRecords },
+            ShortIdempotency = state.ShortIdempotency with { Count = _shortIdempotencyRecords },
+            ShortIdempotencyBytes = _shortIdempotencyBytes,
+        };
 
     private LogPosition Highest() => _changes.Count > 0 ? _entries[_changes.Max.Key].Version : LogPosition.Zero;
 
@@ -301,7 +302,8 @@ public sealed class MemoryStore : IStore
             _liveBytes += by * LiveBytes(entry);
             long hash = by * EntryHash.Of(Encoding.UTF8.GetBytes(entry.Key), entry);
             _digest += hash;
-            _scrubbedDigest += _scrubbedThrough is { } last && KeyOrder.Instance.Compare(entry.Key, last) <= 0 ? hash : 0;
+            _scrubbedDigest +=
+                _scrubbedThrough is { } last && KeyOrder.Instance.Compare(entry.Key, last) <= 0 ? hash : 0;
         }
     }
 
@@ -338,7 +340,11 @@ public sealed class MemoryStore : IStore
             {
                 var pageKeys = page.Entries.Select(static entry => entry.Key).ToHashSet(StringComparer.Ordinal);
                 List<string> obsolete =
-                    [.. KeysFrom(_keys, after, page.HasMore ? last : null).Where(key => key != after && !pageKeys.Contains(key)).Take(MaxRemoved)];
+                [
+                    .. KeysFrom(_keys, after, page.HasMore ? last : null)
+                        .Where(key => key != after && !pageKeys.Contains(key))
+                        .Take(MaxRemoved),
+                ];
                 obsolete.ForEach(Remove);
                 if (obsolete.Count == MaxRemoved)
                 {
@@ -403,7 +409,12 @@ public sealed class MemoryStore : IStore
 
             List<Change> rows = purge.IsEmpty
                 ? []
-                : [.. _changes.GetViewBetween(new Change(purge.After + 1, ""), new Change(purge.End + 1, "")).Take(MaxRemoved)];
+                :
+                [
+                    .. _changes
+                        .GetViewBetween(new Change(purge.After + 1, ""), new Change(purge.End + 1, ""))
+                        .Take(MaxRemoved),
+                ];
             rows.FindAll(row => purge.Covers(row.Key)).ForEach(row => Remove(row.Key));
 
             // After a change of the history two rows may have the same sequence, so the last one is scanned again.
@@ -449,14 +460,19 @@ public sealed class MemoryStore : IStore
                 }
 
                 Entry entry = _entries[key];
-                _scrubbedDigest += InternalKeys.Is(key) || entry.IsTombstone ? 0 : EntryHash.Of(Encoding.UTF8.GetBytes(key), entry);
+                _scrubbedDigest +=
+                    InternalKeys.Is(key) || entry.IsTombstone ? 0 : EntryHash.Of(Encoding.UTF8.GetBytes(key), entry);
                 _scrubbedThrough = key;
                 keys++;
                 bytes += entry.SizeBytes;
             }
 
             return new ValueTask<ScrubResult?>(
-                new ScrubResult(_state.Applied, _scrubbedDigest == _state.Digest ? null : "entries are missing, or earlier versions replace them"));
+                new ScrubResult(
+                    _state.Applied,
+                    _scrubbedDigest == _state.Digest ? null : "entries are missing, or earlier versions replace them"
+                )
+            );
         }
     }
 
@@ -519,8 +535,9 @@ public sealed class MemoryStore : IStore
     public ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys)
     {
         ArgumentNullException.ThrowIfNull(keys);
-        return new ValueTask<IReadOnlyList<EntryHead?>>(
-            [.. keys.Select(key => _entries.GetValueOrDefault(key) is { } entry ? EntryHead.Of(entry) : null)]);
+        return new ValueTask<IReadOnlyList<EntryHead?>>([
+            .. keys.Select(key => _entries.GetValueOrDefault(key) is { } entry ? EntryHead.Of(entry) : null),
+        ]);
     }
 
     /// <inheritdoc/>
@@ -557,7 +574,9 @@ public sealed class MemoryStore : IStore
                 bytes += entry.SizeBytes;
             }
 
-            return new ValueTask<KeyPage>(new KeyPage(entries.DrainToImmutable(), more, _state.Applied, _state.CompactedThrough));
+            return new ValueTask<KeyPage>(
+                new KeyPage(entries.DrainToImmutable(), more, _state.Applied, _state.CompactedThrough)
+            );
         }
     }
 
@@ -570,9 +589,11 @@ public sealed class MemoryStore : IStore
         {
             IEnumerable<string> keys = KeysToScan(scan.First, scan.After)
                 .TakeWhile(key => !InternalKeys.Is(key) && key.StartsWith(scan.Prefix, StringComparison.Ordinal));
-            return new ValueTask<HeadPage>(scan.Snapshot is { } id
-                ? _snapshots.Read(id, keys.ToArray, kept => ReadHeads(scan, KeysAfter(kept, scan.After)))
-                : ReadHeads(scan, keys));
+            return new ValueTask<HeadPage>(
+                scan.Snapshot is { } id
+                    ? _snapshots.Read(id, keys.ToArray, kept => ReadHeads(scan, KeysAfter(kept, scan.After)))
+                    : ReadHeads(scan, keys)
+            );
         }
     }
 
@@ -581,8 +602,12 @@ public sealed class MemoryStore : IStore
     {
         lock (_gate)
         {
-            return new ValueTask<IReadOnlyList<EntryHead>>(
-                [.. _expiries.TakeWhile(expiry => expiry.At <= now).Take(limit).Select(expiry => EntryHead.Of(_entries[expiry.Key]))]);
+            return new ValueTask<IReadOnlyList<EntryHead>>([
+                .. _expiries
+                    .TakeWhile(expiry => expiry.At <= now)
+                    .Take(limit)
+                    .Select(expiry => EntryHead.Of(_entries[expiry.Key])),
+            ]);
         }
     }
 
@@ -609,9 +634,18 @@ public sealed class MemoryStore : IStore
 
             StoreState state = _state;
             long through = more ? entries[^1].Version.Sequence : state.Applied.Sequence;
-            return new ValueTask<ChangePage>(new ChangePage(
-                entries.DrainToImmutable(), through, !more, state.Applied, state.Epochs, state.CompactedThrough,
-                state.Idempotency.ExpiredThrough, state.ShortIdempotency.ExpiredThrough));
+            return new ValueTask<ChangePage>(
+                new ChangePage(
+                    entries.DrainToImmutable(),
+                    through,
+                    !more,
+                    state.Applied,
+                    state.Epochs,
+                    state.CompactedThrough,
+                    state.Idempotency.ExpiredThrough,
+                    state.ShortIdempotency.ExpiredThrough
+                )
+            );
         }
     }
 
@@ -637,14 +671,24 @@ public sealed class MemoryStore : IStore
 
             long through = more ? found[^1].Sequence : _state.Applied.Sequence;
             return new ValueTask<ChangeIndexPage>(
-                new ChangeIndexPage(found.DrainToImmutable(), through, !more, _state.Applied, _state.Epochs, _state.CompactedThrough));
+                new ChangeIndexPage(
+                    found.DrainToImmutable(),
+                    through,
+                    !more,
+                    _state.Applied,
+                    _state.Epochs,
+                    _state.CompactedThrough
+                )
+            );
         }
     }
 
     // Guarded by `_gate`. Excludes rows after the applied position, which belong to an unfinished sync. Keys are never
     // empty, so the lower bound excludes `since` and the upper bound includes the applied sequence.
     private SortedSet<Change> ChangesAfter(long since) =>
-        since < _state.Applied.Sequence ? _changes.GetViewBetween(new Change(since + 1, ""), new Change(_state.Applied.Sequence + 1, "")) : [];
+        since < _state.Applied.Sequence
+            ? _changes.GetViewBetween(new Change(since + 1, ""), new Change(_state.Applied.Sequence + 1, ""))
+            : [];
 
     private HeadPage ReadHeads(HeadScan scan, IEnumerable<string> keys)
     {
@@ -661,8 +705,10 @@ public sealed class MemoryStore : IStore
 
             rows++;
             scanned = key;
-            if (_entries.GetValueOrDefault(key) is { IsTombstone: false } entry
-                && !(scan.NotExpiredAt is { } now && entry.HasExpired(now)))
+            if (
+                _entries.GetValueOrDefault(key) is { IsTombstone: false } entry
+                && !(scan.NotExpiredAt is { } now && entry.HasExpired(now))
+            )
             {
                 heads.Add(EntryHead.Of(entry));
                 bytes += heads[^1].SizeBytes;
@@ -716,7 +762,8 @@ public sealed class MemoryStore : IStore
         }
     }
 
-    private readonly record struct Tombstone(DateTimeOffset OrderedAt, long Sequence, string Key) : IComparable<Tombstone>
+    private readonly record struct Tombstone(DateTimeOffset OrderedAt, long Sequence, string Key)
+        : IComparable<Tombstone>
     {
         public int CompareTo(Tombstone other)
         {

@@ -19,5 +19,8 @@ internal sealed class NoQuarantine : IQuarantine
     public void Delete(QuarantinedStore store) => throw new NotSupportedException();
 
     public Task<(RepairAttempt Attempt, bool IsUsed)> RepairAsync(
-        QuarantinedStore damaged, IRepairSource source, CancellationToken cancellationToken) => throw new NotSupportedException();
+        QuarantinedStore damaged,
+        IRepairSource source,
+        CancellationToken cancellationToken
+    ) => throw new NotSupportedException();
 }

@@ -39,4 +39,11 @@ internal enum OperationOutcome
 /// A write or a linearizable read. Each written value is unique; 0 means that the key has no value. Times are virtual.
 /// An operation without a reply ends at <see cref="long.MaxValue"/>.
 /// </summary>
-internal sealed record Operation(OperationKind Kind, long Value, long Expected, OperationOutcome Outcome, long Began, long Ended);
+internal sealed record Operation(
+    OperationKind Kind,
+    long Value,
+    long Expected,
+    OperationOutcome Outcome,
+    long Began,
+    long Ended
+);

@@ -13,5 +13,6 @@ internal static class OtherUser
         : null;
 
     private static bool IsOpen(string? folder) =>
-        folder is null || ((File.GetUnixFileMode(folder) & UnixFileMode.OtherExecute) != 0 && IsOpen(Path.GetDirectoryName(folder)));
+        folder is null
+        || ((File.GetUnixFileMode(folder) & UnixFileMode.OtherExecute) != 0 && IsOpen(Path.GetDirectoryName(folder)));
 }

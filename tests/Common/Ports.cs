@@ -15,7 +15,8 @@ internal static class Ports
     public static int[] Free(int count, IReadOnlyList<IPAddress> addresses)
     {
         int start = Random.Shared.Next(Lowest, Highest);
-        int[] found = Enumerable.Range(0, Highest - Lowest)
+        int[] found = Enumerable
+            .Range(0, Highest - Lowest)
             .Select(step => Lowest + ((start - Lowest + step) % (Highest - Lowest)))
             .Where(port => addresses.All(address => IsFree(address, port)))
             .Take(count)

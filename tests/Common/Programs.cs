@@ -7,8 +7,11 @@ namespace Diststore.Tests.Common;
 internal static class Programs
 {
     /// <summary>The configuration of the built programs, such as <c>Release</c>.</summary>
-    public static string Configuration { get; } = typeof(Programs).Assembly.GetCustomAttributes<AssemblyMetadataAttribute>()
-        .Single(static metadata => metadata.Key == "Configuration").Value!;
+    public static string Configuration { get; } =
+        typeof(Programs)
+            .Assembly.GetCustomAttributes<AssemblyMetadataAttribute>()
+            .Single(static metadata => metadata.Key == "Configuration")
+            .Value!;
 
     /// <summary>The command that starts a node, without its arguments.</summary>
     public static IReadOnlyList<string> Silo { get; } = ["dotnet", Built("src/Silo", "Diststore.Silo")];
@@ -21,9 +24,11 @@ internal static class Programs
 
     /// <summary>Returns the full path of an installed program, or <see langword="null"/>.</summary>
     public static string? Find(string program) =>
-        (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':').Concat(["/usr/sbin", "/sbin"])
-        .Select(directory => Path.Combine(directory, program))
-        .FirstOrDefault(File.Exists);
+        (Environment.GetEnvironmentVariable("PATH") ?? "")
+            .Split(':')
+            .Concat(["/usr/sbin", "/sbin"])
+            .Select(directory => Path.Combine(directory, program))
+            .FirstOrDefault(File.Exists);
 
     /// <summary>Runs an installed program and returns its output. Throws if it fails.</summary>
     public static string Run(string program, params string[] arguments)
@@ -46,11 +51,14 @@ internal static class Programs
     /// Returns the path of a program. It is the published one if the folder <c>DISTSTORE_PROGRAMS</c> has it, below the project's path.
     /// Otherwise it is in the project's output directory.
     /// </summary>
-    public static string Built(string project, string assembly) => Path.Combine(
-        Environment.GetEnvironmentVariable("DISTSTORE_PROGRAMS") is { } published && Directory.Exists(Path.Combine(published, project))
-            ? Path.Combine(published, project)
-            : Path.Combine(Root(), project, "bin", Configuration, "net10.0"),
-        assembly + ".dll");
+    public static string Built(string project, string assembly) =>
+        Path.Combine(
+            Environment.GetEnvironmentVariable("DISTSTORE_PROGRAMS") is { } published
+            && Directory.Exists(Path.Combine(published, project))
+                ? Path.Combine(published, project)
+                : Path.Combine(Root(), project, "bin", Configuration, "net10.0"),
+            assembly + ".dll"
+        );
 
     /// <summary>Returns the root directory of the repository.</summary>
     public static string Root()

@@ -38,7 +38,9 @@ internal static class SettingBounds
         ("Http:Port", "0", "65535"),
         ("Https:Port", "0", "65535"),
         ("Copies:MaxBytes", "0", "1024 GiB"),
-        .. Silo.Where(static setting => setting.Name is "Copies:MaxStaleness" or "Redis:Port" or "Redis:CopiesPort"
-            || setting.Name.StartsWith("Limits:", StringComparison.Ordinal)),
+        .. Silo.Where(static setting =>
+            setting.Name is "Copies:MaxStaleness" or "Redis:Port" or "Redis:CopiesPort"
+            || setting.Name.StartsWith("Limits:", StringComparison.Ordinal)
+        ),
     ];
 }

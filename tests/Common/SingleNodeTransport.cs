@@ -28,16 +28,14 @@ public class SingleNodeTransport : ITransport, IViewStorage
 
     public IPeer PeerThrough(string relay, string node) => throw new NodeNotFoundException("There is only one node.");
 
-    public void Multicast(ReadOnlySpan<byte> datagram)
-    {
-    }
+    public void Multicast(ReadOnlySpan<byte> datagram) { }
 
-    public virtual void Send(string node, ReadOnlySpan<byte> datagram)
-    {
-    }
+    public virtual void Send(string node, ReadOnlySpan<byte> datagram) { }
 
     public Task<StoredView> ReadAsync() => Task.FromResult(_stored);
 
     public Task<bool> TryReplaceAsync(StoredView read, MasterView next, CommittedLog? committed) =>
-        Task.FromResult(ReferenceEquals(Interlocked.CompareExchange(ref _stored, new StoredView(next, null, committed), read), read));
+        Task.FromResult(
+            ReferenceEquals(Interlocked.CompareExchange(ref _stored, new StoredView(next, null, committed), read), read)
+        );
 }

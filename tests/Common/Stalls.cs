@@ -22,7 +22,8 @@ internal static class Stalls
     public static TimeSpan Total => new(Volatile.Read(ref _ticks));
 
     /// <summary>Returns whether the machine stood still within a time until now.</summary>
-    public static bool WasOneWithin(TimeSpan time) => Stopwatch.GetElapsedTime(Volatile.Read(ref _awakeAt)) > Shortest
+    public static bool WasOneWithin(TimeSpan time) =>
+        Stopwatch.GetElapsedTime(Volatile.Read(ref _awakeAt)) > Shortest
         || (Volatile.Read(ref _endedAt) is not 0 and var ended && Stopwatch.GetElapsedTime(ended) < time);
 
     private static void Run()

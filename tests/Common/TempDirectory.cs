@@ -5,9 +5,10 @@ namespace Diststore.Tests.Common;
 internal sealed class TempDirectory(bool inMemory = false) : IDisposable
 {
     /// <summary>The full path.</summary>
-    public string Path { get; } = inMemory && Directory.Exists("/dev/shm")
-        ? Directory.CreateDirectory($"/dev/shm/diststore-{Guid.NewGuid():N}").FullName
-        : Directory.CreateTempSubdirectory("diststore-").FullName;
+    public string Path { get; } =
+        inMemory && Directory.Exists("/dev/shm")
+            ? Directory.CreateDirectory($"/dev/shm/diststore-{Guid.NewGuid():N}").FullName
+            : Directory.CreateTempSubdirectory("diststore-").FullName;
 
     /// <summary>Returns the path of an entry in this directory.</summary>
     public string this[string name] => System.IO.Path.Combine(Path, name);

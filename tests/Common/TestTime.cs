@@ -10,7 +10,8 @@ internal sealed class TestTime : TimeProvider
     private long _wallAhead;
 
     /// <summary>The first time of day. The default is that of the system, in whole seconds.</summary>
-    public DateTimeOffset Start { get; init; } = DateTimeOffset.FromUnixTimeSeconds(System.GetUtcNow().ToUnixTimeSeconds());
+    public DateTimeOffset Start { get; init; } =
+        DateTimeOffset.FromUnixTimeSeconds(System.GetUtcNow().ToUnixTimeSeconds());
 
     /// <summary>If true, the clock also goes by itself, as a node needs it, and has the timers of the system.</summary>
     public bool Runs { get; init; }
@@ -82,7 +83,10 @@ internal sealed class TestTime : TimeProvider
     public async Task FireAsync(TimeSpan duration)
     {
         TestTimer[] found = [];
-        await Eventually.TrueAsync(() => (found = FindTimers(timer => timer.Duration == duration)).Length > 0, () => $"no timer of {duration}");
+        await Eventually.TrueAsync(
+            () => (found = FindTimers(timer => timer.Duration == duration)).Length > 0,
+            () => $"no timer of {duration}"
+        );
         Advance(duration);
         found[0].Fire();
     }

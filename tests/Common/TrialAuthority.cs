@@ -32,14 +32,20 @@ internal sealed class TrialAuthority : IDisposable
 
     /// <summary>Opens a CA that was created before.</summary>
     /// <exception cref="CryptographicException">The files are invalid or do not belong together.</exception>
-    public static TrialAuthority Open(IssuedCertificate pem) => new(X509Certificate2.CreateFromPem(pem.Certificate, pem.Key));
+    public static TrialAuthority Open(IssuedCertificate pem) =>
+        new(X509Certificate2.CreateFromPem(pem.Certificate, pem.Key));
 
     /// <summary>Issues a certificate for servers and clients.</summary>
     /// <param name="name">The common name.</param>
     /// <param name="hosts">Host names and IP addresses.</param>
     /// <param name="notBefore">The beginning of its validity.</param>
     /// <param name="notAfter">The end of its validity.</param>
-    public IssuedCertificate Issue(string name, IEnumerable<string> hosts, DateTimeOffset notBefore, DateTimeOffset notAfter)
+    public IssuedCertificate Issue(
+        string name,
+        IEnumerable<string> hosts,
+        DateTimeOffset notBefore,
+        DateTimeOffset notAfter
+    )
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         CertificateRequest request = Request(name, key);
@@ -59,9 +65,18 @@ internal sealed class TrialAuthority : IDisposable
         request.CertificateExtensions.Add(names.Build());
         request.CertificateExtensions.Add(new X509BasicConstraintsExtension(false, false, 0, true));
         request.CertificateExtensions.Add(new X509KeyUsageExtension(X509KeyUsageFlags.DigitalSignature, true));
-        request.CertificateExtensions.Add(new X509EnhancedKeyUsageExtension([new Oid(ServerPurpose), new Oid(ClientPurpose)], false));
-        request.CertificateExtensions.Add(X509AuthorityKeyIdentifierExtension.CreateFromCertificate(_certificate, true, false));
-        using X509Certificate2 issued = request.Create(_certificate, notBefore, notAfter, RandomNumberGenerator.GetBytes(16));
+        request.CertificateExtensions.Add(
+            new X509EnhancedKeyUsageExtension([new Oid(ServerPurpose), new Oid(ClientPurpose)], false)
+        );
+        request.CertificateExtensions.Add(
+            X509AuthorityKeyIdentifierExtension.CreateFromCertificate(_certificate, true, false)
+        );
+        using X509Certificate2 issued = request.Create(
+            _certificate,
+            notBefore,
+            notAfter,
+            RandomNumberGenerator.GetBytes(16)
+        );
         return new IssuedCertificate(issued.ExportCertificatePem(), key.ExportPkcs8PrivateKeyPem());
     }
 

@@ -13,7 +13,14 @@ namespace Diststore.Tests.Common;
 /// <param name="Has">Text that the response headers must contain.</param>
 /// <param name="Lacks">Text that the response headers must not contain.</param>
 internal sealed record VerbStep(
-    string Request, int Status, string? Says = null, string? Body = null, string? Headers = null, string? Has = null, string? Lacks = null);
+    string Request,
+    int Status,
+    string? Says = null,
+    string? Body = null,
+    string? Headers = null,
+    string? Has = null,
+    string? Lacks = null
+);
 
 /// <summary>
 /// Valid and invalid requests for each verb. They run over HTTP against any server. An error must name the problem, and
@@ -55,7 +62,13 @@ internal static class VerbScenarios
             new("POST /", 200, "stored", Body: "key={k}&value=a+b&ttl=100", Headers: Form),
             new("GET /v1/kv/{k}?consistency=strong", 200, "=a b", Has: "Diststore-Expires-In: "),
             new("POST /", 400, "the field tll is not known here", Body: "key={k}/bad&value=v&tll=5", Headers: Form),
-            new("POST /local", 400, "the field tll is not known here", Body: "key={k}/bad&value=v&tll=5", Headers: Form),
+            new(
+                "POST /local",
+                400,
+                "the field tll is not known here",
+                Body: "key={k}/bad&value=v&tll=5",
+                Headers: Form
+            ),
             new("GET /get/{k}/bad", 404),
         ],
         ["touch"] =
@@ -111,45 +124,98 @@ internal static class VerbScenarios
                 {"conditions":[{"key":"{k}/a","exists":false}],
                  "operations":[{"put":"{k}/a","value":"YQ==","contentType":"text/x","ttl":100},{"add":"{k}/n","by":3}]}
                 """,
-                "\"number\":\"3\""),
+                "\"number\":\"3\""
+            ),
             new("GET /v1/kv/{k}/a?consistency=strong", 200, "=a", Has: "Content-Type: text/x"),
-            Transaction(412, """{"conditions":[{"key":"{k}/n","exists":true},{"key":"{k}/a","exists":false}]}""", "\"failed\":[1]"),
-            Transaction(412, """{"conditions":[{"key":"{k}/a","version":"1-999999999"}],"operations":[{"delete":"{k}/n"}]}""", "condition-failed"),
+            Transaction(
+                412,
+                """{"conditions":[{"key":"{k}/n","exists":true},{"key":"{k}/a","exists":false}]}""",
+                "\"failed\":[1]"
+            ),
+            Transaction(
+                412,
+                """{"conditions":[{"key":"{k}/a","version":"1-999999999"}],"operations":[{"delete":"{k}/n"}]}""",
+                "condition-failed"
+            ),
             Transaction(200, """{"operations":[{"touch":"{k}/a","ttl":200}]}""", "\"results\""),
-            Transaction(200, """{"conditions":[{"key":"{k}/a","value":"YQ=="}],"operations":[{"touch":"{k}/a","ttl":300}]}""", "\"results\""),
-            Transaction(412, """{"conditions":[{"key":"{k}/a","value":"Yg=="},{"key":"{k}/none","value":""}]}""", "\"failed\":[0,1]"),
+            Transaction(
+                200,
+                """{"conditions":[{"key":"{k}/a","value":"YQ=="}],"operations":[{"touch":"{k}/a","ttl":300}]}""",
+                "\"results\""
+            ),
+            Transaction(
+                412,
+                """{"conditions":[{"key":"{k}/a","value":"Yg=="},{"key":"{k}/none","value":""}]}""",
+                "\"failed\":[0,1]"
+            ),
             Transaction(200, """{"operations":[{"delete":"{k}/none"}]}""", "\"version\":null"),
             Transaction(200, """{"operations":[{"ttl":"none","touch":"{k}/a"},{"delete":"{k}/n"}]}""", "\"results\""),
             new("GET /v1/kv/{k}/a?consistency=strong", 200, "=a", Lacks: "Diststore-Expires-In"),
             new("GET /v1/kv/{k}/n?consistency=strong", 404),
-            Transaction(409, """{"operations":[{"put":"{k}/b","value":""},{"touch":"{k}/none","ttl":5}]}""", "/none'): there is no such key"),
-            Transaction(409, """{"operations":[{"put":"{k}/b","value":""},{"add":"{k}/a","by":5}]}""", "/a'): the value is no whole number"),
+            Transaction(
+                409,
+                """{"operations":[{"put":"{k}/b","value":""},{"touch":"{k}/none","ttl":5}]}""",
+                "/none'): there is no such key"
+            ),
+            Transaction(
+                409,
+                """{"operations":[{"put":"{k}/b","value":""},{"add":"{k}/a","by":5}]}""",
+                "/a'): the value is no whole number"
+            ),
             Transaction(400, "{}", "neither conditions nor operations"),
             Transaction(400, """{"conditions":[],"operations":[]}""", "neither conditions nor operations"),
             Transaction(400, """{"operations":[{"put":"{k}/b","value":""},{"delete":"{k}/b"}]}""", "same key"),
-            Transaction(400, """{"conditions":[{"key":"{k}/b","exists":true},{"key":"{k}/b","exists":true}]}""", "same key"),
+            Transaction(
+                400,
+                """{"conditions":[{"key":"{k}/b","exists":true},{"key":"{k}/b","exists":true}]}""",
+                "same key"
+            ),
             Transaction(400, """{"conditions":[{"key":"{k}/b"}]}""", "exactly one of version, exists and value"),
-            Transaction(400, """{"conditions":[{"key":"{k}/b","exists":true,"version":"1-2"}]}""", "exactly one of version, exists and value"),
-            Transaction(400, """{"conditions":[{"key":"{k}/b","exists":true,"value":""}]}""", "exactly one of version, exists and value"),
+            Transaction(
+                400,
+                """{"conditions":[{"key":"{k}/b","exists":true,"version":"1-2"}]}""",
+                "exactly one of version, exists and value"
+            ),
+            Transaction(
+                400,
+                """{"conditions":[{"key":"{k}/b","exists":true,"value":""}]}""",
+                "exactly one of version, exists and value"
+            ),
             Transaction(400, """{"conditions":[{"key":"{k}/b","value":"a"}]}""", "not Base64"),
             Transaction(400, """{"conditions":[{"key":"{k}/b","version":"1"}]}""", "must be a version"),
             Transaction(400, """{"operations":[{"value":"YQ=="}]}""", "one of put, delete, add and touch"),
-            Transaction(400, """{"operations":[{"put":"{k}/b","delete":"{k}/b","value":""}]}""", "one of put, delete, add and touch"),
+            Transaction(
+                400,
+                """{"operations":[{"put":"{k}/b","delete":"{k}/b","value":""}]}""",
+                "one of put, delete, add and touch"
+            ),
             Transaction(400, """{"operations":[{"put":"{k}/b"}]}""", "put needs value"),
             Transaction(400, """{"operations":[{"delete":"{k}/b","value":""}]}""", "only put takes value"),
             Transaction(400, """{"operations":[{"add":"{k}/b"}]}""", "add needs by"),
             Transaction(400, """{"operations":[{"add":"{k}/b","by":1.5}]}""", "operations[0].by"),
             Transaction(400, """{"operations":[{"touch":"{k}/a"}]}""", "touch needs ttl or expiresAt"),
             Transaction(400, """{"operations":[{"put":"{k}/b","value":"","ttl":"none"}]}""", "only touch takes ttl"),
-            Transaction(400, """{"operations":[{"put":"{k}/b","value":"","ttl":1,"expiresAt":"2999-01-01T00:00:00Z"}]}""", "cannot be combined"),
+            Transaction(
+                400,
+                """{"operations":[{"put":"{k}/b","value":"","ttl":1,"expiresAt":"2999-01-01T00:00:00Z"}]}""",
+                "cannot be combined"
+            ),
             Transaction(400, """{"operations":[{"put":"{k}/b","value":"","ttl":0}]}""", "ttl must be a number"),
             Transaction(400, """{"operations":[{"put":"{k}/b","value":"a"}]}""", "not Base64"),
             Transaction(400, """{"operations":[{"put":"","value":""}]}""", "the key is empty"),
             Transaction(400, """{"operations":[{"put":"a\u0000","value":""}]}""", "NUL"),
             Transaction(400, """{"operations":[{"put":"{k}/b","value":"","contentType":"ä"}]}""", "Content-Type"),
             Transaction(400, """{"operations":[{"put":"{k}/b","value":"","colour":"red"}]}""", "colour"),
-            Transaction(400, $"{{\"operations\":[{string.Join(',', Enumerable.Repeat("{\"delete\":\"a\"}", 65))}]}}", "same key"),
-            Transaction(400, $"{{\"operations\":[{string.Join(',', Enumerable.Range(0, 65).Select(Delete))}]}}", "more than 64"),
+            Transaction(
+                400,
+                $"{{\"operations\":[{string.Join(',', Enumerable.Repeat("{\"delete\":\"a\"}", 65))}]}}",
+                "same key"
+            ),
+            Transaction(
+                400,
+                $"{{\"operations\":[{string.Join(',', Enumerable.Range(0, 65).Select(Delete))}]}}",
+                "more than 64"
+            ),
             new("POST /v1/transaction?x=1", 400, "the parameter x", Body: "{}", Headers: Json),
             new("POST /v1/transaction", 415, "application/json", Body: "{}", Headers: Text),
             new("GET /v1/transaction", 405, "POST"),
@@ -180,39 +246,98 @@ internal static class VerbScenarios
         ],
         ["idempotency key"] =
         [
-            new("POST /v1/kv/{k}?add=5", 200, "=5", Headers: "Idempotency-Key: \"{k}-1\"\r\n", Lacks: "Idempotency-Replayed"),
-            new("POST /v1/kv/{k}?add=5", 200, "=5", Headers: "Idempotency-Key: \"{k}-1\"\r\n", Has: "Idempotency-Replayed: true"),
+            new(
+                "POST /v1/kv/{k}?add=5",
+                200,
+                "=5",
+                Headers: "Idempotency-Key: \"{k}-1\"\r\n",
+                Lacks: "Idempotency-Replayed"
+            ),
+            new(
+                "POST /v1/kv/{k}?add=5",
+                200,
+                "=5",
+                Headers: "Idempotency-Key: \"{k}-1\"\r\n",
+                Has: "Idempotency-Replayed: true"
+            ),
             new("POST /v1/kv/{k}?add=6", 422, "key-reused", Headers: "Idempotency-Key: \"{k}-1\"\r\n"),
             new("DELETE /v1/kv/{k}", 422, "key-reused", Headers: "Idempotency-Key: \"{k}-1\"\r\n"),
             new("PUT /v1/kv/{k}/p", 201, Body: "v", Headers: "If-None-Match: *\r\nIdempotency-Key: {k}-2\r\n"),
-            new("PUT /v1/kv/{k}/p", 201, Body: "v", Headers: "If-None-Match: *\r\nIdempotency-Key: \"{k}-2\"\r\n", Has: "Idempotency-Replayed: true"),
+            new(
+                "PUT /v1/kv/{k}/p",
+                201,
+                Body: "v",
+                Headers: "If-None-Match: *\r\nIdempotency-Key: \"{k}-2\"\r\n",
+                Has: "Idempotency-Replayed: true"
+            ),
             new("PUT /v1/kv/{k}/p", 422, Body: "w", Headers: "If-None-Match: *\r\nIdempotency-Key: {k}-2\r\n"),
             new("PUT /v1/kv/{k}/p", 422, Body: "v", Headers: "Idempotency-Key: {k}-2\r\n"),
             new("PUT /v1/kv/{k}/p", 422, Body: "v", Headers: "If-None-Match: *\r\nIdempotency-Key: {k}-2\r\n" + Text),
             new("PATCH /v1/kv/{k}/p?ttl=100", 204, Headers: "Idempotency-Key: {k}-3\r\n"),
-            new("PATCH /v1/kv/{k}/p?ttl=100", 204, Headers: "Idempotency-Key: {k}-3\r\n", Has: "Idempotency-Replayed: true"),
+            new(
+                "PATCH /v1/kv/{k}/p?ttl=100",
+                204,
+                Headers: "Idempotency-Key: {k}-3\r\n",
+                Has: "Idempotency-Replayed: true"
+            ),
             new("DELETE /v1/kv/{k}/p", 204, Headers: "Idempotency-Key: {k}-4\r\n"),
             new("DELETE /v1/kv/{k}/p", 204, Headers: "Idempotency-Key: {k}-4\r\n", Has: "Idempotency-Replayed: true"),
             new("DELETE /v1/kv/{k}/p", 404, Headers: "Idempotency-Key: {k}-5\r\n"),
             new("POST /{k}/plain", 200, "stored", Body: "x", Headers: Text + "Idempotency-Key: {k}-6\r\n"),
-            new("POST /{k}/plain", 200, "stored", Body: "x", Headers: Text + "Idempotency-Key: {k}-6\r\n", Has: "Idempotency-Replayed: true"),
+            new(
+                "POST /{k}/plain",
+                200,
+                "stored",
+                Body: "x",
+                Headers: Text + "Idempotency-Key: {k}-6\r\n",
+                Has: "Idempotency-Replayed: true"
+            ),
             Transaction(200, """{"operations":[{"add":"{k}/t","by":1}]}""", "\"1\"", "Idempotency-Key: {k}-7\r\n"),
-            Transaction(200, """{"operations":[{"add":"{k}/t","by":1}]}""", "\"1\"", "Idempotency-Key: {k}-7\r\n", "Idempotency-Replayed: true"),
+            Transaction(
+                200,
+                """{"operations":[{"add":"{k}/t","by":1}]}""",
+                "\"1\"",
+                "Idempotency-Key: {k}-7\r\n",
+                "Idempotency-Replayed: true"
+            ),
             Transaction(422, """{"operations":[{"add":"{k}/t","by":2}]}""", "key-reused", "Idempotency-Key: {k}-7\r\n"),
             new("GET /v1/kv/{k}/t?consistency=strong", 200, "=1"),
             new("GET /v1/kv/{k}", 400, "Idempotency-Key", Headers: "Idempotency-Key: a\r\n"),
             new("PUT /{k}", 405, "POST", Body: "x", Headers: "Idempotency-Key: a\r\n"),
             new("POST /local/{k}", 400, "Idempotency-Key", Body: "x", Headers: "Idempotency-Key: a\r\n"),
-            new("POST /v1/read", 400, "Idempotency-Key", Body: "{\"keys\":[]}", Headers: Json + "Idempotency-Key: a\r\n"),
+            new(
+                "POST /v1/read",
+                400,
+                "Idempotency-Key",
+                Body: "{\"keys\":[]}",
+                Headers: Json + "Idempotency-Key: a\r\n"
+            ),
             new("PUT /v1/kv/{k}/bad", 400, "Idempotency-Key", Body: "v", Headers: "Idempotency-Key: \r\n"),
             new("PUT /v1/kv/{k}/bad", 400, "Idempotency-Key", Body: "v", Headers: "Idempotency-Key: \"\"\r\n"),
             new("PUT /v1/kv/{k}/bad", 400, "Idempotency-Key", Body: "v", Headers: "Idempotency-Key: \"a\r\n"),
             new("PUT /v1/kv/{k}/bad", 400, "Idempotency-Key", Body: "v", Headers: "Idempotency-Key: \"a\"b\r\n"),
             new("PUT /v1/kv/{k}/bad", 400, "Idempotency-Key", Body: "v", Headers: "Idempotency-Key: a b\r\n"),
             new("PUT /v1/kv/{k}/bad", 400, "Idempotency-Key", Body: "v", Headers: "Idempotency-Key: \"\\x\"\r\n"),
-            new("PUT /v1/kv/{k}/bad", 400, "Idempotency-Key", Body: "v", Headers: "Idempotency-Key: a\r\nIdempotency-Key: b\r\n"),
-            new("PUT /v1/kv/{k}/bad", 400, "Idempotency-Key", Body: "v", Headers: $"Idempotency-Key: {new string('a', 256)}\r\n"),
-            new("PUT /v1/kv/{k}/good", 201, Body: "v", Headers: "Idempotency-Key: \"{k} \\\"\\\\ " + new string('b', 200) + "\"\r\n"),
+            new(
+                "PUT /v1/kv/{k}/bad",
+                400,
+                "Idempotency-Key",
+                Body: "v",
+                Headers: "Idempotency-Key: a\r\nIdempotency-Key: b\r\n"
+            ),
+            new(
+                "PUT /v1/kv/{k}/bad",
+                400,
+                "Idempotency-Key",
+                Body: "v",
+                Headers: $"Idempotency-Key: {new string('a', 256)}\r\n"
+            ),
+            new(
+                "PUT /v1/kv/{k}/good",
+                201,
+                Body: "v",
+                Headers: "Idempotency-Key: \"{k} \\\"\\\\ " + new string('b', 200) + "\"\r\n"
+            ),
             new("GET /v1/kv/{k}/bad?consistency=strong", 404),
         ],
     };
@@ -221,8 +346,12 @@ internal static class VerbScenarios
     public static IEnumerable<string> Names => Table.Keys;
 
     /// <summary>Runs a scenario against a server. Returns the first problem, or null.</summary>
-    public static Task<string?> RunAsync(string name, string address, int port, Func<string, int, string, string, string?>? check = null) =>
-        RunAsync(name, (step, key) => SendAsync(step, key, address, port), check);
+    public static Task<string?> RunAsync(
+        string name,
+        string address,
+        int port,
+        Func<string, int, string, string, string?>? check = null
+    ) => RunAsync(name, (step, key) => SendAsync(step, key, address, port), check);
 
     /// <summary>
     /// Runs a scenario by <paramref name="send"/>, which gets a step and the key. Returns the first problem, or null.
@@ -230,18 +359,24 @@ internal static class VerbScenarios
     public static async Task<string?> RunAsync(
         string name,
         Func<VerbStep, string, Task<(int Status, string Headers, string Body)>> send,
-        Func<string, int, string, string, string?>? check = null)
+        Func<string, int, string, string, string?>? check = null
+    )
     {
         string key = $"verbs-{Guid.NewGuid():N}";
         foreach (VerbStep step in Table[name])
         {
             (int status, string headers, string body) = await send(step, key);
-            string? problem = status != step.Status ? $"status {status}"
+            string? problem =
+                status != step.Status ? $"status {status}"
                 : step.Says is ['=', ..] && body != step.Says[1..] ? "another body"
-                : step.Says is not (null or ['=', ..]) && !body.Contains(step.Says, StringComparison.Ordinal)
-                    && !headers.Contains(step.Says, StringComparison.Ordinal) ? $"it does not say {step.Says}"
-                : step.Has is not null && !headers.Contains(step.Has, StringComparison.OrdinalIgnoreCase) ? $"no {step.Has}"
-                : step.Lacks is not null && headers.Contains(step.Lacks, StringComparison.OrdinalIgnoreCase) ? $"it has {step.Lacks}"
+                : step.Says is not (null or ['=', ..])
+                && !body.Contains(step.Says, StringComparison.Ordinal)
+                && !headers.Contains(step.Says, StringComparison.Ordinal)
+                    ? $"it does not say {step.Says}"
+                : step.Has is not null && !headers.Contains(step.Has, StringComparison.OrdinalIgnoreCase)
+                    ? $"no {step.Has}"
+                : step.Lacks is not null && headers.Contains(step.Lacks, StringComparison.OrdinalIgnoreCase)
+                    ? $"it has {step.Lacks}"
                 : check?.Invoke(step.Request, status, headers, body);
             if (problem is not null)
             {
@@ -254,25 +389,42 @@ internal static class VerbScenarios
 
     private static string Delete(int key) => $"{{\"delete\":\"{key}\"}}";
 
-    private static VerbStep Transaction(int status, string body, string? says = null, string headers = "", string? has = null) =>
-        new("POST /v1/transaction", status, says, body, Json + headers, has);
+    private static VerbStep Transaction(
+        int status,
+        string body,
+        string? says = null,
+        string headers = "",
+        string? has = null
+    ) => new("POST /v1/transaction", status, says, body, Json + headers, has);
 
     /// <summary>Sends the request of a step on a new connection.</summary>
-    public static async Task<(int Status, string Headers, string Body)> SendAsync(VerbStep step, string key, string address, int port)
+    public static async Task<(int Status, string Headers, string Body)> SendAsync(
+        VerbStep step,
+        string key,
+        string address,
+        int port
+    )
     {
         using var deadline = new CancellationTokenSource(Deadline);
         using var client = new TcpClient();
         await client.ConnectAsync(address, port, deadline.Token);
         NetworkStream stream = client.GetStream();
         byte[] body = Encoding.UTF8.GetBytes(step.Body?.Replace("{k}", key, StringComparison.Ordinal) ?? "");
-        string length = step.Body is null ? "" : string.Create(CultureInfo.InvariantCulture, $"Content-Length: {body.Length}\r\n");
+        string length = step.Body is null
+            ? ""
+            : string.Create(CultureInfo.InvariantCulture, $"Content-Length: {body.Length}\r\n");
         string head = $"{step.Request} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{length}{step.Headers}\r\n";
-        await stream.WriteAsync(Encoding.Latin1.GetBytes(head.Replace("{k}", key, StringComparison.Ordinal)), deadline.Token);
+        await stream.WriteAsync(
+            Encoding.Latin1.GetBytes(head.Replace("{k}", key, StringComparison.Ordinal)),
+            deadline.Token
+        );
         await stream.WriteAsync(body, deadline.Token);
         using var answer = new MemoryStream();
         await stream.CopyToAsync(answer, deadline.Token);
         string text = Encoding.UTF8.GetString(answer.ToArray());
         int end = text.IndexOf("\r\n\r\n", StringComparison.Ordinal);
-        return end < 0 ? (0, text, "") : (int.Parse(text.AsSpan(9, 3), CultureInfo.InvariantCulture), text[..end], text[(end + 4)..]);
+        return end < 0
+            ? (0, text, "")
+            : (int.Parse(text.AsSpan(9, 3), CultureInfo.InvariantCulture), text[..end], text[(end + 4)..]);
     }
 }

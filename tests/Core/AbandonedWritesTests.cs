@@ -15,7 +15,18 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEvaluator
     private const int Commands = 300;
 
     private static readonly TimeSpan CommandTime = TimeSpan.FromMilliseconds(100);
-    private static readonly Transaction Costly = Transaction.OfRun([new Command([[1]], ["key"])], null, 1);
+    private static readonly Transaction Costly = Transaction.OfRun(
+        [
+            new Command(
+                [
+                    [1],
+                ],
+                ["key"]
+            ),
+        ],
+        null,
+        1
+    );
 
     private readonly TestTime _time = new() { HasSystemTimers = true };
     private Node _node = null!;
@@ -27,7 +38,15 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEvaluator
         var transport = new OneNode();
         var settings = new NodeSettings { Name = OneNode.Name, Commands = this };
         var store = new MemoryStore(Guid.NewGuid(), _time);
-        _node = new Node(settings, store, transport, new NodeScheduler(), _time, new Random(1), NullLogger<Node>.Instance);
+        _node = new Node(
+            settings,
+            store,
+            transport,
+            new NodeScheduler(),
+            _time,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
         transport.Node = _node;
         _node.Start();
         await _node.WriteAsync(new Write("key", [1]));
@@ -97,7 +116,10 @@ public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEvaluator
         {
             if (count == 1)
             {
-                replies = [.. Enumerable.Range(0, Commands).Select(_ => _node.WriteOnPrimaryAsync(request, cancellationToken))];
+                replies =
+                [
+                    .. Enumerable.Range(0, Commands).Select(_ => _node.WriteOnPrimaryAsync(request, cancellationToken)),
+                ];
             }
         };
         await _node.WriteOnPrimaryAsync(request, CancellationToken.None);

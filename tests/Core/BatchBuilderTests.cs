@@ -46,7 +46,9 @@ public sealed class BatchBuilderTests
             Hold("n", held, expiresAt: Now.AddHours(1));
         }
 
-        (WriteEvaluation evaluation, Batch? batch) = Evaluate(Transaction.Of(Add("n", by) with { TimeToLive = TimeSpan.FromMinutes(1) }));
+        (WriteEvaluation evaluation, Batch? batch) = Evaluate(
+            Transaction.Of(Add("n", by) with { TimeToLive = TimeSpan.FromMinutes(1) })
+        );
 
         if (problem is not null)
         {
@@ -72,12 +74,18 @@ public sealed class BatchBuilderTests
         (WriteEvaluation evaluation, Batch? batch) = Evaluate(Transaction.Of(Touch("k", TimeSpan.FromMinutes(5))));
         Entry entry = Assert.Single(batch!.Entries);
         Assert.Equal(WriteOutcome.Replaced, evaluation.Status);
-        Assert.Equal(("value", "text/x", new LogPosition(Epoch, 11)), (Encoding.ASCII.GetString(entry.Value!), entry.ContentType, entry.Version));
+        Assert.Equal(
+            ("value", "text/x", new LogPosition(Epoch, 11)),
+            (Encoding.ASCII.GetString(entry.Value!), entry.ContentType, entry.Version)
+        );
         Assert.Equal(Now.AddMinutes(5), entry.ExpiresAt);
 
         Assert.Null(Evaluate(Transaction.Of(Touch("k", null))).Batch!.Entries[0].ExpiresAt);
         DateTimeOffset moment = Now.AddDays(3);
-        Assert.Equal(moment, Evaluate(Transaction.Of(Touch("k", null) with { ExpiresAt = moment })).Batch!.Entries[0].ExpiresAt);
+        Assert.Equal(
+            moment,
+            Evaluate(Transaction.Of(Touch("k", null) with { ExpiresAt = moment })).Batch!.Entries[0].ExpiresAt
+        );
         Assert.Equal(WriteOutcome.NotFound, Evaluate(Transaction.Of(Touch("none", null))).Evaluation.Status);
     }
 
@@ -87,18 +95,37 @@ public sealed class BatchBuilderTests
         Hold("a", "1");
         Hold("gone", "x");
         Hold("t", "kept");
-        (WriteEvaluation evaluation, Batch? batch) = Evaluate(new Transaction(
-            [new Write("new", [1]), new Write("gone", null), new Write("absent", null), Add("a", 2), Touch("t", TimeSpan.FromMinutes(1))],
-            [new KeyCondition("a", Condition.Is(new LogPosition(1, 1))),
-                new KeyCondition("nothing", Condition.Absent), new KeyCondition("t", Condition.Exists)]));
+        (WriteEvaluation evaluation, Batch? batch) = Evaluate(
+            new Transaction(
+                [
+                    new Write("new", [1]),
+                    new Write("gone", null),
+                    new Write("absent", null),
+                    Add("a", 2),
+                    Touch("t", TimeSpan.FromMinutes(1)),
+                ],
+                [
+                    new KeyCondition("a", Condition.Is(new LogPosition(1, 1))),
+                    new KeyCondition("nothing", Condition.Absent),
+                    new KeyCondition("t", Condition.Exists),
+                ]
+            )
+        );
 
         Assert.Equal(WriteOutcome.Done, evaluation.Status);
         Assert.Equal(["new", "gone", "a", "t"], batch!.Entries.Select(static entry => entry.Key));
         Assert.Equal([11, 12, 13, 14], batch.Entries.Select(static entry => entry.Version.Sequence));
         Assert.Equal([11, 12, 0, 13, 14], evaluation.Results!.Select(static result => result.Version.Sequence));
         Assert.Equal(
-            [WriteOutcome.Created, WriteOutcome.Deleted, WriteOutcome.NotFound, WriteOutcome.Replaced, WriteOutcome.Replaced],
-            evaluation.Results!.Select(static result => result.Outcome));
+            [
+                WriteOutcome.Created,
+                WriteOutcome.Deleted,
+                WriteOutcome.NotFound,
+                WriteOutcome.Replaced,
+                WriteOutcome.Replaced,
+            ],
+            evaluation.Results!.Select(static result => result.Outcome)
+        );
         Assert.Equal(3, evaluation.Results![3].Number);
         Assert.Equal(new LogPosition(Epoch, 14), evaluation.Version);
     }
@@ -107,9 +134,21 @@ public sealed class BatchBuilderTests
     public void A_transaction_with_an_impossible_operation_does_nothing()
     {
         Hold("text", "no number");
-        Refused(WriteOutcome.Conflict, new Transaction([new Write("a", [1]), Add("text", 1)], []), "operation 1 ('text'): the value is no whole number");
-        Refused(WriteOutcome.Conflict, new Transaction([new Write("a", [1]), Touch("none", null)], []), "operation 1 ('none'): there is no such key");
-        Refused(WriteOutcome.TooLarge, new Transaction([new Write("a", new byte[6]), Touch("text", null)], [], MaxBytes: 14), "15 bytes");
+        Refused(
+            WriteOutcome.Conflict,
+            new Transaction([new Write("a", [1]), Add("text", 1)], []),
+            "operation 1 ('text'): the value is no whole number"
+        );
+        Refused(
+            WriteOutcome.Conflict,
+            new Transaction([new Write("a", [1]), Touch("none", null)], []),
+            "operation 1 ('none'): there is no such key"
+        );
+        Refused(
+            WriteOutcome.TooLarge,
+            new Transaction([new Write("a", new byte[6]), Touch("text", null)], [], MaxBytes: 14),
+            "15 bytes"
+        );
 
         WriteEvaluation failed = Refused(
             WriteOutcome.ConditionFailed,
@@ -119,7 +158,9 @@ public sealed class BatchBuilderTests
                     new KeyCondition("text", Condition.Exists),
                     new KeyCondition("a", Condition.Exists),
                     new KeyCondition("text", Condition.Is(new LogPosition(9, 9))),
-                ]));
+                ]
+            )
+        );
         Assert.Equal([1, 2], failed.Failed!);
 
         _limits = new WriteLimits(IsFull: true, default, default);
@@ -140,7 +181,10 @@ public sealed class BatchBuilderTests
         Assert.Equal([0], Refused(WriteOutcome.ConditionFailed, guarded).Failed!);
         Hold("lease", "node-1", expiresAt: Now);
         Assert.Equal(WriteOutcome.ConditionFailed, Evaluate(guarded).Evaluation.Status);
-        Refused(WriteOutcome.ConditionFailed, new Transaction([new Write("job", [1])], [KeyCondition.HasValue("none", [])]));
+        Refused(
+            WriteOutcome.ConditionFailed,
+            new Transaction([new Write("job", [1])], [KeyCondition.HasValue("none", [])])
+        );
     }
 
     [Fact]
@@ -149,11 +193,17 @@ public sealed class BatchBuilderTests
         Hold("a", "12345");
         Hold("b", "123456");
         var request = new Transaction(
-            [new Write("k", new byte[3])], [KeyCondition.HasValue("a", "12345"u8.ToArray()), KeyCondition.HasValue("b", [1])], MaxBytes: 8);
+            [new Write("k", new byte[3])],
+            [KeyCondition.HasValue("a", "12345"u8.ToArray()), KeyCondition.HasValue("b", [1])],
+            MaxBytes: 8
+        );
 
         Assert.Equal(["a"], BatchPlanner.KeysOfValues([new WaitingWrite(request, Instruments)], _newest));
         Transaction met = request with { Conditions = request.Conditions[..1] };
-        Assert.Equal(met.SizeBytes + 1, (met with { Conditions = [KeyCondition.HasValue("a", new byte[6])] }).SizeBytes);
+        Assert.Equal(
+            met.SizeBytes + 1,
+            (met with { Conditions = [KeyCondition.HasValue("a", new byte[6])] }).SizeBytes
+        );
         Assert.Equal(WriteOutcome.Done, Evaluate(met).Evaluation.Status);
         Refused(WriteOutcome.TooLarge, met with { MaxBytes = 7 }, "8 bytes");
     }
@@ -161,7 +211,9 @@ public sealed class BatchBuilderTests
     [Fact]
     public void A_transaction_without_operations_returns_the_end_of_the_log()
     {
-        (WriteEvaluation evaluation, Batch? batch) = Evaluate(new Transaction([], [new KeyCondition("k", Condition.Absent)]));
+        (WriteEvaluation evaluation, Batch? batch) = Evaluate(
+            new Transaction([], [new KeyCondition("k", Condition.Absent)])
+        );
         Assert.Equal((WriteOutcome.Done, Before, false), (evaluation.Status, evaluation.Version, evaluation.Wrote));
         Assert.Null(batch);
     }
@@ -172,7 +224,16 @@ public sealed class BatchBuilderTests
         var builder = new BatchBuilder(_newest, Before, Epoch, Now, default);
         string[] outcomes =
         [
-            .. new[] { Add("n", 1), Add("n", 2), new Write("n", null), new Write("n", null), Add("n", 7), new Write("n", [0]), Add("n", 1) }
+            .. new[]
+            {
+                Add("n", 1),
+                Add("n", 2),
+                new Write("n", null),
+                new Write("n", null),
+                Add("n", 7),
+                new Write("n", [0]),
+                Add("n", 1),
+            }
                 .Select(write => new WaitingWrite(Transaction.Of(write), Instruments))
                 .Select(write =>
                 {
@@ -189,7 +250,9 @@ public sealed class BatchBuilderTests
     public void An_expired_entry_gets_a_tombstone_before_it_counts_as_absent()
     {
         Hold("old", "5", expiresAt: Now);
-        (WriteEvaluation evaluation, Batch? batch) = Evaluate(new Transaction([Add("old", 1)], [new KeyCondition("old", Condition.Absent)]));
+        (WriteEvaluation evaluation, Batch? batch) = Evaluate(
+            new Transaction([Add("old", 1)], [new KeyCondition("old", Condition.Absent)])
+        );
         Assert.Equal(WriteOutcome.Done, evaluation.Status);
         Assert.Equal([true, false], batch!.Entries.Select(static entry => entry.IsTombstone));
         Assert.Equal("1", Encoding.ASCII.GetString(batch.Entries[1].Value!));
@@ -199,7 +262,11 @@ public sealed class BatchBuilderTests
     public void A_repeated_request_is_done_once_and_gets_the_stored_outcome()
     {
         IdempotencyToken token = Token(1);
-        Transaction request = new([Add("n", 5), new Write("absent", null)], [new KeyCondition("n", Condition.Absent)], IdempotencyToken: token);
+        Transaction request = new(
+            [Add("n", 5), new Write("absent", null)],
+            [new KeyCondition("n", Condition.Absent)],
+            IdempotencyToken: token
+        );
         (WriteEvaluation first, Batch? batch) = Evaluate(request);
         Assert.Equal(["n", token.Key], batch!.Entries.Select(static entry => entry.Key));
 
@@ -290,10 +357,16 @@ public sealed class BatchBuilderTests
     public void Short_lived_records_have_their_own_keys_and_expiry()
     {
         Transaction request = Transaction.Of(Add("n", 5), ShortToken(1));
-        string key = Assert.Single(Evaluate(request).Batch!.Entries, static entry => InternalKeys.IsShortIdempotencyRecord(entry.Key)).Key;
+        string key = Assert
+            .Single(Evaluate(request).Batch!.Entries, static entry => InternalKeys.IsShortIdempotencyRecord(entry.Key))
+            .Key;
         Assert.NotEqual(key, InternalKeys.ShortIdempotencyRecord(Token(2).Key));
 
-        _limits = new WriteLimits(IsFull: false, new(IsFull: false, ExpiredThrough: 99), new(IsFull: false, ExpiredThrough: 11));
+        _limits = new WriteLimits(
+            IsFull: false,
+            new(IsFull: false, ExpiredThrough: 99),
+            new(IsFull: false, ExpiredThrough: 11)
+        );
         Assert.True(Evaluate(request).Evaluation.IsReplay);
         Transaction other = request with { IdempotencyToken = ShortToken(1) with { Fingerprint = new byte[32] } };
         Assert.Equal(WriteOutcome.IdempotencyKeyReused, Evaluate(other).Evaluation.Status);
@@ -306,7 +379,10 @@ public sealed class BatchBuilderTests
     [Fact]
     public void Records_with_a_longer_lifetime_are_kept_as_others()
     {
-        IdempotencyToken token = Token(1) with { Lifetime = IdempotencyToken.MaxShortLifetime + TimeSpan.FromSeconds(1) };
+        IdempotencyToken token = Token(1) with
+        {
+            Lifetime = IdempotencyToken.MaxShortLifetime + TimeSpan.FromSeconds(1),
+        };
         Assert.Contains(Evaluate(Transaction.Of(Add("n", 5), token)).Batch!.Entries, entry => entry.Key == token.Key);
     }
 
@@ -317,13 +393,26 @@ public sealed class BatchBuilderTests
     [InlineData(WriteOutcome.Deleted, -1, true)]
     public void An_idempotency_record_keeps_the_outcome(WriteOutcome status, int results, bool isShort)
     {
-        OperationResult[]? many = results < 0 ? null
-            : [.. Enumerable.Range(0, results).Select(static i =>
-                new OperationResult((WriteOutcome)(i % 4), new LogPosition(i, i * 7L), i % 2 == 0 ? -i : null))];
+        OperationResult[]? many =
+            results < 0
+                ? null
+                :
+                [
+                    .. Enumerable
+                        .Range(0, results)
+                        .Select(static i => new OperationResult(
+                            (WriteOutcome)(i % 4),
+                            new LogPosition(i, i * 7L),
+                            i % 2 == 0 ? -i : null
+                        )),
+                ];
         var evaluation = new WriteEvaluation(status, new LogPosition(4, 5), Wrote: true, many);
         byte[] fingerprint = Token(9).Fingerprint;
 
-        WriteEvaluation replayed = IdempotencyRecord.Replay(IdempotencyRecord.Of(evaluation, fingerprint, isShort), fingerprint);
+        WriteEvaluation replayed = IdempotencyRecord.Replay(
+            IdempotencyRecord.Of(evaluation, fingerprint, isShort),
+            fingerprint
+        );
 
         Assert.Equal((status, new LogPosition(4, 5), true), (replayed.Status, replayed.Version, replayed.IsReplay));
         Assert.Equal(many, replayed.Results);
@@ -332,14 +421,24 @@ public sealed class BatchBuilderTests
     [Fact]
     public void An_idempotency_record_of_an_unknown_format_is_refused() =>
         Assert.All(
-            (byte[][])[[9, .. new byte[100]], [1, .. new byte[30]], []],
-            static record => Assert.Equal(WriteOutcome.Unavailable, IdempotencyRecord.Replay(record, Token(1).Fingerprint).Status));
+            (byte[][])
+                [
+                    [9, .. new byte[100]],
+                    [1, .. new byte[30]],
+                    [],
+                ],
+            static record =>
+                Assert.Equal(WriteOutcome.Unavailable, IdempotencyRecord.Replay(record, Token(1).Fingerprint).Status)
+        );
 
     [Fact]
     public void A_batch_ends_before_the_request_whose_touched_values_exceed_its_bytes()
     {
         Hold("long", new string('x', 900_000));
-        WaitingWrite[] touches = [.. Enumerable.Range(0, 3).Select(_ => new WaitingWrite(Transaction.Of(Touch("long", null)), Instruments))];
+        WaitingWrite[] touches =
+        [
+            .. Enumerable.Range(0, 3).Select(_ => new WaitingWrite(Transaction.Of(Touch("long", null)), Instruments)),
+        ];
         Assert.Equal(1, BatchPlanner.CountFitting(touches, _newest, Now));
 
         // A later request may touch a value that an earlier one of the batch writes.
@@ -363,21 +462,37 @@ public sealed class BatchBuilderTests
         Assert.Equal(WriteOutcome.TooLarge, Evaluate(request).Evaluation.Status);
 
         // An earlier request of the batch may write a shorter value.
-        Assert.Equal(["long", Token(1).Key, "long", Token(1).Key], BatchPlanner.KeysOfValues([pending, pending], _newest));
+        Assert.Equal(
+            ["long", Token(1).Key, "long", Token(1).Key],
+            BatchPlanner.KeysOfValues([pending, pending], _newest)
+        );
     }
 
     [Fact]
     public void A_batch_ends_before_the_request_that_exceeds_its_entries()
     {
-        WaitingWrite[] writes = [.. Enumerable.Range(0, 20).Select(i => new WaitingWrite(
-            new Transaction([.. Enumerable.Range(0, 40).Select(k => new Write($"{i}-{k}", [1]))], [], IdempotencyToken: Token(i)), Instruments))];
+        WaitingWrite[] writes =
+        [
+            .. Enumerable
+                .Range(0, 20)
+                .Select(i => new WaitingWrite(
+                    new Transaction(
+                        [.. Enumerable.Range(0, 40).Select(k => new Write($"{i}-{k}", [1]))],
+                        [],
+                        IdempotencyToken: Token(i)
+                    ),
+                    Instruments
+                )),
+        ];
         foreach (string key in writes.SelectMany(static write => write.Keys))
         {
             _newest[key] = default;
         }
 
         Assert.Equal(20, BatchPlanner.CountFitting(writes, _newest, Now));
-        foreach (string key in writes[..10].SelectMany(static write => write.Keys).Where(static key => !InternalKeys.Is(key)))
+        foreach (
+            string key in writes[..10].SelectMany(static write => write.Keys).Where(static key => !InternalKeys.Is(key))
+        )
         {
             Hold(key, "1", expiresAt: Now);
         }
@@ -388,19 +503,30 @@ public sealed class BatchBuilderTests
 
     private static Write Add(string key, long by) => new(key, null, Kind: WriteKind.Add, Increment: by);
 
-    private static Write Touch(string key, TimeSpan? timeToLive) => new(key, null, TimeToLive: timeToLive, Kind: WriteKind.Touch);
+    private static Write Touch(string key, TimeSpan? timeToLive) =>
+        new(key, null, TimeToLive: timeToLive, Kind: WriteKind.Touch);
 
     private static IdempotencyToken Token(int number)
     {
         byte[] hash = new byte[32];
         hash[0] = (byte)number;
-        return new IdempotencyToken(InternalKeys.IdempotencyRecord(hash), hash, Position: new(Guid.Empty, Before.Sequence));
+        return new IdempotencyToken(
+            InternalKeys.IdempotencyRecord(hash),
+            hash,
+            Position: new(Guid.Empty, Before.Sequence)
+        );
     }
 
-    private static IdempotencyToken ShortToken(int number) => Token(number) with { Lifetime = TimeSpan.FromSeconds(30) };
+    private static IdempotencyToken ShortToken(int number) =>
+        Token(number) with
+        {
+            Lifetime = TimeSpan.FromSeconds(30),
+        };
 
     private void Hold(string key, string value, DateTimeOffset? expiresAt = null) =>
-        _newest[key] = KeyState.Of(new Entry(key, Encoding.ASCII.GetBytes(value), "text/x", new LogPosition(1, 1), expiresAt));
+        _newest[key] = KeyState.Of(
+            new Entry(key, Encoding.ASCII.GetBytes(value), "text/x", new LogPosition(1, 1), expiresAt)
+        );
 
     private (WriteEvaluation Evaluation, Batch? Batch) Evaluate(Transaction transaction)
     {

@@ -236,56 +236,63 @@ public sealed class CacheTableTests
     [Fact]
     public void A_random_run_stays_within_the_budget_and_serves_only_the_last_version_kept()
     {
-        Gen.Select(Gen.Int[0, 9], Gen.Int[0, 19], Gen.Int[0, 600], Gen.Int[0, 30]).Array[1, 200].Sample(
-            steps =>
-            {
-                var time = new TestTime();
-                const long MaxBytes = 1500;
-                var table = new CacheTable(MaxBytes, TimeSpan.FromSeconds(100), time);
-                var kept = new Dictionary<string, (Entry Entry, DateTimeOffset Until)>();
-                foreach ((int what, int number, int bytes, int version) in steps)
+        Gen.Select(Gen.Int[0, 9], Gen.Int[0, 19], Gen.Int[0, 600], Gen.Int[0, 30])
+            .Array[1, 200]
+            .Sample(
+                steps =>
                 {
-                    string key = $"k{number}";
-                    switch (what)
+                    var time = new TestTime();
+                    const long MaxBytes = 1500;
+                    var table = new CacheTable(MaxBytes, TimeSpan.FromSeconds(100), time);
+                    var kept = new Dictionary<string, (Entry Entry, DateTimeOffset Until)>();
+                    foreach ((int what, int number, int bytes, int version) in steps)
                     {
-                        case < 5:
-                            Entry entry = Copy(key, version, bytes);
-                            if (table.TryAdd(entry))
-                            {
-                                kept[key] = (entry, time.GetUtcNow().AddSeconds(100));
-                            }
-                            else if (entry.SizeBytes > MaxBytes)
-                            {
-                                Assert.False(table.TryGet(key, out Entry? held, out _) && held.Version <= entry.Version);
-                            }
+                        string key = $"k{number}";
+                        switch (what)
+                        {
+                            case < 5:
+                                Entry entry = Copy(key, version, bytes);
+                                if (table.TryAdd(entry))
+                                {
+                                    kept[key] = (entry, time.GetUtcNow().AddSeconds(100));
+                                }
+                                else if (entry.SizeBytes > MaxBytes)
+                                {
+                                    Assert.False(
+                                        table.TryGet(key, out Entry? held, out _) && held.Version <= entry.Version
+                                    );
+                                }
 
-                            break;
-                        case 5:
-                            table.DropOlderThan(key, Newest);
-                            kept.Remove(key);
-                            break;
-                        case 6:
-                            bool isOlder = kept.TryGetValue(key, out var older) && older.Entry.Version < new LogPosition(1, version);
-                            table.DropOlderThan(key, new LogPosition(1, version));
-                            _ = isOlder && kept.Remove(key);
-                            break;
-                        case 7:
-                            time.Advance(TimeSpan.FromSeconds(version));
-                            break;
-                        default:
-                            table.TryGet(key, out _, out _);
-                            break;
+                                break;
+                            case 5:
+                                table.DropOlderThan(key, Newest);
+                                kept.Remove(key);
+                                break;
+                            case 6:
+                                bool isOlder =
+                                    kept.TryGetValue(key, out var older)
+                                    && older.Entry.Version < new LogPosition(1, version);
+                                table.DropOlderThan(key, new LogPosition(1, version));
+                                _ = isOlder && kept.Remove(key);
+                                break;
+                            case 7:
+                                time.Advance(TimeSpan.FromSeconds(version));
+                                break;
+                            default:
+                                table.TryGet(key, out _, out _);
+                                break;
+                        }
+
+                        Compare(table, kept, time.GetUtcNow(), key, MaxBytes);
                     }
 
-                    Compare(table, kept, time.GetUtcNow(), key, MaxBytes);
-                }
-
-                time.Advance(TimeSpan.FromSeconds(100));
-                table.DropExpired();
-                Assert.Equal((0, 0L), (table.Count, table.Bytes));
-            },
-            iter: 2000,
-            threads: 1);
+                    time.Advance(TimeSpan.FromSeconds(100));
+                    table.DropExpired();
+                    Assert.Equal((0, 0L), (table.Count, table.Bytes));
+                },
+                iter: 2000,
+                threads: 1
+            );
     }
 
     [Fact]
@@ -295,7 +302,10 @@ public sealed class CacheTableTests
         CacheTable table = Table(12);
         using var stop = new CancellationTokenSource();
         using var reading = new CountdownEvent(Readers);
-        Task[] readers = [.. Enumerable.Range(0, Readers).Select(_ => Task.Factory.StartNew(Read, TaskCreationOptions.LongRunning))];
+        Task[] readers =
+        [
+            .. Enumerable.Range(0, Readers).Select(_ => Task.Factory.StartNew(Read, TaskCreationOptions.LongRunning)),
+        ];
         reading.Wait();
 
         var random = new Random(1);
@@ -337,7 +347,13 @@ public sealed class CacheTableTests
         }
     }
 
-    private static void Compare(CacheTable table, Dictionary<string, (Entry Entry, DateTimeOffset Until)> kept, DateTimeOffset now, string probe, long maxBytes)
+    private static void Compare(
+        CacheTable table,
+        Dictionary<string, (Entry Entry, DateTimeOffset Until)> kept,
+        DateTimeOffset now,
+        string probe,
+        long maxBytes
+    )
     {
         List<string> keys = [.. table.Keys];
         Assert.InRange(table.Bytes, 0, maxBytes);
@@ -350,7 +366,8 @@ public sealed class CacheTableTests
         Assert.True(entry is null || entry == kept[probe].Entry);
     }
 
-    private static long Sequence(CacheTable table, string key) => table.TryGet(key, out Entry? entry, out _) ? entry.Version.Sequence : 0;
+    private static long Sequence(CacheTable table, string key) =>
+        table.TryGet(key, out Entry? entry, out _) ? entry.Version.Sequence : 0;
 
     /// <summary>A copy whose value begins with its sequence.</summary>
     private static Entry Copy(string key, long sequence, int valueBytes = 8)

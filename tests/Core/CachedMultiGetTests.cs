@@ -17,13 +17,17 @@ public sealed class CachedMultiGetTests
     private readonly LocalCache _copies;
     private readonly CachedReads _reads;
     private readonly List<MultiGetRequest> _requests = [];
-    private Func<MultiGetRequest, ReadResult[]> _answer = static query => [.. query.Keys.Select(static key => Found(key))];
+    private Func<MultiGetRequest, ReadResult[]> _answer = static query =>
+        [.. query.Keys.Select(static key => Found(key))];
 
     public CachedMultiGetTests()
     {
         _copies = new LocalCache(64 << 20, TimeSpan.FromMinutes(5), _time);
-        _copies.Advance(_copies.CurrentState, new InvalidationPage(History, [], Point(10), IsComplete: true, RequiresReset: true, TimeSpan.Zero),
-            FreshnessTimestamp.Now(_time));
+        _copies.Advance(
+            _copies.CurrentState,
+            new InvalidationPage(History, [], Point(10), IsComplete: true, RequiresReset: true, TimeSpan.Zero),
+            FreshnessTimestamp.Now(_time)
+        );
         _reads = Create(_copies, FetchAsync);
     }
 
@@ -48,7 +52,9 @@ public sealed class CachedMultiGetTests
         CachedReads reads = Create(null, FetchAsync);
         for (int i = 0; i < 2; i++)
         {
-            MultiGetResult result = await reads.GetManyAsync(new MultiGetRequest(["a", "b"], new ReadOptions(OnlyIfCached: true)));
+            MultiGetResult result = await reads.GetManyAsync(
+                new MultiGetRequest(["a", "b"], new ReadOptions(OnlyIfCached: true))
+            );
             Assert.Equal((2, "n"), (result.Entries.Count, result.Read.Node));
         }
 
@@ -89,8 +95,12 @@ public sealed class CachedMultiGetTests
             return _answer(query);
         });
         await _reads.GetManyAsync(new MultiGetRequest(["held"]));
-        Task<MultiGetResult>[] asking = [.. Enumerable.Range(0, CachedReads.MaxMultiGets).Select(i =>
-            reads.GetManyAsync(new MultiGetRequest([$"{i}"])).AsTask())];
+        Task<MultiGetResult>[] asking =
+        [
+            .. Enumerable
+                .Range(0, CachedReads.MaxMultiGets)
+                .Select(i => reads.GetManyAsync(new MultiGetRequest([$"{i}"])).AsTask()),
+        ];
         Task<MultiGetResult> late = reads.GetManyAsync(new MultiGetRequest(["late"])).AsTask();
         Assert.Equal(ReadOutcome.Found, (await reads.GetManyAsync(new MultiGetRequest(["held"]))).Read.Outcome);
         Assert.Equal((ReadOutcome.Busy, CachedReads.MaxMultiGets), ((await late).Read.Outcome, asked));
@@ -112,7 +122,15 @@ public sealed class CachedMultiGetTests
         Assert.Equal(["posted"], _requests[^1].Keys);
 
         // A node with a wider bound is asked again.
-        _answer = query => [.. query.Keys.Select(key => Found(key) with { Age = query.Options.MaxAge is null ? 2 * Bound : TimeSpan.Zero })];
+        _answer = query =>
+            [
+                .. query.Keys.Select(key =>
+                    Found(key) with
+                    {
+                        Age = query.Options.MaxAge is null ? 2 * Bound : TimeSpan.Zero,
+                    }
+                ),
+            ];
         MultiGetResult result = await _reads.GetManyAsync(new MultiGetRequest(["x"]));
         Assert.Equal((TimeSpan.Zero, Bound), (result.Read.Age, _requests[^1].Options.MaxAge));
 
@@ -128,24 +146,36 @@ public sealed class CachedMultiGetTests
     {
         await _reads.GetManyAsync(new MultiGetRequest(["a"]));
         _requests.Clear();
-        Assert.Equal(ReadOutcome.Found, (await _reads.GetManyAsync(new MultiGetRequest(["a"], new ReadOptions(OnlyIfCached: true)))).Read.Outcome);
-        MultiGetResult lacking = await _reads.GetManyAsync(new MultiGetRequest(["a", "b"], new ReadOptions(OnlyIfCached: true)));
+        Assert.Equal(
+            ReadOutcome.Found,
+            (await _reads.GetManyAsync(new MultiGetRequest(["a"], new ReadOptions(OnlyIfCached: true)))).Read.Outcome
+        );
+        MultiGetResult lacking = await _reads.GetManyAsync(
+            new MultiGetRequest(["a", "b"], new ReadOptions(OnlyIfCached: true))
+        );
         Assert.Equal((ReadOutcome.NotCached, "gateway"), (lacking.Read.Outcome, lacking.Read.Node));
         Assert.StartsWith("keys[1]: this gateway does not have", lacking.Read.Detail, StringComparison.Ordinal);
         Assert.Empty(_requests);
 
         _answer = static query => [Found(query.Keys[0]), new ReadResult(ReadOutcome.Unavailable, null, "n", "nobody")];
         MultiGetResult unknown = await _reads.GetManyAsync(new MultiGetRequest(["a", "b", "c", "d"]));
-        Assert.Equal((ReadOutcome.Unavailable, "keys[2]: nobody", 0), (unknown.Read.Outcome, unknown.Read.Detail, unknown.Entries.Count));
+        Assert.Equal(
+            (ReadOutcome.Unavailable, "keys[2]: nobody", 0),
+            (unknown.Read.Outcome, unknown.Read.Detail, unknown.Entries.Count)
+        );
     }
 
     private static LogPosition Point(long sequence) => new(3, sequence);
 
-    private static ReadResult Found(string key, int bytes = 1) => key == "none"
-        ? new ReadResult(ReadOutcome.NotFound, null, "n", Forwarding: Forwarding.Miss)
-        : new ReadResult(
-            ReadOutcome.Found, new Entry(key, new byte[bytes], null, Point(9), key == "posted" ? DateTimeOffset.MaxValue : null), "n",
-            Origin: new Origin(History, Point(10)));
+    private static ReadResult Found(string key, int bytes = 1) =>
+        key == "none"
+            ? new ReadResult(ReadOutcome.NotFound, null, "n", Forwarding: Forwarding.Miss)
+            : new ReadResult(
+                ReadOutcome.Found,
+                new Entry(key, new byte[bytes], null, Point(9), key == "posted" ? DateTimeOffset.MaxValue : null),
+                "n",
+                Origin: new Origin(History, Point(10))
+            );
 
     private CachedReads Create(LocalCache? copies, Func<MultiGetRequest, Task<ReadResult[]>> fetch) =>
         new(copies, "gateway", Bound, _time, static (_, _) => throw new NotSupportedException(), fetch);

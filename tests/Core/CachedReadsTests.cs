@@ -25,9 +25,14 @@ public sealed class CachedReadsTests : IDisposable
     public CachedReadsTests()
     {
         _copies = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _time);
-        _copies.Advance(_copies.CurrentState, new InvalidationPage(History, [], Point(10), IsComplete: true, RequiresReset: true, TimeSpan.Zero),
-            FreshnessTimestamp.Now(_time));
-        _reads = new CachedReads(_copies, "gateway", Bound, _time, FetchAsync, static _ => throw new NotSupportedException());
+        _copies.Advance(
+            _copies.CurrentState,
+            new InvalidationPage(History, [], Point(10), IsComplete: true, RequiresReset: true, TimeSpan.Zero),
+            FreshnessTimestamp.Now(_time)
+        );
+        _reads = new CachedReads(_copies, "gateway", Bound, _time, FetchAsync, static _ =>
+            throw new NotSupportedException()
+        );
         _gate.SetResult();
     }
 
@@ -50,7 +55,14 @@ public sealed class CachedReadsTests : IDisposable
     {
         Assert.True(_copies.TryAdd(Value(7), History, Point(10), timeToLive: null));
         _time.Advance(Bound / 2);
-        foreach (ReadOptions options in new[] { new ReadOptions(IsStrong: true), new ReadOptions(MaxAge: Bound / 4), new ReadOptions(MinSequence: 11) })
+        foreach (
+            ReadOptions options in new[]
+            {
+                new ReadOptions(IsStrong: true),
+                new ReadOptions(MaxAge: Bound / 4),
+                new ReadOptions(MinSequence: 11),
+            }
+        )
         {
             _answers.Enqueue(() => Found(7) with { Origin = null });
             Assert.Equal("a", (await _reads.GetAsync("key", options)).Node);
@@ -74,7 +86,9 @@ public sealed class CachedReadsTests : IDisposable
         Assert.Empty(_requests);
 
         async Task<(ReadOutcome, string)> OutcomeAsync(string key) =>
-            await _reads.GetAsync(key, new ReadOptions(OnlyIfCached: true)) is var read ? (read.Outcome, read.Node) : default;
+            await _reads.GetAsync(key, new ReadOptions(OnlyIfCached: true)) is var read
+                ? (read.Outcome, read.Node)
+                : default;
     }
 
     [Fact]
@@ -111,7 +125,8 @@ public sealed class CachedReadsTests : IDisposable
     {
         _gate = new TaskCompletionSource();
         _answers.Enqueue(() => Found(7));
-        Task<ReadResult> first = _reads.GetAsync("key", default).AsTask(), second = _reads.GetAsync("key", default).AsTask();
+        Task<ReadResult> first = _reads.GetAsync("key", default).AsTask(),
+            second = _reads.GetAsync("key", default).AsTask();
         _gate.SetResult();
         Assert.Equal(Point(7), (await first).Entry!.Version);
         Assert.Equal(Point(7), (await second).Entry!.Version);
@@ -138,16 +153,22 @@ public sealed class CachedReadsTests : IDisposable
         }
 
         // One scheduler, so that all reads have joined the second call before it ends.
-        ReadResult[] read = await Task.Factory.StartNew(
-            () =>
-            {
-                Task<ReadResult>[] reads = [.. Enumerable.Range(0, 100).Select(_ => _reads.GetAsync("key", default).AsTask())];
-                _gate.SetResult();
-                return Task.WhenAll(reads);
-            },
-            CancellationToken.None,
-            TaskCreationOptions.None,
-            new NodeScheduler()).Unwrap();
+        ReadResult[] read = await Task
+            .Factory.StartNew(
+                () =>
+                {
+                    Task<ReadResult>[] reads =
+                    [
+                        .. Enumerable.Range(0, 100).Select(_ => _reads.GetAsync("key", default).AsTask()),
+                    ];
+                    _gate.SetResult();
+                    return Task.WhenAll(reads);
+                },
+                CancellationToken.None,
+                TaskCreationOptions.None,
+                new NodeScheduler()
+            )
+            .Unwrap();
         Assert.All(read, static read => Assert.Equal(ReadOutcome.NotFound, read.Outcome));
         Assert.Equal(2, _requests.Count);
     }
@@ -167,7 +188,10 @@ public sealed class CachedReadsTests : IDisposable
         _answers.Enqueue(static () => Found(7) with { Age = 3 * Bound });
         _answers.Enqueue(static () => Found(8));
         Assert.Equal(Point(8), (await _reads.GetAsync("key", default)).Entry!.Version);
-        Assert.Equal([new ReadOptions(IncludesOrigin: true), new ReadOptions(MaxAge: Bound, IncludesOrigin: true)], _requests);
+        Assert.Equal(
+            [new ReadOptions(IncludesOrigin: true), new ReadOptions(MaxAge: Bound, IncludesOrigin: true)],
+            _requests
+        );
     }
 
     [Fact]
@@ -177,7 +201,10 @@ public sealed class CachedReadsTests : IDisposable
         _answers.Enqueue(static () => Found(7));
         _answers.Enqueue(static () => new ReadResult(ReadOutcome.NotFound, null, "a"));
         Assert.Equal(ReadOutcome.NotFound, (await _reads.GetAsync("key", default)).Outcome);
-        Assert.Equal([new ReadOptions(IncludesOrigin: true), new ReadOptions(MaxAge: TimeSpan.Zero, IncludesOrigin: true)], _requests);
+        Assert.Equal(
+            [new ReadOptions(IncludesOrigin: true), new ReadOptions(MaxAge: TimeSpan.Zero, IncludesOrigin: true)],
+            _requests
+        );
     }
 
     private static LogPosition Point(long sequence) => new(3, sequence);
@@ -185,7 +212,13 @@ public sealed class CachedReadsTests : IDisposable
     private static Entry Value(long sequence) => new("key", [1], null, Point(sequence));
 
     private static ReadResult Found(long sequence) =>
-        new(ReadOutcome.Found, Value(sequence), "a", Forwarding: Forwarding.Miss, Origin: new Origin(History, Point(10)));
+        new(
+            ReadOutcome.Found,
+            Value(sequence),
+            "a",
+            Forwarding: Forwarding.Miss,
+            Origin: new Origin(History, Point(10))
+        );
 
     private async ValueTask<ReadResult> FetchAsync(string key, ReadOptions options)
     {

@@ -13,7 +13,8 @@ namespace Diststore.Core.Tests;
 /// <summary>Nodes that join with the store of another cluster.</summary>
 public sealed class ClusterJoinTests
 {
-    private static readonly Guid Former = Guid.NewGuid(), Joined = Guid.NewGuid();
+    private static readonly Guid Former = Guid.NewGuid(),
+        Joined = Guid.NewGuid();
 
     [Theory]
     [InlineData("nothing", true)]
@@ -76,7 +77,11 @@ public sealed class ClusterJoinTests
         Assert.False(ended.Task.IsCompleted);
 
         pair.View = other;
-        Assert.Contains("another cluster", (await ended.Task.WaitAsync(TimeSpan.FromSeconds(20))).Message, StringComparison.Ordinal);
+        Assert.Contains(
+            "another cluster",
+            (await ended.Task.WaitAsync(TimeSpan.FromSeconds(20))).Message,
+            StringComparison.Ordinal
+        );
         await node.StopAsync();
     }
 
@@ -84,20 +89,34 @@ public sealed class ClusterJoinTests
     {
         var pair = new FakePair();
         var node = new Node(
-            new NodeSettings { Name = OneNode.Name }, store, pair, new NodeScheduler(), TimeProvider.System, new Random(1), NullLogger<Node>.Instance);
+            new NodeSettings { Name = OneNode.Name },
+            store,
+            pair,
+            new NodeScheduler(),
+            TimeProvider.System,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
         return (node, pair);
     }
 
     private static async Task FillAsync(MemoryStore store, string holds)
     {
         var self = new MasterId(OneNode.Name, store.Id, Guid.NewGuid());
-        await store.AdoptAsync(new MasterView(9, Guid.NewGuid(), self, null, OtherInSync: false, ClusterIdentity: Former), asPrimary: true);
+        await store.AdoptAsync(
+            new MasterView(9, Guid.NewGuid(), self, null, OtherInSync: false, ClusterIdentity: Former),
+            asPrimary: true
+        );
         if (holds == "nothing")
         {
             return;
         }
 
-        var first = new Batch(LogPosition.Zero, [new Entry("a", [1], null, new LogPosition(9, 1))], DateTimeOffset.UtcNow);
+        var first = new Batch(
+            LogPosition.Zero,
+            [new Entry("a", [1], null, new LogPosition(9, 1))],
+            DateTimeOffset.UtcNow
+        );
         await store.AppendAsync(9, first);
         if (holds != "a key that is pending")
         {
@@ -106,7 +125,11 @@ public sealed class ClusterJoinTests
 
         if (holds == "deleted")
         {
-            var second = new Batch(first.Last, [new Entry("a", null, null, new LogPosition(9, 2))], DateTimeOffset.UtcNow);
+            var second = new Batch(
+                first.Last,
+                [new Entry("a", null, null, new LogPosition(9, 2))],
+                DateTimeOffset.UtcNow
+            );
             await store.AppendAsync(9, second);
             await store.ApplyAsync(second.Last);
         }

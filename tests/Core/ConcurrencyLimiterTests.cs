@@ -73,25 +73,40 @@ public sealed class ConcurrencyLimiterTests
     {
         const int Most = 3;
         TimeProvider time = TimeProvider.System;
-        var limiter = new ConcurrencyLimiter(Most, 50, TimeSpan.FromMilliseconds(2), time, TaskCreationOptions.RunContinuationsAsynchronously);
-        int underWay = 0, most = 0, refused = 0;
-        await Task.WhenAll(Enumerable.Range(0, 40).Select(_ => Task.Run(async () =>
-        {
-            for (int i = 0; i < 50; i++)
-            {
-                if (!await limiter.AcquireAsync())
-                {
-                    Interlocked.Increment(ref refused);
-                    continue;
-                }
+        var limiter = new ConcurrencyLimiter(
+            Most,
+            50,
+            TimeSpan.FromMilliseconds(2),
+            time,
+            TaskCreationOptions.RunContinuationsAsynchronously
+        );
+        int underWay = 0,
+            most = 0,
+            refused = 0;
+        await Task.WhenAll(
+                Enumerable
+                    .Range(0, 40)
+                    .Select(_ =>
+                        Task.Run(async () =>
+                        {
+                            for (int i = 0; i < 50; i++)
+                            {
+                                if (!await limiter.AcquireAsync())
+                                {
+                                    Interlocked.Increment(ref refused);
+                                    continue;
+                                }
 
-                int now = Interlocked.Increment(ref underWay);
-                InterlockedMax(ref most, now);
-                await Task.Delay(TimeSpan.FromMilliseconds(1), time); // runs for a moment
-                Interlocked.Decrement(ref underWay);
-                limiter.Release();
-            }
-        }))).WaitAsync(TimeSpan.FromSeconds(120));
+                                int now = Interlocked.Increment(ref underWay);
+                                InterlockedMax(ref most, now);
+                                await Task.Delay(TimeSpan.FromMilliseconds(1), time); // runs for a moment
+                                Interlocked.Decrement(ref underWay);
+                                limiter.Release();
+                            }
+                        })
+                    )
+            )
+            .WaitAsync(TimeSpan.FromSeconds(120));
         Assert.Equal(Most, most);
         Assert.True(refused > 0);
         Assert.Equal(0L, limiter.InUse);
@@ -100,12 +115,14 @@ public sealed class ConcurrencyLimiterTests
     private static void InterlockedMax(ref int most, int value)
     {
         int before;
-        while (value > (before = Volatile.Read(ref most)) && Interlocked.CompareExchange(ref most, value, before) != before)
-        {
-        }
+        while (
+            value > (before = Volatile.Read(ref most)) && Interlocked.CompareExchange(ref most, value, before) != before
+        ) { }
     }
 
-    private static ConcurrencyLimiter Make(long maxUnderWay, int maxWaiting) => new(maxUnderWay, maxWaiting, Timeout, TimeProvider.System);
+    private static ConcurrencyLimiter Make(long maxUnderWay, int maxWaiting) =>
+        new(maxUnderWay, maxWaiting, Timeout, TimeProvider.System);
 
-    private static Task<bool> Take(ConcurrencyLimiter limiter, long weight = 1) => limiter.AcquireAsync(weight).AsTask();
+    private static Task<bool> Take(ConcurrencyLimiter limiter, long weight = 1) =>
+        limiter.AcquireAsync(weight).AsTask();
 }

@@ -15,7 +15,16 @@ public sealed class CopyAdmissionTests
     public CopyAdmissionTests()
     {
         _admission = new CopyAdmission(_copies);
-        _admission.Advance(new InvalidationPage(History, [], new LogPosition(3, 10), IsComplete: true, RequiresReset: true, TimeSpan.Zero));
+        _admission.Advance(
+            new InvalidationPage(
+                History,
+                [],
+                new LogPosition(3, 10),
+                IsComplete: true,
+                RequiresReset: true,
+                TimeSpan.Zero
+            )
+        );
     }
 
     [Fact]

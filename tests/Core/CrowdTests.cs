@@ -48,7 +48,9 @@ public sealed class CrowdTests : IAsyncLifetime
         await SettleAsync();
         Assert.Equal(1, _store.AtGate);
         _store.Gate!.SetResult();
-        Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static reply => Assert.Equal("k", reply.Page!.Entries.Single().Key));
+        Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static reply =>
+            Assert.Equal("k", reply.Page!.Entries.Single().Key)
+        );
     }
 
     [Fact]
@@ -62,22 +64,34 @@ public sealed class CrowdTests : IAsyncLifetime
 
         long epoch = _node.KnownView!.Epoch;
         _store.CloseGate();
-        Task<WatchReply>[] asked = [.. Enumerable.Range(1, Askers).Select(
-            i => _node.WatchAsync(new ChangesQuery(new LogPosition(epoch, i), TimeSpan.Zero)))];
+        Task<WatchReply>[] asked =
+        [
+            .. Enumerable
+                .Range(1, Askers)
+                .Select(i => _node.WatchAsync(new ChangesQuery(new LogPosition(epoch, i), TimeSpan.Zero))),
+        ];
         await _store.UntilAtGateAsync(ChangeReader.MaxReads, Deadline);
         await SettleAsync();
         Assert.Equal(ChangeReader.MaxReads, _store.AtGate);
-        Assert.Equal(WriteOutcome.Created, (await _node.WriteAsync(new Write("meanwhile", [1])).AsTask().WaitAsync(Deadline)).Outcome);
+        Assert.Equal(
+            WriteOutcome.Created,
+            (await _node.WriteAsync(new Write("meanwhile", [1])).AsTask().WaitAsync(Deadline)).Outcome
+        );
 
         // Requests without a slot in time report a busy primary, not a missing one.
         WatchReply[] busy = await Task.WhenAll(asked.Skip(ChangeReader.MaxReads)).WaitAsync(Deadline);
         Assert.All(busy, static reply => Assert.Equal((true, false, null), (reply.IsBusy, reply.IsGone, reply.Page)));
-        Assert.Equal(ChangesOutcome.Busy, (await _node.ReadChangesAsync(new ChangesQuery(new LogPosition(epoch, 30), TimeSpan.Zero))).Outcome);
+        Assert.Equal(
+            ChangesOutcome.Busy,
+            (await _node.ReadChangesAsync(new ChangesQuery(new LogPosition(epoch, 30), TimeSpan.Zero))).Outcome
+        );
 
         _store.Gate!.SetResult();
         WatchReply[] answered = await Task.WhenAll(asked.Take(ChangeReader.MaxReads)).WaitAsync(Deadline);
         Assert.All(answered, static reply => Assert.NotEmpty(reply.Page!.Entries));
-        Assert.NotEmpty((await _node.WatchAsync(new ChangesQuery(new LogPosition(epoch, 30), TimeSpan.Zero))).Page!.Entries);
+        Assert.NotEmpty(
+            (await _node.WatchAsync(new ChangesQuery(new LogPosition(epoch, 30), TimeSpan.Zero))).Page!.Entries
+        );
     }
 
     [Fact]
@@ -85,14 +99,19 @@ public sealed class CrowdTests : IAsyncLifetime
     {
         var query = new ListQuery("", null, 10);
         _store.CloseGate();
-        Task<ListResult?>[] asked = [.. Enumerable.Range(0, PrimaryListings.MaxListings).Select(_ => _node.ListFromPrimaryAsync(query))];
+        Task<ListResult?>[] asked =
+        [
+            .. Enumerable.Range(0, PrimaryListings.MaxListings).Select(_ => _node.ListFromPrimaryAsync(query)),
+        ];
         await _store.UntilAtGateAsync(PrimaryListings.MaxListings, Deadline);
         ListResult refused = await _node.ListAsync(query).AsTask().WaitAsync(Deadline);
         Assert.Equal((false, true), (refused.IsAvailable, refused.IsBusy));
         Assert.Equal(PrimaryListings.MaxListings, _store.AtGate);
 
         _store.Gate!.SetResult();
-        Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static page => Assert.Equal("k", page!.Keys.Single().Key));
+        Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static page =>
+            Assert.Equal("k", page!.Keys.Single().Key)
+        );
         Assert.True((await _node.ListAsync(query)).IsAvailable);
     }
 
@@ -112,8 +131,7 @@ public sealed class CrowdTests : IAsyncLifetime
             Assert.True(page.IsAvailable);
             keys.AddRange(page.Keys.Select(static key => key.Key));
             after = page.Next;
-        }
-        while (after is not null);
+        } while (after is not null);
         Assert.Equal(["p/b"], keys);
     }
 

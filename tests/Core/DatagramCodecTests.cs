@@ -18,53 +18,93 @@ public sealed class DatagramCodecTests
     private static Gen<byte[]> ClusterKeys => Gen.OneOf(Gen.Const(NoKey), Gen.Byte.Array[1, 100]);
 
     internal static Gen<LogPosition> Points =>
-        Gen.Select(Gen.OneOf(Gen.Long[0, 3], Gen.Long[0, long.MaxValue]), Gen.Long[0, long.MaxValue], (epoch, sequence) => new LogPosition(epoch, sequence));
+        Gen.Select(
+            Gen.OneOf(Gen.Long[0, 3], Gen.Long[0, long.MaxValue]),
+            Gen.Long[0, long.MaxValue],
+            (epoch, sequence) => new LogPosition(epoch, sequence)
+        );
 
     internal static Gen<string> ValidKeys =>
         Gen.OneOf(
             Gen.Char['a', 'z'].Array[1, 40].Select(chars => new string(chars)),
-            Gen.OneOf(Gen.Const("a"), Gen.Const("é"), Gen.Const("\uFFFD"), Gen.Const("\U0010FFFF")).Array[1, 256].Select(string.Concat),
-            Gen.Int[1, KeyRules.MaxBytes].Select(length => new string('x', length)));
+            Gen.OneOf(Gen.Const("a"), Gen.Const("é"), Gen.Const("\uFFFD"), Gen.Const("\U0010FFFF"))
+                .Array[1, 256]
+                .Select(string.Concat),
+            Gen.Int[1, KeyRules.MaxBytes].Select(length => new string('x', length))
+        );
 
     [Fact]
     public void Every_type_is_read_as_it_was_written()
     {
         Gen<(bool Local, bool Everyone)> asked = Gen.Select(Gen.Bool, Gen.Bool);
-        Gen.Select(ClusterKeys, Gen.ULong, Gen.ULong, ValidKeys, asked).Sample((clusterKey, sender, request, key, flags) =>
-        {
-            byte[] buffer = Buffer();
-            int length = DatagramCodec.WriteWhoHas(buffer, clusterKey, sender, request, key, flags.Local, flags.Everyone);
-            Assert.Equal(
-                new Datagram(DatagramType.WhoHas, sender, request) { Key = key, IncludingLocalOnly = flags.Local, AsksEveryNode = flags.Everyone },
-                Read(buffer, length, clusterKey));
+        Gen.Select(ClusterKeys, Gen.ULong, Gen.ULong, ValidKeys, asked)
+            .Sample(
+                (clusterKey, sender, request, key, flags) =>
+                {
+                    byte[] buffer = Buffer();
+                    int length = DatagramCodec.WriteWhoHas(
+                        buffer,
+                        clusterKey,
+                        sender,
+                        request,
+                        key,
+                        flags.Local,
+                        flags.Everyone
+                    );
+                    Assert.Equal(
+                        new Datagram(DatagramType.WhoHas, sender, request)
+                        {
+                            Key = key,
+                            IncludingLocalOnly = flags.Local,
+                            AsksEveryNode = flags.Everyone,
+                        },
+                        Read(buffer, length, clusterKey)
+                    );
 
-            foreach (DatagramType type in (DatagramType[])[DatagramType.Have, DatagramType.HaveLocal, DatagramType.None, DatagramType.NoneLocal])
-            {
-                length = DatagramCodec.WriteResponse(buffer, clusterKey, sender, request, type);
-                Assert.Equal(new Datagram(type, sender, request), Read(buffer, length, clusterKey));
-            }
-        });
+                    foreach (
+                        DatagramType type in (DatagramType[])
+                            [DatagramType.Have, DatagramType.HaveLocal, DatagramType.None, DatagramType.NoneLocal]
+                    )
+                    {
+                        length = DatagramCodec.WriteResponse(buffer, clusterKey, sender, request, type);
+                        Assert.Equal(new Datagram(type, sender, request), Read(buffer, length, clusterKey));
+                    }
+                }
+            );
     }
 
     [Fact]
     public void Several_invalidations_carry_all_changes()
     {
-        Gen.Select(ClusterKeys, Gen.Select(ValidKeys, Points, (key, position) => new ChangedKey(key, position)).Array[1, 300]).Sample((clusterKey, changes) =>
-        {
-            byte[] buffer = Buffer();
-            var read = new List<ChangedKey>();
-            for (int at = 0; at < changes.Length;)
-            {
-                int length = DatagramCodec.WriteInvalidation(buffer, clusterKey, 1, 2, changes.AsSpan(at), out int taken);
-                Assert.InRange(length, Header, DatagramCodec.MaxBytes);
-                Datagram hint = Read(buffer, length, clusterKey);
-                Assert.Equal((DatagramType.Invalidation, taken), (hint.Type, hint.Changes.Length));
-                read.AddRange(hint.Changes);
-                at += taken;
-            }
+        Gen.Select(
+                ClusterKeys,
+                Gen.Select(ValidKeys, Points, (key, position) => new ChangedKey(key, position)).Array[1, 300]
+            )
+            .Sample(
+                (clusterKey, changes) =>
+                {
+                    byte[] buffer = Buffer();
+                    var read = new List<ChangedKey>();
+                    for (int at = 0; at < changes.Length; )
+                    {
+                        int length = DatagramCodec.WriteInvalidation(
+                            buffer,
+                            clusterKey,
+                            1,
+                            2,
+                            changes.AsSpan(at),
+                            out int taken
+                        );
+                        Assert.InRange(length, Header, DatagramCodec.MaxBytes);
+                        Datagram hint = Read(buffer, length, clusterKey);
+                        Assert.Equal((DatagramType.Invalidation, taken), (hint.Type, hint.Changes.Length));
+                        read.AddRange(hint.Changes);
+                        at += taken;
+                    }
 
-            Assert.Equal(changes, read);
-        });
+                    Assert.Equal(changes, read);
+                }
+            );
     }
 
     [Fact]
@@ -88,7 +128,14 @@ public sealed class DatagramCodecTests
         int length = DatagramCodec.WriteWhoHas(buffer, ClusterKey, 1, 2, key, includingLocalOnly: true);
         Assert.Equal(key, Read(buffer, length, ClusterKey).Key);
 
-        length = DatagramCodec.WriteInvalidation(buffer, ClusterKey, 1, 2, [new ChangedKey(key, new LogPosition(1, 1))], out int taken);
+        length = DatagramCodec.WriteInvalidation(
+            buffer,
+            ClusterKey,
+            1,
+            2,
+            [new ChangedKey(key, new LogPosition(1, 1))],
+            out int taken
+        );
         Assert.Equal(1, taken);
         Assert.Equal(key, Assert.Single(Read(buffer, length, ClusterKey).Changes).Key);
     }
@@ -98,7 +145,10 @@ public sealed class DatagramCodecTests
     {
         byte[] buffer = Buffer();
         int length = DatagramCodec.WriteWhoHas(buffer, NoKey, 1, 2, "a", false);
-        Assert.Equal([length], Enumerable.Range(0, 2 * length).Where(bytes => DatagramCodec.TryRead(buffer.AsSpan(0, bytes), NoKey, out _)));
+        Assert.Equal(
+            [length],
+            Enumerable.Range(0, 2 * length).Where(bytes => DatagramCodec.TryRead(buffer.AsSpan(0, bytes), NoKey, out _))
+        );
     }
 
     [Fact]
@@ -151,8 +201,9 @@ public sealed class DatagramCodecTests
     public void A_key_of_more_bytes_than_allowed_is_neither_written_nor_read()
     {
         byte[] buffer = Buffer();
-        Assert.Throws<ArgumentOutOfRangeException>(
-            () => DatagramCodec.WriteWhoHas(buffer, NoKey, 1, 2, new string('x', KeyRules.MaxBytes + 1), false));
+        Assert.Throws<ArgumentOutOfRangeException>(() =>
+            DatagramCodec.WriteWhoHas(buffer, NoKey, 1, 2, new string('x', KeyRules.MaxBytes + 1), false)
+        );
 
         DatagramCodec.WriteWhoHas(buffer, NoKey, 1, 2, new string('x', KeyRules.MaxBytes), false);
         (buffer[Header + 1], buffer[Header + 2]) = (4, 1);
@@ -170,7 +221,9 @@ public sealed class DatagramCodecTests
         Assert.False(DatagramCodec.TryRead(have, NoKey, out _));
         (have[4], have[5]) = (1, 7);
         Assert.False(DatagramCodec.TryRead(have, NoKey, out _));
-        byte[] negative = buffer[..DatagramCodec.WriteInvalidation(buffer, NoKey, 1, 2, [new ChangedKey("a", new LogPosition(-1, 1))], out _)];
+        byte[] negative = buffer[
+            ..DatagramCodec.WriteInvalidation(buffer, NoKey, 1, 2, [new ChangedKey("a", new LogPosition(-1, 1))], out _)
+        ];
         Assert.False(DatagramCodec.TryRead(negative, NoKey, out _));
     }
 
@@ -189,11 +242,29 @@ public sealed class DatagramCodecTests
         int length = DatagramCodec.WriteWhoHas(buffer, NoKey, 0x0102030405060708, 0x1112131415161718, "ab", true);
         Assert.Equal(
             "4453544F" + "01" + "01" + "0102030405060708" + "1112131415161718" + "01" + "0002" + "6162",
-            Convert.ToHexString(buffer.AsSpan(0, length)));
-        length = DatagramCodec.WriteInvalidation(buffer, NoKey, 1, 0, [new ChangedKey("a", new LogPosition(2, 3))], out _);
+            Convert.ToHexString(buffer.AsSpan(0, length))
+        );
+        length = DatagramCodec.WriteInvalidation(
+            buffer,
+            NoKey,
+            1,
+            0,
+            [new ChangedKey("a", new LogPosition(2, 3))],
+            out _
+        );
         Assert.Equal(
-            "4453544F" + "01" + "05" + "0000000000000001" + "0000000000000000" + "01" + "0001" + "61" + "0000000000000002" + "0000000000000003",
-            Convert.ToHexString(buffer.AsSpan(0, length)));
+            "4453544F"
+                + "01"
+                + "05"
+                + "0000000000000001"
+                + "0000000000000000"
+                + "01"
+                + "0001"
+                + "61"
+                + "0000000000000002"
+                + "0000000000000003",
+            Convert.ToHexString(buffer.AsSpan(0, length))
+        );
     }
 
     private static byte[] Buffer() => new byte[DatagramCodec.MaxBytes];
@@ -212,8 +283,22 @@ public sealed class DatagramCodecTests
         int length = datagram.Type switch
         {
             DatagramType.WhoHas => DatagramCodec.WriteWhoHas(
-                buffer, clusterKey, sender, request, datagram.Key!, datagram.IncludingLocalOnly, datagram.AsksEveryNode),
-            DatagramType.Invalidation => DatagramCodec.WriteInvalidation(buffer, clusterKey, sender, request, [.. datagram.Changes], out _),
+                buffer,
+                clusterKey,
+                sender,
+                request,
+                datagram.Key!,
+                datagram.IncludingLocalOnly,
+                datagram.AsksEveryNode
+            ),
+            DatagramType.Invalidation => DatagramCodec.WriteInvalidation(
+                buffer,
+                clusterKey,
+                sender,
+                request,
+                [.. datagram.Changes],
+                out _
+            ),
             _ => DatagramCodec.WriteResponse(buffer, clusterKey, sender, request, datagram.Type),
         };
         return buffer[..length];

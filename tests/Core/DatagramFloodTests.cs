@@ -23,7 +23,14 @@ public sealed class DatagramFloodTests
         var store = new FailingStore();
         var transport = new OneNode();
         var node = new Node(
-            new NodeSettings { Name = OneNode.Name }, store, transport, new NodeScheduler(), TimeProvider.System, new Random(1), NullLogger<Node>.Instance);
+            new NodeSettings { Name = OneNode.Name },
+            store,
+            transport,
+            new NodeScheduler(),
+            TimeProvider.System,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
         transport.Node = node;
         node.Start();
         Assert.Equal(WriteOutcome.Created, (await node.WriteAsync(new Write("key", [1]))).Outcome);
@@ -39,7 +46,11 @@ public sealed class DatagramFloodTests
         store.HeadGate.SetResult();
         store.HeadGate = null;
         long began = Stopwatch.GetTimestamp();
-        while (!transport.Sent.Any(static sent => DatagramCodec.TryRead(sent.Datagram, [], out Datagram answer) && answer.RequestId == Flood))
+        while (
+            !transport.Sent.Any(static sent =>
+                DatagramCodec.TryRead(sent.Datagram, [], out Datagram answer) && answer.RequestId == Flood
+            )
+        )
         {
             Assert.True(Stopwatch.GetElapsedTime(began) < Deadline, "it takes no more questions");
             Ask(node, Flood);
@@ -52,7 +63,14 @@ public sealed class DatagramFloodTests
     private static void Ask(Node node, ulong id)
     {
         Span<byte> datagram = stackalloc byte[DatagramCodec.MaxBytes];
-        int length = DatagramCodec.WriteWhoHas(datagram, [], DatagramCodec.SenderOf(Asker), id, "key", includingLocalOnly: false);
+        int length = DatagramCodec.WriteWhoHas(
+            datagram,
+            [],
+            DatagramCodec.SenderOf(Asker),
+            id,
+            "key",
+            includingLocalOnly: false
+        );
         node.ReceiveDatagram(Asker, datagram[..length]);
     }
 }

@@ -27,32 +27,42 @@ public sealed class DatagramNoiseTests
     private static readonly byte[] NoKey = [];
     private static readonly byte[] ClusterKey = Encoding.UTF8.GetBytes("secret");
 
-    private static Gen<byte[]> Noise { get; } = Gen.OneOf(
-        Gen.Byte.Array[0, Longest],
-        Gen.Select(
-            Gen.Byte[0, 2],
-            Gen.Byte[0, 7],
-            Gen.OneOf(Gen.Byte.Array[0, 60], Gen.Byte[0, 3].Array[0, 60]),
-            static (format, type, body) => (byte[])[.. "DSTO"u8, format, type, .. new byte[16], .. body]));
+    private static Gen<byte[]> Noise { get; } =
+        Gen.OneOf(
+            Gen.Byte.Array[0, Longest],
+            Gen.Select(
+                Gen.Byte[0, 2],
+                Gen.Byte[0, 7],
+                Gen.OneOf(Gen.Byte.Array[0, 60], Gen.Byte[0, 3].Array[0, 60]),
+                static (format, type, body) => (byte[])[.. "DSTO"u8, format, type, .. new byte[16], .. body]
+            )
+        );
 
     // As they are written without a cluster key.
-    private static Gen<byte[]> Valid { get; } = Gen.Select(
-        Gen.Int[1, 6],
-        Gen.OneOf(Gen.ULong, Gen.Const(DatagramCodec.SenderOf(Asker))),
-        Gen.ULong,
-        Gen.Select(DatagramCodecTests.ValidKeys, DatagramCodecTests.Points, static (key, position) => new ChangedKey(key, position)).Array[1, 5],
-        Gen.Select(Gen.Bool, Gen.Bool),
-        static (type, sender, request, changes, asked) => DatagramCodecTests.Write(
-            new Datagram((DatagramType)type, sender, request)
-            {
-                Key = changes[0].Key,
-                IncludingLocalOnly = asked.Item1,
-                AsksEveryNode = asked.Item2,
-                Changes = [.. changes],
-            },
-            NoKey));
+    private static Gen<byte[]> Valid { get; } =
+        Gen.Select(
+            Gen.Int[1, 6],
+            Gen.OneOf(Gen.ULong, Gen.Const(DatagramCodec.SenderOf(Asker))),
+            Gen.ULong,
+            Gen.Select(DatagramCodecTests.ValidKeys, DatagramCodecTests.Points, static (key, position) =>
+                new ChangedKey(key, position)
+            ).Array[1, 5],
+            Gen.Select(Gen.Bool, Gen.Bool),
+            static (type, sender, request, changes, asked) =>
+                DatagramCodecTests.Write(
+                    new Datagram((DatagramType)type, sender, request)
+                    {
+                        Key = changes[0].Key,
+                        IncludingLocalOnly = asked.Item1,
+                        AsksEveryNode = asked.Item2,
+                        Changes = [.. changes],
+                    },
+                    NoKey
+                )
+        );
 
-    private static Gen<byte[]> Damaged { get; } = Gen.Select(Valid, Edit.Some, static (bytes, edits) => Edit.All(bytes, edits));
+    private static Gen<byte[]> Damaged { get; } =
+        Gen.Select(Valid, Edit.Some, static (bytes, edits) => Edit.All(bytes, edits));
 
     private static Gen<byte[]> Anything { get; } = Gen.Frequency((1, Noise), (1, Valid), (2, Damaged));
 
@@ -93,7 +103,15 @@ public sealed class DatagramNoiseTests
         var transport = new OneNode();
         await using var store = new MemoryStore(Guid.NewGuid(), TimeProvider.System);
         var settings = new NodeSettings { Name = OneNode.Name, ClusterKeys = [clusterKey] };
-        var node = new Node(settings, store, transport, new NodeScheduler(), TimeProvider.System, new Random(1), NullLogger<Node>.Instance);
+        var node = new Node(
+            settings,
+            store,
+            transport,
+            new NodeScheduler(),
+            TimeProvider.System,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
         node.Failed += static reason => throw new InvalidOperationException("the node has failed", reason);
         transport.Node = node;
         node.Start();
@@ -106,8 +124,16 @@ public sealed class DatagramNoiseTests
             Gen.OneOf(Gen.OneOf("held", "local", "nobody's"), DatagramCodecTests.ValidKeys),
             Gen.ULong,
             Gen.Bool,
-            static (key, request, local) => DatagramCodecTests.Write(
-                new Datagram(DatagramType.WhoHas, DatagramCodec.SenderOf(Asker), request) { Key = key, IncludingLocalOnly = local }, NoKey));
+            static (key, request, local) =>
+                DatagramCodecTests.Write(
+                    new Datagram(DatagramType.WhoHas, DatagramCodec.SenderOf(Asker), request)
+                    {
+                        Key = key,
+                        IncludingLocalOnly = local,
+                    },
+                    NoKey
+                )
+        );
         Gen<byte[]> nearly = Gen.Select(question, Edit.Some, static (bytes, edits) => Edit.All(bytes, edits));
         Sample(
             Gen.Frequency((2, question), (2, nearly), (1, Anything)),
@@ -117,8 +143,10 @@ public sealed class DatagramNoiseTests
                 node.ReceiveDatagram(Asker, datagram);
 
                 // The store is in memory, so the response was already sent.
-                bool isQuestion = DatagramCodec.TryRead(datagram, clusterKey, out Datagram read)
-                    && read is { Type: DatagramType.WhoHas } && read.Sender == DatagramCodec.SenderOf(Asker);
+                bool isQuestion =
+                    DatagramCodec.TryRead(datagram, clusterKey, out Datagram read)
+                    && read is { Type: DatagramType.WhoHas }
+                    && read.Sender == DatagramCodec.SenderOf(Asker);
                 Assert.True(isQuestion || transport.Sent.IsEmpty);
                 while (transport.Sent.TryDequeue(out (string To, byte[] Datagram) answer))
                 {
@@ -129,8 +157,12 @@ public sealed class DatagramNoiseTests
                     answered[said.Type] = answered.GetValueOrDefault(said.Type) + 1;
                 }
             },
-            threads: 1);
-        Assert.Equal([DatagramType.Have, DatagramType.HaveLocal, DatagramType.None, DatagramType.NoneLocal], answered.Keys.Order());
+            threads: 1
+        );
+        Assert.Equal(
+            [DatagramType.Have, DatagramType.HaveLocal, DatagramType.None, DatagramType.NoneLocal],
+            answered.Keys.Order()
+        );
         Assert.Equal(ReadOutcome.Found, (await node.GetAsync("held")).Outcome);
         await node.StopAsync();
     }

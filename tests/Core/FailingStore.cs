@@ -62,7 +62,8 @@ internal sealed class FailingStore : IStore
     public volatile bool FailsWrites;
 
     /// <summary>The number of reads of expired entries, of heads, and of single entries.</summary>
-    public (int Expired, int Heads, int Entries) Reads => (Volatile.Read(ref _expiredReads), Volatile.Read(ref _headReads), Volatile.Read(ref _entryReads));
+    public (int Expired, int Heads, int Entries) Reads =>
+        (Volatile.Read(ref _expiredReads), Volatile.Read(ref _headReads), Volatile.Read(ref _entryReads));
 
     /// <summary>The number of reads of the change index.</summary>
     public int IndexReads => _indexReads.Count;
@@ -86,25 +87,32 @@ internal sealed class FailingStore : IStore
 
     public DiskStats ReadDiskStats() => _inner.ReadDiskStats();
 
-    public ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary) => WriteAsync(() => _inner.AdoptAsync(view, asPrimary));
+    public ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary) =>
+        WriteAsync(() => _inner.AdoptAsync(view, asPrimary));
 
-    public async ValueTask ForgetViewAsync(long epoch, Guid cluster) => await WriteAsync(async () =>
-    {
-        await _inner.ForgetViewAsync(epoch, cluster);
-        return true;
-    });
+    public async ValueTask ForgetViewAsync(long epoch, Guid cluster) =>
+        await WriteAsync(async () =>
+        {
+            await _inner.ForgetViewAsync(epoch, cluster);
+            return true;
+        });
 
-    public ValueTask<AppendResult> AppendAsync(long epoch, Batch batch) => WriteAsync(() => _inner.AppendAsync(epoch, batch));
+    public ValueTask<AppendResult> AppendAsync(long epoch, Batch batch) =>
+        WriteAsync(() => _inner.AppendAsync(epoch, batch));
 
-    public ValueTask<bool> AlignAsync(long epoch, EpochHistory epochs, LogPosition end) => WriteAsync(() => _inner.AlignAsync(epoch, epochs, end));
+    public ValueTask<bool> AlignAsync(long epoch, EpochHistory epochs, LogPosition end) =>
+        WriteAsync(() => _inner.AlignAsync(epoch, epochs, end));
 
     public ValueTask<StoreState> ApplyAsync(LogPosition commit) => WriteAsync(() => _inner.ApplyAsync(commit));
 
-    public ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid history) => WriteAsync(() => _inner.StartSyncAsync(epoch, kind, history));
+    public ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid history) =>
+        WriteAsync(() => _inner.StartSyncAsync(epoch, kind, history));
 
-    public ValueTask<PageOutcome> WritePageAsync(long epoch, string? after, KeyPage page) => WriteAsync(() => _inner.WritePageAsync(epoch, after, page));
+    public ValueTask<PageOutcome> WritePageAsync(long epoch, string? after, KeyPage page) =>
+        WriteAsync(() => _inner.WritePageAsync(epoch, after, page));
 
-    public ValueTask<bool> WriteChangesAsync(long epoch, ChangePage page) => WriteAsync(() => _inner.WriteChangesAsync(epoch, page));
+    public ValueTask<bool> WriteChangesAsync(long epoch, ChangePage page) =>
+        WriteAsync(() => _inner.WriteChangesAsync(epoch, page));
 
     public async ValueTask RememberCandidateAsync(long epoch, MasterId candidate)
     {
@@ -138,7 +146,8 @@ internal sealed class FailingStore : IStore
         return _inner.TryRead(key, out entry);
     }
 
-    public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes) => ReadAsync(() => _inner.ReadManyAsync(keys, maxBytes));
+    public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes) =>
+        ReadAsync(() => _inner.ReadManyAsync(keys, maxBytes));
 
     public async ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes)
     {
@@ -183,7 +192,9 @@ internal sealed class FailingStore : IStore
     {
         _indexReads.Enqueue(since);
         await PassGateAsync();
-        ChangeIndexPage page = await ReadAsync(() => _inner.ReadChangeIndexAsync(since, Math.Min(maxRows, MaxIndexRows)));
+        ChangeIndexPage page = await ReadAsync(() =>
+            _inner.ReadChangeIndexAsync(since, Math.Min(maxRows, MaxIndexRows))
+        );
         await (AfterIndexRead?.Invoke() ?? Task.CompletedTask);
         return page;
     }

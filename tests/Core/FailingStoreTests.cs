@@ -22,7 +22,14 @@ public sealed class FailingStoreTests : IAsyncLifetime
     public async Task InitializeAsync()
     {
         _node = new Node(
-            new NodeSettings { Name = OneNode.Name }, _store, _transport, new NodeScheduler(), TimeProvider.System, new Random(1), NullLogger<Node>.Instance);
+            new NodeSettings { Name = OneNode.Name },
+            _store,
+            _transport,
+            new NodeScheduler(),
+            TimeProvider.System,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
         _node.Failed += reason => _failed.TrySetResult(reason);
         _transport.Node = _node;
         _node.Start();
@@ -45,7 +52,10 @@ public sealed class FailingStoreTests : IAsyncLifetime
         // The node serves no reads at all, not even of readable entries.
         _store.FailsReads = false;
         Assert.Null((await _node.FindManyLocallyAsync(["a"], long.MaxValue))[0]);
-        Assert.NotEqual(FetchStatus.NotFound, (await _node.FetchAsync([new FetchRequest("b", TimeSpan.FromSeconds(1))]))[0]?.Status);
+        Assert.NotEqual(
+            FetchStatus.NotFound,
+            (await _node.FetchAsync([new FetchRequest("b", TimeSpan.FromSeconds(1))]))[0]?.Status
+        );
     }
 
     [Theory]
@@ -69,7 +79,10 @@ public sealed class FailingStoreTests : IAsyncLifetime
         Assert.IsType<StoreFailedException>(await _failed.Task.WaitAsync(TimeSpan.FromSeconds(10)));
         if (who == "write")
         {
-            Assert.Contains((await (Task<WriteResult>)asked).Outcome, new[] { WriteOutcome.Unavailable, WriteOutcome.Unknown });
+            Assert.Contains(
+                (await (Task<WriteResult>)asked).Outcome,
+                new[] { WriteOutcome.Unavailable, WriteOutcome.Unknown }
+            );
         }
         else
         {
@@ -115,7 +128,9 @@ public sealed class FailingStoreTests : IAsyncLifetime
         await WriteAsync("b");
 
         Assert.Equal(SyncKind.Refused, (await _node.StartSyncAsync(request with { Attempt = 2 })).Kind);
-        Assert.False((await _node.StartStreamAsync(new StreamRequest(view, learner, _store.State.Applied, Attempt: 1))).Granted);
+        Assert.False(
+            (await _node.StartStreamAsync(new StreamRequest(view, learner, _store.State.Applied, Attempt: 1))).Granted
+        );
         Assert.Equal(ReadOutcome.Found, (await _node.GetAsync("a", new ReadOptions(IsStrong: true))).Outcome);
         Assert.Equal(view, _node.KnownView);
         Assert.False(_failed.Task.IsCompleted);

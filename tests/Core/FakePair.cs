@@ -59,18 +59,16 @@ internal sealed class FakePair : ITransport
         return peer;
     }
 
-    public void Multicast(ReadOnlySpan<byte> datagram)
-    {
-    }
+    public void Multicast(ReadOnlySpan<byte> datagram) { }
 
-    public void Send(string node, ReadOnlySpan<byte> datagram)
-    {
-    }
+    public void Send(string node, ReadOnlySpan<byte> datagram) { }
 
     private static Task<T> Answer<TRequest, T>(object?[]? args, Func<TRequest, T>? answer, List<TRequest>? asked = null)
     {
         asked?.Add((TRequest)args![0]!);
-        return answer is null ? Task.FromException<T>(new TimeoutException()) : Task.FromResult(answer((TRequest)args![0]!));
+        return answer is null
+            ? Task.FromException<T>(new TimeoutException())
+            : Task.FromResult(answer((TRequest)args![0]!));
     }
 
     // The runtime derives from these.
@@ -90,21 +88,22 @@ internal sealed class FakePair : ITransport
     {
         public FakePair? Pair { get; set; }
 
-        protected override object? Invoke(MethodInfo? targetMethod, object?[]? args) => targetMethod!.Name switch
-        {
-            nameof(IPeer.StartSyncAsync) => Answer(args, Pair!.OnStart, Pair.Starts),
-            nameof(IPeer.ReadSyncChangesAsync) => Answer(args, Pair!.OnChanges),
-            nameof(IPeer.GetInvalidationsAsync) => Answer(args, Pair!.OnFollow),
-            nameof(IPeer.ReadSnapshotAsync) => Answer(args, Pair!.OnSnapshot),
-            nameof(IPeer.ReadSnapshotRestAsync) => Task.FromResult(Pair!.OnRest!((Guid)args![0]!, (int)args[1]!)),
-            nameof(IPeer.DeletePrefixPageAsync) => Answer(args, Pair!.OnDelete),
-            nameof(IPeer.FetchAsync) => Fetch((FetchRequest[])args![0]!),
-            nameof(IPeer.PingAsync) => Answer(args, Pair!.OnPing),
-            nameof(IPeer.FindInLogAsync) => Task.FromResult(new LogReply(LogPresence.Contained, null)),
-            nameof(IPeer.WriteOnPrimaryAsync) => Answer(args, Pair!.OnWrite),
-            nameof(IPeer.ConfirmEpochAsync) => Pair!.OnConfirm!((ConfirmRequest)args![0]!),
-            _ => throw new NotSupportedException(targetMethod.Name),
-        };
+        protected override object? Invoke(MethodInfo? targetMethod, object?[]? args) =>
+            targetMethod!.Name switch
+            {
+                nameof(IPeer.StartSyncAsync) => Answer(args, Pair!.OnStart, Pair.Starts),
+                nameof(IPeer.ReadSyncChangesAsync) => Answer(args, Pair!.OnChanges),
+                nameof(IPeer.GetInvalidationsAsync) => Answer(args, Pair!.OnFollow),
+                nameof(IPeer.ReadSnapshotAsync) => Answer(args, Pair!.OnSnapshot),
+                nameof(IPeer.ReadSnapshotRestAsync) => Task.FromResult(Pair!.OnRest!((Guid)args![0]!, (int)args[1]!)),
+                nameof(IPeer.DeletePrefixPageAsync) => Answer(args, Pair!.OnDelete),
+                nameof(IPeer.FetchAsync) => Fetch((FetchRequest[])args![0]!),
+                nameof(IPeer.PingAsync) => Answer(args, Pair!.OnPing),
+                nameof(IPeer.FindInLogAsync) => Task.FromResult(new LogReply(LogPresence.Contained, null)),
+                nameof(IPeer.WriteOnPrimaryAsync) => Answer(args, Pair!.OnWrite),
+                nameof(IPeer.ConfirmEpochAsync) => Pair!.OnConfirm!((ConfirmRequest)args![0]!),
+                _ => throw new NotSupportedException(targetMethod.Name),
+            };
 
         private Task<FetchReply?[]> Fetch(FetchRequest[] requests)
         {

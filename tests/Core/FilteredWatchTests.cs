@@ -65,7 +65,10 @@ public sealed class FilteredWatchTests : IAsyncLifetime
 
         Assert.Empty(page.Entries);
         Assert.Equal(2, page.Count);
-        Assert.Equal([("a", 1, false), ("b", 0, true)], page.Heads!.Select(static head => (head.Key, head.ValueBytes, head.IsTombstone)));
+        Assert.Equal(
+            [("a", 1, false), ("b", 0, true)],
+            page.Heads!.Select(static head => (head.Key, head.ValueBytes, head.IsTombstone))
+        );
         Assert.Equal(At(3), page.Last);
         Assert.Equal("b", Assert.Single(one.Heads!).Key);
     }
@@ -76,7 +79,15 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         await SeedAsync("a", "\0void", "\0" + new string('f', 64));
         await StartAsync();
 
-        foreach (ChangeFilter filter in new[] { default, new ChangeFilter(null, OmitsValues: true), ChangeFilter.OfPrefix("a"), ChangeFilter.OfPrefix("\0") })
+        foreach (
+            ChangeFilter filter in new[]
+            {
+                default,
+                new ChangeFilter(null, OmitsValues: true),
+                ChangeFilter.OfPrefix("a"),
+                ChangeFilter.OfPrefix("\0"),
+            }
+        )
         {
             ChangesResult after = await ReadAsync(new LogPosition(1, 1), filter);
             Assert.Equal((ChangesOutcome.Page, 0, 3), (after.Outcome, after.Count, after.Through.Sequence));
@@ -143,7 +154,11 @@ public sealed class FilteredWatchTests : IAsyncLifetime
     [Fact]
     public async Task A_page_of_many_matches_ends_at_its_limits_and_the_next_one_continues()
     {
-        await SeedAsync([.. Enumerable.Range(0, (2 * ChangeReader.MaxFound) + 10).Select(static i => $"{(i % 2 == 0 ? 'a' : 'b')}{i}")]);
+        await SeedAsync([
+            .. Enumerable
+                .Range(0, (2 * ChangeReader.MaxFound) + 10)
+                .Select(static i => $"{(i % 2 == 0 ? 'a' : 'b')}{i}"),
+        ]);
         await StartAsync();
         await Node.WriteAsync(new Write("along", new byte[ChangesQuery.MaxBytes]));
         await Node.WriteAsync(new Write("along2", new byte[ChangesQuery.MaxBytes]));
@@ -159,7 +174,10 @@ public sealed class FilteredWatchTests : IAsyncLifetime
             token = page.TokenAt(page.Through);
         }
 
-        Assert.Equal([.. Enumerable.Range(0, ChangeReader.MaxFound + 5).Select(static i => $"a{2 * i}"), "along", "along2"], seen);
+        Assert.Equal(
+            [.. Enumerable.Range(0, ChangeReader.MaxFound + 5).Select(static i => $"a{2 * i}"), "along", "along2"],
+            seen
+        );
         Assert.Equal(ChangeReader.MaxFound, counts[0]);
         Assert.Equal([5, 1, 1], counts[1..]);
     }
@@ -210,14 +228,20 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         const int Watchers = 300;
         await StartAsync([.. Enumerable.Range(0, Watchers).Select(static i => $"k{i:000}")]);
         _store.CloseGate();
-        Task<WatchReply>[] asked = [.. Enumerable.Range(0, Watchers).Select(i => WatchAsync(At(0), ChangeFilter.OfPrefix($"k{i:000}")))];
+        Task<WatchReply>[] asked =
+        [
+            .. Enumerable.Range(0, Watchers).Select(i => WatchAsync(At(0), ChangeFilter.OfPrefix($"k{i:000}"))),
+        ];
         await _store.UntilAtGateAsync(1, Deadline);
         await SettleAsync();
         Assert.Equal(1, _store.AtGate);
         _store.Gate!.SetResult();
 
         WatchReply[] replies = await Task.WhenAll(asked).WaitAsync(Deadline);
-        Assert.Equal(Enumerable.Range(0, Watchers).Select(static i => $"k{i:000}"), replies.Select(static reply => Assert.Single(Keys(reply.Page!))));
+        Assert.Equal(
+            Enumerable.Range(0, Watchers).Select(static i => $"k{i:000}"),
+            replies.Select(static reply => Assert.Single(Keys(reply.Page!)))
+        );
         Assert.Equal(1, _store.IndexReads);
     }
 
@@ -227,15 +251,23 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         const int Watchers = 30;
         await StartAsync([.. Enumerable.Range(0, Watchers).Select(static i => $"k{i}")]);
         _store.CloseGate();
-        Task<WatchReply>[] asked = [.. Enumerable.Range(0, Watchers).Select(i => WatchAsync(At(i), ChangeFilter.OfPrefix("z")))];
+        Task<WatchReply>[] asked =
+        [
+            .. Enumerable.Range(0, Watchers).Select(i => WatchAsync(At(i), ChangeFilter.OfPrefix("z"))),
+        ];
         await _store.UntilAtGateAsync(ChangeReader.MaxScans, Deadline);
         await SettleAsync();
         Assert.Equal(ChangeReader.MaxScans, _store.AtGate);
-        Assert.Equal(WriteOutcome.Created, (await Node.WriteAsync(new Write("meanwhile", [1])).AsTask().WaitAsync(Deadline)).Outcome);
+        Assert.Equal(
+            WriteOutcome.Created,
+            (await Node.WriteAsync(new Write("meanwhile", [1])).AsTask().WaitAsync(Deadline)).Outcome
+        );
         WatchReply[] busy = await Task.WhenAll(asked.Skip(ChangeReader.MaxScans)).WaitAsync(Deadline);
         Assert.All(busy, static reply => Assert.True(reply.IsBusy));
         _store.Gate!.SetResult();
-        Assert.All(await Task.WhenAll(asked.Take(ChangeReader.MaxScans)).WaitAsync(Deadline), static reply => Assert.Equal(0, reply.Page!.Count));
+        Assert.All(await Task.WhenAll(asked.Take(ChangeReader.MaxScans)).WaitAsync(Deadline), static reply =>
+            Assert.Equal(0, reply.Page!.Count)
+        );
     }
 
     [Fact]
@@ -244,8 +276,12 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         const int Watchers = 200;
         await StartAsync("first");
         long began = Stopwatch.GetTimestamp();
-        Task<WatchReply>[] asked = [.. Enumerable.Range(0, Watchers).Select(
-            i => WatchAsync(At(1), ChangeFilter.OfPrefix($"watched-{i}-"), ChangesQuery.MaxWait))];
+        Task<WatchReply>[] asked =
+        [
+            .. Enumerable
+                .Range(0, Watchers)
+                .Select(i => WatchAsync(At(1), ChangeFilter.OfPrefix($"watched-{i}-"), ChangesQuery.MaxWait)),
+        ];
         Task all = Task.WhenAll(asked);
         int batches = 0;
         while (!all.IsCompleted)
@@ -256,7 +292,10 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         TimeSpan took = Stopwatch.GetElapsedTime(began);
         WatchReply[] replies = await Task.WhenAll(asked);
         Assert.All(replies, static reply => Assert.Equal(0, reply.Page!.Count));
-        Assert.True(replies.Min(static reply => reply.Page!.Through.Sequence) > batches / 4, "the scanned point comes with the answer");
+        Assert.True(
+            replies.Min(static reply => reply.Page!.Through.Sequence) > batches / 4,
+            "the scanned point comes with the answer"
+        );
         Assert.True(took >= ChangesQuery.MaxWait * 0.99, $"answered after {took}");
 
         // Watchers that arrive during a pause have had one scan of their own.
@@ -300,7 +339,13 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         var random = new Random(1);
         string[] keys = [.. Enumerable.Range(0, 500).Select(_ => Key(random.Next(1, 5))).Distinct()];
         var page = new ChangeIndexPage(
-            [.. keys.Select(static (key, i) => new IndexedChange(i + 1, key))], keys.Length, true, new LogPosition(1, keys.Length), EpochHistory.Empty, 0);
+            [.. keys.Select(static (key, i) => new IndexedChange(i + 1, key))],
+            keys.Length,
+            true,
+            new LogPosition(1, keys.Length),
+            EpochHistory.Empty,
+            0
+        );
         var index = new IndexPageSearch(page);
         for (int i = 0; i < 1000; i++)
         {
@@ -331,7 +376,8 @@ public sealed class FilteredWatchTests : IAsyncLifetime
             var batch = new Batch(
                 last,
                 [.. part.Select((key, i) => new Entry(key, [7], null, new LogPosition(1, last.Sequence + 1 + i)))],
-                DateTimeOffset.UnixEpoch);
+                DateTimeOffset.UnixEpoch
+            );
             await _store.AppendAsync(1, batch);
             await _store.ApplyAsync(batch.Last);
         }
@@ -341,14 +387,25 @@ public sealed class FilteredWatchTests : IAsyncLifetime
     {
         // Long enough that only calls that wait for a slot time out on a busy machine.
         var settings = new NodeSettings { Name = OneNode.Name, ReplyTimeout = TimeSpan.FromSeconds(4) };
-        _node = new Node(settings, _store, _transport, _scheduler, TimeProvider.System, new Random(1), NullLogger<Node>.Instance);
+        _node = new Node(
+            settings,
+            _store,
+            _transport,
+            _scheduler,
+            TimeProvider.System,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
         _transport.Node = _node;
         _node.Start();
         await PutAsync(keys);
         if (keys.Length == 0)
         {
             // Wait until the node is the primary.
-            Assert.Equal(ChangesOutcome.Page, (await _node.ReadChangesAsync(new ChangesQuery(ResumeToken.Start, TimeSpan.Zero))).Outcome);
+            Assert.Equal(
+                ChangesOutcome.Page,
+                (await _node.ReadChangesAsync(new ChangesQuery(ResumeToken.Start, TimeSpan.Zero))).Outcome
+            );
         }
     }
 
@@ -356,7 +413,11 @@ public sealed class FilteredWatchTests : IAsyncLifetime
     {
         foreach (string key in keys)
         {
-            Assert.True((await Node.WriteAsync(new Write(key, [7])).AsTask().WaitAsync(Deadline)).Outcome is WriteOutcome.Created or WriteOutcome.Replaced);
+            Assert.True(
+                (await Node.WriteAsync(new Write(key, [7])).AsTask().WaitAsync(Deadline)).Outcome
+                    is WriteOutcome.Created
+                        or WriteOutcome.Replaced
+            );
         }
     }
 

@@ -10,6 +10,8 @@ internal static class FirstAttempts
     public static async Task<WriteResult> WriteWithPositionAsync(this Node node, Transaction transaction)
     {
         WriteResult first = await node.WriteAsync(transaction);
-        return first.Outcome == WriteOutcome.Outdated ? await node.WriteAsync(transaction.WithPosition(first.Committed)) : first;
+        return first.Outcome == WriteOutcome.Outdated
+            ? await node.WriteAsync(transaction.WithPosition(first.Committed))
+            : first;
     }
 }

@@ -24,7 +24,10 @@ public sealed class FreshnessTimestampTests
     public void Never_and_always_stay_what_they_are()
     {
         _time.Advance(TimeSpan.FromHours(1));
-        Assert.Equal((TimeSpan.MaxValue, TimeSpan.Zero), (FreshnessTimestamp.Never.Age(_time), FreshnessTimestamp.Always.Age(_time)));
+        Assert.Equal(
+            (TimeSpan.MaxValue, TimeSpan.Zero),
+            (FreshnessTimestamp.Never.Age(_time), FreshnessTimestamp.Always.Age(_time))
+        );
         Assert.Equal(FreshnessTimestamp.Never, FreshnessTimestamp.Never.Minus(TimeSpan.FromSeconds(1), _time));
         Assert.Equal(FreshnessTimestamp.Always, FreshnessTimestamp.Always.Minus(TimeSpan.FromSeconds(1), _time));
         Assert.Equal(FreshnessTimestamp.Never, FreshnessTimestamp.Now(_time).Minus(TimeSpan.MaxValue, _time));

@@ -14,7 +14,8 @@ namespace Diststore.Core.Tests;
 /// <summary>The responses of a node to gateways that keep copies.</summary>
 public sealed class GatewayInvalidationFeedTests : IAsyncLifetime
 {
-    private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60), Long = TimeSpan.FromMinutes(10);
+    private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60),
+        Long = TimeSpan.FromMinutes(10);
 
     private readonly NodeScheduler _scheduler = new();
     private readonly OneNode _transport = new();
@@ -25,7 +26,15 @@ public sealed class GatewayInvalidationFeedTests : IAsyncLifetime
     {
         // A primary without other nodes: its data is always current.
         var settings = new NodeSettings { Name = OneNode.Name, ReplyTimeout = TimeSpan.FromSeconds(4) };
-        _node = new Node(settings, _store, _transport, _scheduler, TimeProvider.System, new Random(1), NullLogger<Node>.Instance);
+        _node = new Node(
+            settings,
+            _store,
+            _transport,
+            _scheduler,
+            TimeProvider.System,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
         _transport.Node = _node;
         _node.Start();
         await PutAsync("a");
@@ -52,7 +61,10 @@ public sealed class GatewayInvalidationFeedTests : IAsyncLifetime
     {
         GatewayInvalidationReply first = await AskAsync(null, TimeSpan.Zero);
         GatewayInvalidationReply nothing = await AskAsync(first, TimeSpan.FromMilliseconds(30));
-        Assert.Equal((0, first.Page.Through, true), (nothing.Page.Changes.Length, nothing.Page.Through, nothing.Page.IsComplete));
+        Assert.Equal(
+            (0, first.Page.Through, true),
+            (nothing.Page.Changes.Length, nothing.Page.Through, nothing.Page.IsComplete)
+        );
 
         Task<GatewayInvalidationReply> waiting = AskAsync(first, Long);
         await PutAsync("b");
@@ -71,10 +83,16 @@ public sealed class GatewayInvalidationFeedTests : IAsyncLifetime
     public async Task A_position_of_another_history_requires_a_reset_and_one_that_is_ahead_does_not()
     {
         GatewayInvalidationReply first = await AskAsync(null, TimeSpan.Zero);
-        Assert.True((await AskAsync(first with { Page = first.Page with { History = Guid.NewGuid() } }, Long)).Page.RequiresReset);
+        Assert.True(
+            (await AskAsync(first with { Page = first.Page with { History = Guid.NewGuid() } }, Long))
+                .Page
+                .RequiresReset
+        );
 
         var ahead = new LogPosition(first.Page.Through.Epoch, first.Page.Through.Sequence + 5);
-        InvalidationPage page = (await AskAsync(first with { Page = first.Page with { Through = ahead } }, TimeSpan.Zero)).Page;
+        InvalidationPage page = (
+            await AskAsync(first with { Page = first.Page with { Through = ahead } }, TimeSpan.Zero)
+        ).Page;
         Assert.Equal((false, ahead, 0, true), (page.RequiresReset, page.Through, page.Changes.Length, page.IsComplete));
     }
 
@@ -82,10 +100,15 @@ public sealed class GatewayInvalidationFeedTests : IAsyncLifetime
     public async Task Excess_polls_do_not_wait()
     {
         GatewayInvalidationReply first = await AskAsync(null, TimeSpan.Zero);
-        Task<GatewayInvalidationReply>[] waiting = [.. Enumerable.Range(0, GatewayInvalidationFeed.MaxWaiting).Select(_ => AskAsync(first, Long))];
+        Task<GatewayInvalidationReply>[] waiting =
+        [
+            .. Enumerable.Range(0, GatewayInvalidationFeed.MaxWaiting).Select(_ => AskAsync(first, Long)),
+        ];
         Assert.Empty((await AskAsync(first, Long).WaitAsync(Deadline)).Page.Changes);
         await PutAsync("b");
-        Assert.All(await Task.WhenAll(waiting).WaitAsync(Deadline), static reply => Assert.Equal("b", reply.Page.Changes.Single().Key));
+        Assert.All(await Task.WhenAll(waiting).WaitAsync(Deadline), static reply =>
+            Assert.Equal("b", reply.Page.Changes.Single().Key)
+        );
     }
 
     [Fact]
@@ -107,9 +130,16 @@ public sealed class GatewayInvalidationFeedTests : IAsyncLifetime
     private async Task<GatewayInvalidationReply> AskAsync(GatewayInvalidationReply? had, TimeSpan wait)
     {
         (InvalidationPage? page, InvalidationNumber last) = (had?.Page, had?.LastInvalidation ?? default);
-        var request = new GatewayInvalidationRequest(page?.History ?? Guid.Empty, page?.Through, wait, TimeSpan.FromSeconds(1), last);
+        var request = new GatewayInvalidationRequest(
+            page?.History ?? Guid.Empty,
+            page?.Through,
+            wait,
+            TimeSpan.FromSeconds(1),
+            last
+        );
         return (await _node.GetInvalidationsAsync(request))!;
     }
 
-    private async Task PutAsync(string key) => Assert.Equal(WriteOutcome.Created, (await _node.WriteAsync(new Write(key, [1]))).Outcome);
+    private async Task PutAsync(string key) =>
+        Assert.Equal(WriteOutcome.Created, (await _node.WriteAsync(new Write(key, [1]))).Outcome);
 }

@@ -9,13 +9,18 @@ namespace Diststore.Core.Tests;
 /// <summary>The polls of a gateway, and the effect of the responses.</summary>
 public sealed class GatewayInvalidationPollerTests : IAsyncLifetime
 {
-    private static readonly Guid History = Guid.NewGuid(), Process = Guid.NewGuid();
+    private static readonly Guid History = Guid.NewGuid(),
+        Process = Guid.NewGuid();
     private static readonly TimeSpan Bound = TimeSpan.FromSeconds(1);
 
     private readonly TestTime _time = new() { HasSystemTimers = true };
     private readonly LocalCache _copies;
     private readonly CancellationTokenSource _stopping = new();
-    private readonly Queue<(GatewayInvalidationRequest Request, TimeSpan Timeout, TaskCompletionSource<GatewayInvalidationReply?> Reply)> _polls = new();
+    private readonly Queue<(
+        GatewayInvalidationRequest Request,
+        TimeSpan Timeout,
+        TaskCompletionSource<GatewayInvalidationReply?> Reply
+    )> _polls = new();
     private readonly SemaphoreSlim _arrived = new(0);
     private readonly Task _polling;
 
@@ -48,7 +53,10 @@ public sealed class GatewayInvalidationPollerTests : IAsyncLifetime
         Assert.Equal((null, TimeSpan.Zero, Bound / 3), (first.Request.Since, first.Request.Wait, first.Request.MaxAge));
         first.Reply.SetResult(CreateReply(10, requiresReset: true));
         var second = await NextAsync();
-        Assert.Equal((Point(10), Bound / 4, History), (second.Request.Since, second.Request.Wait, second.Request.History));
+        Assert.Equal(
+            (Point(10), Bound / 4, History),
+            (second.Request.Since, second.Request.Wait, second.Request.History)
+        );
         Assert.Equal((Bound / 4) + (Bound / 3), second.Timeout);
         second.Reply.SetResult(CreateReply(10));
     }
@@ -72,10 +80,19 @@ public sealed class GatewayInvalidationPollerTests : IAsyncLifetime
         var second = await NextAsync();
         Assert.True(_copies.TryAdd(Value(7), History, Point(10), timeToLive: null));
         second.Reply.SetResult(
-            CreateReply(10, changes: new ChangedKey("key", Point(11))) with { LastInvalidation = new InvalidationNumber(Process, 1) });
+            CreateReply(10, changes: new ChangedKey("key", Point(11))) with
+            {
+                LastInvalidation = new InvalidationNumber(Process, 1),
+            }
+        );
         var third = await NextAsync();
-        Assert.Equal((null, Point(10), 1), (_copies.Find("key").Entry, _copies.CurrentState.CompleteThrough, third.Request.LastInvalidation.Number));
-        third.Reply.SetResult(CreateReply(12, changes: [new ChangedKey("key", Point(11)), new ChangedKey("other", Point(12))]));
+        Assert.Equal(
+            (null, Point(10), 1),
+            (_copies.Find("key").Entry, _copies.CurrentState.CompleteThrough, third.Request.LastInvalidation.Number)
+        );
+        third.Reply.SetResult(
+            CreateReply(12, changes: [new ChangedKey("key", Point(11)), new ChangedKey("other", Point(12))])
+        );
         (await NextAsync()).Reply.SetResult(null);
         Assert.Equal(Point(12), _copies.CurrentState.CompleteThrough);
     }
@@ -84,7 +101,9 @@ public sealed class GatewayInvalidationPollerTests : IAsyncLifetime
     public async Task After_an_incomplete_page_the_next_poll_does_not_wait()
     {
         (await NextAsync()).Reply.SetResult(CreateReply(10, requiresReset: true));
-        (await NextAsync()).Reply.SetResult(CreateReply(11, isComplete: false, changes: new ChangedKey("a", Point(11))));
+        (await NextAsync()).Reply.SetResult(
+            CreateReply(11, isComplete: false, changes: new ChangedKey("a", Point(11)))
+        );
         var third = await NextAsync();
         Assert.Equal((TimeSpan.Zero, Point(11)), (third.Request.Wait, third.Request.Since));
         third.Reply.SetResult(null);
@@ -108,12 +127,22 @@ public sealed class GatewayInvalidationPollerTests : IAsyncLifetime
     private static Entry Value(long sequence) => new("key", [1], null, Point(sequence));
 
     private static GatewayInvalidationReply CreateReply(
-        long through, bool requiresReset = false, TimeSpan age = default, bool isComplete = true, params ChangedKey[] changes) =>
-        new(new InvalidationPage(History, [.. changes], Point(through), isComplete, requiresReset, age), new InvalidationNumber(Process, 0));
+        long through,
+        bool requiresReset = false,
+        TimeSpan age = default,
+        bool isComplete = true,
+        params ChangedKey[] changes
+    ) =>
+        new(
+            new InvalidationPage(History, [.. changes], Point(through), isComplete, requiresReset, age),
+            new InvalidationNumber(Process, 0)
+        );
 
     private Task<GatewayInvalidationReply?> PollAsync(GatewayInvalidationRequest request, TimeSpan timeout)
     {
-        var reply = new TaskCompletionSource<GatewayInvalidationReply?>(TaskCreationOptions.RunContinuationsAsynchronously);
+        var reply = new TaskCompletionSource<GatewayInvalidationReply?>(
+            TaskCreationOptions.RunContinuationsAsynchronously
+        );
         lock (_polls)
         {
             _polls.Enqueue((request, timeout, reply));
@@ -123,13 +152,21 @@ public sealed class GatewayInvalidationPollerTests : IAsyncLifetime
         return reply.Task;
     }
 
-    private async Task<(GatewayInvalidationRequest Request, TimeSpan Timeout, TaskCompletionSource<GatewayInvalidationReply?> Reply)> NextAsync()
+    private async Task<(
+        GatewayInvalidationRequest Request,
+        TimeSpan Timeout,
+        TaskCompletionSource<GatewayInvalidationReply?> Reply
+    )> NextAsync()
     {
         Assert.True(await _arrived.WaitAsync(TimeSpan.FromSeconds(30)), "there was no poll");
         return Take();
     }
 
-    private (GatewayInvalidationRequest Request, TimeSpan Timeout, TaskCompletionSource<GatewayInvalidationReply?> Reply) Take()
+    private (
+        GatewayInvalidationRequest Request,
+        TimeSpan Timeout,
+        TaskCompletionSource<GatewayInvalidationReply?> Reply
+    ) Take()
     {
         lock (_polls)
         {

@@ -16,7 +16,11 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(30);
 
-    private static readonly NodeSettings Settings = new() { Name = OneNode.Name, IdempotencyRetention = TimeSpan.FromMinutes(10) };
+    private static readonly NodeSettings Settings = new()
+    {
+        Name = OneNode.Name,
+        IdempotencyRetention = TimeSpan.FromMinutes(10),
+    };
 
     private readonly TestTime _time = new() { HasSystemTimers = true };
     private readonly CountedMeters _meters = new();
@@ -121,7 +125,8 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
         await AnnounceAsync(isContested: false);
         await PassUntilAsync(() => _store.State.Idempotency.Count == 0, TimeSpan.FromMinutes(1));
 
-        Task AnnounceAsync(bool isContested) => _node.AnnounceAsync(_node.KnownView! with { Epoch = _node.KnownView.Epoch + 1, IsContested = isContested });
+        Task AnnounceAsync(bool isContested) =>
+            _node.AnnounceAsync(_node.KnownView! with { Epoch = _node.KnownView.Epoch + 1, IsContested = isContested });
     }
 
     [Fact]
@@ -142,8 +147,16 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
     {
         await AddAsync(Mark());
         await _node.WriteAsync(new Write("k", [1]));
-        Assert.Equal(["n", "k"], (await _node.ReadChangesAsync(new ChangesQuery(ResumeToken.Start, TimeSpan.Zero))).Entries.Select(static entry => entry.Key));
-        Assert.Equal(["k", "n"], (await _node.ListAsync(new ListQuery("", null, 10))).Keys.Select(static key => key.Key));
+        Assert.Equal(
+            ["n", "k"],
+            (await _node.ReadChangesAsync(new ChangesQuery(ResumeToken.Start, TimeSpan.Zero))).Entries.Select(
+                static entry => entry.Key
+            )
+        );
+        Assert.Equal(
+            ["k", "n"],
+            (await _node.ListAsync(new ListQuery("", null, 10))).Keys.Select(static key => key.Key)
+        );
         Assert.Equal(["k", "n"], (await _node.GetKeysAsync(null, null)).Keys);
         Assert.Equal(2, (await _node.ListAsync(new ListQuery("", null, 10, Fields: ListFields.Count))).Count);
         Assert.Equal(2, (await _node.PingAsync(write: false)).Keys);
@@ -157,7 +170,16 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
 
     private void Start(NodeSettings? settings = null)
     {
-        _node = new Node(settings ?? Settings, _store, _transport, new NodeScheduler(), _time, new Random(1), NullLogger<Node>.Instance, meters: _meters);
+        _node = new Node(
+            settings ?? Settings,
+            _store,
+            _transport,
+            new NodeScheduler(),
+            _time,
+            new Random(1),
+            NullLogger<Node>.Instance,
+            meters: _meters
+        );
         _transport.Node = _node;
         _node.Start();
     }
@@ -171,7 +193,9 @@ public sealed class IdempotencyExpiryTests : IAsyncLifetime
 
     private async Task<WriteResult> AddAsync(IdempotencyToken token)
     {
-        Task<WriteResult> write = _node.WriteWithPositionAsync(Transaction.Of(new Write("n", null, Kind: WriteKind.Add, Increment: 1), token));
+        Task<WriteResult> write = _node.WriteWithPositionAsync(
+            Transaction.Of(new Write("n", null, Kind: WriteKind.Add, Increment: 1), token)
+        );
         return await write.WaitAsync(Deadline);
     }
 

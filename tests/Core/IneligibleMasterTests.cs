@@ -21,14 +21,26 @@ public sealed class IneligibleMasterTests
         var store = new FailingStore();
         var node = new Node(
             new NodeSettings { Name = OneNode.Name, IsEligible = isEligible },
-            store, pair, new NodeScheduler(), TimeProvider.System, new Random(1), NullLogger<Node>.Instance);
+            store,
+            pair,
+            new NodeScheduler(),
+            TimeProvider.System,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
         pair.View = new MasterView(2, Guid.NewGuid(), node.Id, null, OtherInSync: false);
         node.Start();
         await Eventually.TrueAsync(() => node.Role == NodeRole.Primary);
 
         PingReply reply = await node.PingAsync(write: false);
 
-        Assert.Equal(!isEligible, reply.Warnings?.Any(static warning => warning.Contains("despite Masters:Eligible=false", StringComparison.Ordinal)) ?? false);
+        Assert.Equal(
+            !isEligible,
+            reply.Warnings?.Any(static warning =>
+                warning.Contains("despite Masters:Eligible=false", StringComparison.Ordinal)
+            )
+                ?? false
+        );
 
         // Ends the node at once, without a search for a successor.
         store.FailsReads = true;

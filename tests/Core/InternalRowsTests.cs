@@ -37,7 +37,9 @@ public sealed class InternalRowsTests : IAsyncLifetime
         Assert.Equal(["a"], page.Entries.Select(static entry => entry.Key));
         Assert.Equal(_store.State.Applied, page.Through);
         Assert.True(page.Through > page.Entries[0].Version);
-        Assert.Empty((await Running.ReadChangesAsync(new ChangesQuery(page.TokenAt(page.Through), TimeSpan.Zero))).Entries);
+        Assert.Empty(
+            (await Running.ReadChangesAsync(new ChangesQuery(page.TokenAt(page.Through), TimeSpan.Zero))).Entries
+        );
 
         // The page between the write and its idempotency record is empty, but advances the position.
         ChangesResult empty = await Running.ReadChangesAsync(new ChangesQuery(page.Entries[0].Version, TimeSpan.Zero));
@@ -64,7 +66,9 @@ public sealed class InternalRowsTests : IAsyncLifetime
         Assert.True((await FollowAsync(_store.State.Applied)).IsComplete);
 
         async Task<InvalidationPage> FollowAsync(LogPosition since) =>
-            (await Running.GetInvalidationsAsync(new InvalidationRequest(view.Epoch, false, view.History, since))).Page!;
+            (
+                await Running.GetInvalidationsAsync(new InvalidationRequest(view.Epoch, false, view.History, since))
+            ).Page!;
     }
 
     [Fact]
@@ -90,16 +94,25 @@ public sealed class InternalRowsTests : IAsyncLifetime
         Assert.Equal(new LogPosition(1, 2), changes.End);
     }
 
-    private static string Memory(string request) => InternalKeys.IdempotencyRecord(SHA256.HashData(Encoding.UTF8.GetBytes(request)));
+    private static string Memory(string request) =>
+        InternalKeys.IdempotencyRecord(SHA256.HashData(Encoding.UTF8.GetBytes(request)));
 
     private static Batch BatchOf(params string[] keys) =>
-        new(LogPosition.Zero, [.. keys.Select(static (key, i) => new Entry(key, [1], null, new LogPosition(1, 1 + i)))], default);
+        new(
+            LogPosition.Zero,
+            [.. keys.Select(static (key, i) => new Entry(key, [1], null, new LogPosition(1, 1 + i)))],
+            default
+        );
 
     private async Task<LogPosition> ApplyAsync(string key)
     {
         Batch batch = BatchOf(key, Memory(key));
         LogPosition last = _store.State.Last;
-        batch = new Batch(last, [.. batch.Entries.Select((entry, i) => entry with { Version = new LogPosition(1, last.Sequence + 1 + i) })], default);
+        batch = new Batch(
+            last,
+            [.. batch.Entries.Select((entry, i) => entry with { Version = new LogPosition(1, last.Sequence + 1 + i) })],
+            default
+        );
         await _store.AppendAsync(1, batch);
         await _store.ApplyAsync(batch.Last);
         return batch.Last;
@@ -108,8 +121,14 @@ public sealed class InternalRowsTests : IAsyncLifetime
     private void Start()
     {
         _node = new Node(
-            new NodeSettings { Name = OneNode.Name }, _store, _transport, new NodeScheduler(), TimeProvider.System, new Random(1),
-            NullLogger<Node>.Instance);
+            new NodeSettings { Name = OneNode.Name },
+            _store,
+            _transport,
+            new NodeScheduler(),
+            TimeProvider.System,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
         _transport.Node = _node;
         _node.Start();
     }
@@ -118,7 +137,10 @@ public sealed class InternalRowsTests : IAsyncLifetime
     private async Task PutAsync(string key)
     {
         var token = new IdempotencyToken(Memory(key), SHA256.HashData(Encoding.UTF8.GetBytes(key)));
-        Assert.Equal(WriteOutcome.Created, (await Running.WriteWithPositionAsync(Transaction.Of(new Write(key, [1]), token))).Outcome);
+        Assert.Equal(
+            WriteOutcome.Created,
+            (await Running.WriteWithPositionAsync(Transaction.Of(new Write(key, [1]), token))).Outcome
+        );
     }
 
     private sealed class Listening : ITransport

@@ -27,21 +27,31 @@ public sealed class LearnerTests
         await store.WriteChangesAsync(1, Changes(1, 1));
         var transport = new FakePair();
         var node = new Node(
-            new NodeSettings { Name = OneNode.Name }, store, transport, new NodeScheduler(), TimeProvider.System, new Random(1), NullLogger<Node>.Instance);
+            new NodeSettings { Name = OneNode.Name },
+            store,
+            transport,
+            new NodeScheduler(),
+            TimeProvider.System,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
         transport.View = new MasterView(2, History, transport.Primary, node.Id, OtherInSync: false);
         transport.OnStart = _ => new SyncStartReply(SyncKind.Changes, null);
-        transport.OnChanges = request => request.Since == 1
-            ? new SyncChangesReply(Changes(5, 9, At("b", 5)), false, null)
-
-            // The page interrupts the sync. The learner continues under the next view.
-            : new SyncChangesReply(null, false, transport.View = transport.View with { Epoch = 3 });
+        transport.OnChanges = request =>
+            request.Since == 1
+                ? new SyncChangesReply(Changes(5, 9, At("b", 5)), false, null)
+                // The page interrupts the sync. The learner continues under the next view.
+                : new SyncChangesReply(null, false, transport.View = transport.View with { Epoch = 3 });
         node.Start();
 
         await Eventually.TrueAsync(() => transport.Starts.Count >= 2);
         transport.View = transport.View with { Epoch = 4, Other = null }; // it is let go: its stop waits for that
         await node.StopAsync();
 
-        Assert.Equal([new LogPosition(1, 1), new LogPosition(1, 5)], transport.Starts.Take(2).Select(start => start.SyncedThrough));
+        Assert.Equal(
+            [new LogPosition(1, 1), new LogPosition(1, 5)],
+            transport.Starts.Take(2).Select(start => start.SyncedThrough)
+        );
         Assert.Equal(new LogPosition(1, 1), store.State.Applied);
     }
 
@@ -54,14 +64,34 @@ public sealed class LearnerTests
         await store.WritePageAsync(1, null, new KeyPage([At("a", 1)], HasMore: false, new LogPosition(1, 1), 0));
         await store.WriteChangesAsync(1, Changes(1, 1));
         var node = new Node(
-            new NodeSettings { Name = OneNode.Name }, store, transport, new NodeScheduler(), TimeProvider.System, new Random(1), NullLogger<Node>.Instance);
+            new NodeSettings { Name = OneNode.Name },
+            store,
+            transport,
+            new NodeScheduler(),
+            TimeProvider.System,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
         transport.View = new MasterView(2, History, transport.Primary, node.Id, OtherInSync: false);
         transport.OnStart = _ => new SyncStartReply(SyncKind.Changes, null);
 
         // The learner gets one page and repeats its request for the next one.
-        transport.OnChanges = request => request.Since == 1 ? new SyncChangesReply(Changes(5, 9, At("b", 5)), false, null) : throw new TimeoutException();
+        transport.OnChanges = request =>
+            request.Since == 1
+                ? new SyncChangesReply(Changes(5, 9, At("b", 5)), false, null)
+                : throw new TimeoutException();
         var applied = new LogPosition(1, 9);
-        transport.OnPing = _ => new PingReply(transport.Primary, transport.View, 2, applied, applied, 2, true, null, NodeRole.Primary);
+        transport.OnPing = _ => new PingReply(
+            transport.Primary,
+            transport.View,
+            2,
+            applied,
+            applied,
+            2,
+            true,
+            null,
+            NodeRole.Primary
+        );
         node.Start();
 
         // It has 1 change, and the primary has 4 more at most.
@@ -79,7 +109,14 @@ public sealed class LearnerTests
     [InlineData(true, 0, 0, false, 0, null)]
     [InlineData(true, 1200, 0, false, 1, 0.0)]
     [InlineData(true, 10, 0, true, 1, 0.0)]
-    public void The_rest_of_a_sync_is_estimated(bool isFull, long entries, long through, bool isComplete, double done, double? left)
+    public void The_rest_of_a_sync_is_estimated(
+        bool isFull,
+        long entries,
+        long through,
+        bool isComplete,
+        double done,
+        double? left
+    )
     {
         var progress = new SyncProgress(isFull, entries, through, TimeSpan.FromSeconds(10), isComplete);
         Assert.Equal(new SyncEstimate(done, left), progress.Estimate(primaryKeys: 1000, primarySequence: 5000));
@@ -88,5 +125,12 @@ public sealed class LearnerTests
     private static Entry At(string key, long sequence) => new(key, [1], null, new LogPosition(1, sequence));
 
     private static ChangePage Changes(long through, long applied, params Entry[] entries) =>
-        new([.. entries], through, through == applied, new LogPosition(1, applied), new EpochHistory([new EpochStart(1, 1)]), 0);
+        new(
+            [.. entries],
+            through,
+            through == applied,
+            new LogPosition(1, applied),
+            new EpochHistory([new EpochStart(1, 1)]),
+            0
+        );
 }

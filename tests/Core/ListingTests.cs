@@ -19,7 +19,15 @@ public sealed class ListingTests : IAsyncLifetime
     public async Task InitializeAsync()
     {
         var settings = new NodeSettings { Name = OneNode.Name, ReplyTimeout = TimeSpan.FromSeconds(30) }; // also on a busy machine
-        _node = new Node(settings, _store, _transport, new NodeScheduler(), TimeProvider.System, new Random(1), NullLogger<Node>.Instance);
+        _node = new Node(
+            settings,
+            _store,
+            _transport,
+            new NodeScheduler(),
+            TimeProvider.System,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
         _transport.Node = _node;
         _node.Start();
         await PutAsync("first", 1);
@@ -38,7 +46,7 @@ public sealed class ListingTests : IAsyncLifetime
 
         List<ListedKey> seen = [];
         List<int> pages = [];
-        for (string? after = null; ;)
+        for (string? after = null; ; )
         {
             ListResult page = await ListAsync(new ListQuery("v/", after, 1000, Fields: ListFields.Values));
             seen.AddRange(page.Keys);
@@ -89,18 +97,26 @@ public sealed class ListingTests : IAsyncLifetime
     public async Task A_count_of_many_keys_takes_several_requests()
     {
         const int Keys = 70_000;
-        await Task.WhenAll(Enumerable.Range(0, Keys).Chunk(500).Select(async chunk =>
-        {
-            foreach (int i in chunk)
-            {
-                await PutAsync($"y/{i:000000}", 2);
-            }
-        }));
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, Keys)
+                .Chunk(500)
+                .Select(async chunk =>
+                {
+                    foreach (int i in chunk)
+                    {
+                        await PutAsync($"y/{i:000000}", 2);
+                    }
+                })
+        );
         ListResult first = await ListAsync(new ListQuery("y/", null, 1, Fields: ListFields.Count));
         Assert.InRange(first.Count, 1, 16 * HeadScan.MaxRows);
         Assert.NotNull(first.Next);
         ListResult second = await ListAsync(new ListQuery("y/", first.Next, 1, Fields: ListFields.Count));
-        Assert.Equal((Keys, 2L * Keys, null), (first.Count + second.Count, first.ValueBytes + second.ValueBytes, second.Next));
+        Assert.Equal(
+            (Keys, 2L * Keys, null),
+            (first.Count + second.Count, first.ValueBytes + second.ValueBytes, second.Next)
+        );
     }
 
     private async Task<ListResult> ListAsync(ListQuery query)
@@ -111,5 +127,8 @@ public sealed class ListingTests : IAsyncLifetime
     }
 
     private async Task PutAsync(string key, int bytes, TimeSpan? timeToLive = null) =>
-        Assert.Equal(WriteOutcome.Created, (await _node.WriteAsync(new Write(key, new byte[bytes], TimeToLive: timeToLive))).Outcome);
+        Assert.Equal(
+            WriteOutcome.Created,
+            (await _node.WriteAsync(new Write(key, new byte[bytes], TimeToLive: timeToLive))).Outcome
+        );
 }

@@ -39,13 +39,19 @@ public sealed class LocalCacheTests
     public void Copies_are_not_fresher_than_the_upstream()
     {
         _time.Advance(Second);
-        _copies.Advance(_copies.CurrentState, new InvalidationPage(History, [], Point(10), IsComplete: true, RequiresReset: false, TimeSpan.Zero),
-            FreshnessTimestamp.Now(_time).Minus(Second / 4, _time));
+        _copies.Advance(
+            _copies.CurrentState,
+            new InvalidationPage(History, [], Point(10), IsComplete: true, RequiresReset: false, TimeSpan.Zero),
+            FreshnessTimestamp.Now(_time).Minus(Second / 4, _time)
+        );
         Assert.Equal(Second / 4, _copies.Find("key").Age);
 
         // An older response changes nothing.
-        _copies.Advance(_copies.CurrentState, new InvalidationPage(History, [], Point(10), IsComplete: true, RequiresReset: false, TimeSpan.Zero),
-            FreshnessTimestamp.Now(_time).Minus(Second, _time));
+        _copies.Advance(
+            _copies.CurrentState,
+            new InvalidationPage(History, [], Point(10), IsComplete: true, RequiresReset: false, TimeSpan.Zero),
+            FreshnessTimestamp.Now(_time).Minus(Second, _time)
+        );
         Assert.Equal(Second / 4, _copies.Find("key").Age);
     }
 
@@ -56,8 +62,10 @@ public sealed class LocalCacheTests
         _time.Advance(Second);
         Follow(Point(10), Point(12), requiresReset: false, new ChangedKey("key", Point(12)));
         Assert.Null(_copies.Find("key").Entry);
-        Assert.Equal((Point(8), TimeSpan.Zero, Point(12)),
-            (_copies.Find("other").Entry!.Version, _copies.Find("other").Age, _copies.CurrentState.CompleteThrough));
+        Assert.Equal(
+            (Point(8), TimeSpan.Zero, Point(12)),
+            (_copies.Find("other").Entry!.Version, _copies.Find("other").Age, _copies.CurrentState.CompleteThrough)
+        );
         Assert.False(_copies.TryAdd(Value("key", 7), History, Point(11), timeToLive: null)); // it arrives late
     }
 
@@ -90,8 +98,11 @@ public sealed class LocalCacheTests
     {
         // More than are checked before the scan yields.
         var copies = new LocalCache(1 << 30, TimeSpan.FromMinutes(5), _time);
-        copies.Advance(copies.CurrentState, new InvalidationPage(History, [], Point(10), IsComplete: true, RequiresReset: true, TimeSpan.Zero),
-            FreshnessTimestamp.Now(_time));
+        copies.Advance(
+            copies.CurrentState,
+            new InvalidationPage(History, [], Point(10), IsComplete: true, RequiresReset: true, TimeSpan.Zero),
+            FreshnessTimestamp.Now(_time)
+        );
         for (int i = 0; i < 20_000; i++)
         {
             Assert.True(copies.TryAdd(Value($"key{i}", 7), History, Point(10), timeToLive: null));
@@ -101,16 +112,24 @@ public sealed class LocalCacheTests
         Assert.False(await EndsAtOnceAsync(Point(11)));
 
         // A scan that yields continues after this task of the scheduler.
-        Task<bool> EndsAtOnceAsync(LogPosition last) => Task.Factory.StartNew(
-            () => copies.OnDeletedAsync(new DeletedKeys("none", null, last), last).IsCompleted, default, TaskCreationOptions.None, new NodeScheduler());
+        Task<bool> EndsAtOnceAsync(LogPosition last) =>
+            Task.Factory.StartNew(
+                () => copies.OnDeletedAsync(new DeletedKeys("none", null, last), last).IsCompleted,
+                default,
+                TaskCreationOptions.None,
+                new NodeScheduler()
+            );
     }
 
     [Fact]
     public void An_incomplete_page_makes_nothing_fresher()
     {
         _time.Advance(Second);
-        _copies.Advance(_copies.CurrentState, new InvalidationPage(History, [], Point(11), IsComplete: false, RequiresReset: false, TimeSpan.Zero),
-            FreshnessTimestamp.Now(_time));
+        _copies.Advance(
+            _copies.CurrentState,
+            new InvalidationPage(History, [], Point(11), IsComplete: false, RequiresReset: false, TimeSpan.Zero),
+            FreshnessTimestamp.Now(_time)
+        );
         Assert.Equal((Second, Point(11)), (_copies.Find("key").Age, _copies.CurrentState.CompleteThrough));
     }
 
@@ -120,8 +139,14 @@ public sealed class LocalCacheTests
         _time.Advance(Second);
         Follow(Point(9), Point(20), requiresReset: false);
         Follow(null, Point(20), requiresReset: true);
-        _copies.Advance(_copies.CurrentState with { History = Guid.NewGuid() },
-            new InvalidationPage(History, [], Point(20), IsComplete: true, RequiresReset: false, TimeSpan.Zero), FreshnessTimestamp.Now(_time));
+        _copies.Advance(
+            _copies.CurrentState with
+            {
+                History = Guid.NewGuid(),
+            },
+            new InvalidationPage(History, [], Point(20), IsComplete: true, RequiresReset: false, TimeSpan.Zero),
+            FreshnessTimestamp.Now(_time)
+        );
         Assert.Equal((Second, Point(10)), (_copies.Find("key").Age, _copies.CurrentState.CompleteThrough));
         Assert.NotNull(_copies.Find("key").Entry);
     }
@@ -132,8 +157,11 @@ public sealed class LocalCacheTests
     public void A_reset_and_another_history_remove_all_copies(bool requiresReset, bool another)
     {
         Guid history = another ? Guid.NewGuid() : History;
-        _copies.Advance(_copies.CurrentState, new InvalidationPage(history, [], Point(50), IsComplete: true, requiresReset, TimeSpan.Zero),
-            FreshnessTimestamp.Now(_time));
+        _copies.Advance(
+            _copies.CurrentState,
+            new InvalidationPage(history, [], Point(50), IsComplete: true, requiresReset, TimeSpan.Zero),
+            FreshnessTimestamp.Now(_time)
+        );
         Assert.Null(_copies.Find("key").Entry);
         Assert.False(_copies.TryAdd(Value("key", 7), History, Point(49), timeToLive: null));
         Assert.True(_copies.TryAdd(Value("key", 7), history, Point(50), timeToLive: null));
@@ -155,7 +183,10 @@ public sealed class LocalCacheTests
     public void After_a_reset_nothing_is_served_or_kept_until_the_next_response()
     {
         _copies.Clear();
-        Assert.Equal((null, TimeSpan.MaxValue, null), (_copies.Find("key").Entry, _copies.Find("key").Age, _copies.CurrentState.CompleteThrough));
+        Assert.Equal(
+            (null, TimeSpan.MaxValue, null),
+            (_copies.Find("key").Entry, _copies.Find("key").Age, _copies.CurrentState.CompleteThrough)
+        );
         Assert.False(_copies.TryAdd(Value("key", 7), History, Point(10), timeToLive: null));
         Follow(null, Point(10), requiresReset: true);
         Assert.True(_copies.TryAdd(Value("key", 7), History, Point(10), timeToLive: null));
@@ -168,7 +199,9 @@ public sealed class LocalCacheTests
     public void A_concurrent_change_does_not_make_the_value_of_a_read_look_fresher(bool forgets)
     {
         _time.Advance(Second / 4);
-        _time.OnceRead = forgets ? _copies.Clear : () => Follow(Point(10), Point(12), requiresReset: false, new ChangedKey("key", Point(12)));
+        _time.OnceRead = forgets
+            ? _copies.Clear
+            : () => Follow(Point(10), Point(12), requiresReset: false, new ChangedKey("key", Point(12)));
 
         LookupResult found = _copies.Find("key");
 
@@ -226,6 +259,12 @@ public sealed class LocalCacheTests
     private static Entry Value(string key, long sequence) => new(key, [1], null, Point(sequence));
 
     private void Follow(LogPosition? since, LogPosition through, bool requiresReset, params ChangedKey[] changes) =>
-        _copies.Advance(_copies.CurrentState with { CompleteThrough = since },
-            new InvalidationPage(History, [.. changes], through, IsComplete: true, requiresReset, TimeSpan.Zero), FreshnessTimestamp.Now(_time));
+        _copies.Advance(
+            _copies.CurrentState with
+            {
+                CompleteThrough = since,
+            },
+            new InvalidationPage(History, [.. changes], through, IsComplete: true, requiresReset, TimeSpan.Zero),
+            FreshnessTimestamp.Now(_time)
+        );
 }

@@ -9,7 +9,17 @@ public sealed class LogPositionTests
     [Fact]
     public void Positions_compare_by_epoch_then_by_sequence()
     {
-        LogPosition[] ascending = [LogPosition.Zero, new(0, 1), new(1, 0), new(1, 1), new(1, 2), new(2, 1), new(10, 1), new(long.MaxValue, 0)];
+        LogPosition[] ascending =
+        [
+            LogPosition.Zero,
+            new(0, 1),
+            new(1, 0),
+            new(1, 1),
+            new(1, 2),
+            new(2, 1),
+            new(10, 1),
+            new(long.MaxValue, 0),
+        ];
         for (int i = 0; i < ascending.Length; i++)
         {
             for (int j = 0; j < ascending.Length; j++)
@@ -94,22 +104,29 @@ public sealed class LogPositionTests
     public void A_random_log_contains_its_own_positions_and_no_others()
     {
         // The log as the epochs of its sequences, ascending.
-        Gen.Select(Gen.Long[0, 2].Array[1, 40], Gen.Long[0, 100], Gen.Long[0, 50]).Sample((raises, epoch, sequence) =>
-        {
-            long[] epochs = new long[raises.Length];
-            EpochHistory history = EpochHistory.Empty;
-            for (int i = 0; i < raises.Length; i++)
-            {
-                epochs[i] = (i == 0 ? 1 : epochs[i - 1]) + raises[i];
-                history = history.With(epochs[i], i + 1);
-            }
+        Gen.Select(Gen.Long[0, 2].Array[1, 40], Gen.Long[0, 100], Gen.Long[0, 50])
+            .Sample(
+                (raises, epoch, sequence) =>
+                {
+                    long[] epochs = new long[raises.Length];
+                    EpochHistory history = EpochHistory.Empty;
+                    for (int i = 0; i < raises.Length; i++)
+                    {
+                        epochs[i] = (i == 0 ? 1 : epochs[i - 1]) + raises[i];
+                        history = history.With(epochs[i], i + 1);
+                    }
 
-            var last = new LogPosition(epochs[^1], epochs.Length);
-            var position = new LogPosition(epoch, sequence);
-            bool expected = position == LogPosition.Zero || (sequence >= 1 && sequence <= epochs.Length && epochs[sequence - 1] == epoch);
-            Assert.Equal(expected, history.Contains(position, last));
-            Assert.All(epochs.Select((at, i) => new LogPosition(at, i + 1)), own => Assert.True(history.Contains(own, last)));
-        });
+                    var last = new LogPosition(epochs[^1], epochs.Length);
+                    var position = new LogPosition(epoch, sequence);
+                    bool expected =
+                        position == LogPosition.Zero
+                        || (sequence >= 1 && sequence <= epochs.Length && epochs[sequence - 1] == epoch);
+                    Assert.Equal(expected, history.Contains(position, last));
+                    Assert.All(epochs.Select((at, i) => new LogPosition(at, i + 1)), own =>
+                        Assert.True(history.Contains(own, last))
+                    );
+                }
+            );
     }
 
     [Fact]
@@ -134,7 +151,11 @@ public sealed class LogPositionTests
     [InlineData(5, 59, LogPresence.TooOld)]
     [InlineData(7, 59, LogPresence.Missing)] // its epoch is known, and began later
     [InlineData(2000, 1 << 21, LogPresence.Missing)]
-    public void Only_an_epoch_that_is_kept_proves_that_a_position_is_missing(long epoch, long sequence, LogPresence expected)
+    public void Only_an_epoch_that_is_kept_proves_that_a_position_is_missing(
+        long epoch,
+        long sequence,
+        LogPresence expected
+    )
     {
         EpochHistory history = EpochHistory.Empty;
         for (int i = 1; i <= EpochHistory.MaxEpochs + 5; i++)
@@ -142,11 +163,17 @@ public sealed class LogPositionTests
             history = history.With(i, i * 10);
         }
 
-        Assert.Equal(expected, history.Find(new LogPosition(epoch, sequence), new LogPosition(EpochHistory.MaxEpochs + 5, 1 << 20)));
+        Assert.Equal(
+            expected,
+            history.Find(new LogPosition(epoch, sequence), new LogPosition(EpochHistory.MaxEpochs + 5, 1 << 20))
+        );
     }
 
     /// <summary>A forced election of a store with an unfinished sync begins its epochs anew.</summary>
     [Fact]
     public void A_history_that_began_with_incomplete_data_lacks_what_was_before() =>
-        Assert.Equal(LogPresence.Missing, EpochHistory.Empty.With(1009, 50).Find(new LogPosition(9, 40), new LogPosition(1009, 60)));
+        Assert.Equal(
+            LogPresence.Missing,
+            EpochHistory.Empty.With(1009, 50).Find(new LogPosition(9, 40), new LogPosition(1009, 60))
+        );
 }

@@ -18,7 +18,14 @@ public sealed class MessageHubTests : IAsyncLifetime
         var transport = new SingleNodeTransport(OneNode.Name, _time, new Random(1));
         var store = new MemoryStore(Guid.NewGuid(), _time);
         _node = transport.Node = new Node(
-            new NodeSettings { Name = OneNode.Name }, store, transport, new NodeScheduler(), _time, new Random(2), NullLogger<Node>.Instance);
+            new NodeSettings { Name = OneNode.Name },
+            store,
+            transport,
+            new NodeScheduler(),
+            _time,
+            new Random(2),
+            NullLogger<Node>.Instance
+        );
     }
 
     // The first request elects the primary. Its pauses need the clock.
@@ -60,7 +67,8 @@ public sealed class MessageHubTests : IAsyncLifetime
         await PollAsync(4);
         Assert.Equal([large, large, large, large, small], received);
 
-        async Task PollAsync(int number) => received.AddRange((await SendAsync(new MessageRequest(MessageRequestKind.Poll, link, number))).Messages!);
+        async Task PollAsync(int number) =>
+            received.AddRange((await SendAsync(new MessageRequest(MessageRequestKind.Poll, link, number))).Messages!);
     }
 
     [Fact]
@@ -79,7 +87,12 @@ public sealed class MessageHubTests : IAsyncLifetime
     [Fact]
     public async Task Beyond_4096_publishers_the_late_messages_of_the_newest_ones_are_still_refused()
     {
-        MessageRequest[] requests = [.. Enumerable.Range(0, 4098).Select(static _ => new MessageRequest(MessageRequestKind.Publish, Guid.NewGuid(), 2))];
+        MessageRequest[] requests =
+        [
+            .. Enumerable
+                .Range(0, 4098)
+                .Select(static _ => new MessageRequest(MessageRequestKind.Publish, Guid.NewGuid(), 2)),
+        ];
         foreach (MessageRequest request in requests)
         {
             await SendAsync(request);
@@ -95,7 +108,9 @@ public sealed class MessageHubTests : IAsyncLifetime
         return task.IsCompleted;
     }
 
-    private Task<MessageReply> PublishAsync(Message message) => SendAsync(new MessageRequest(MessageRequestKind.Publish, Messages: [message]));
+    private Task<MessageReply> PublishAsync(Message message) =>
+        SendAsync(new MessageRequest(MessageRequestKind.Publish, Messages: [message]));
 
-    private Task<MessageReply> SendAsync(MessageRequest request) => _node.ExchangeOnPrimaryAsync(request).WaitAsync(Eventually.Timeout);
+    private Task<MessageReply> SendAsync(MessageRequest request) =>
+        _node.ExchangeOnPrimaryAsync(request).WaitAsync(Eventually.Timeout);
 }

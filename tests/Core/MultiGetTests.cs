@@ -79,7 +79,10 @@ public sealed class MultiGetTests : IAsyncLifetime
         {
             MultiGetResult result = await ReadAsync(isStrong, keys);
             Assert.Equal(next, result.Next);
-            Assert.Equal(keys.Take(next ?? keys.Length).Where(static key => key != "none"), result.Entries.OfType<Entry>().Select(static entry => entry.Key));
+            Assert.Equal(
+                keys.Take(next ?? keys.Length).Where(static key => key != "none"),
+                result.Entries.OfType<Entry>().Select(static entry => entry.Key)
+            );
             Assert.Equal(next ?? keys.Length, result.Entries.Count);
         }
     }
@@ -87,7 +90,12 @@ public sealed class MultiGetTests : IAsyncLifetime
     [Fact]
     public async Task A_thousand_keys_of_the_longest_kind_fit()
     {
-        string[] keys = [.. Enumerable.Range(0, MultiGetRequest.MaxKeys).Select(static i => $"{i:0000}".PadRight(KeyRules.MaxBytes, 'k'))];
+        string[] keys =
+        [
+            .. Enumerable
+                .Range(0, MultiGetRequest.MaxKeys)
+                .Select(static i => $"{i:0000}".PadRight(KeyRules.MaxBytes, 'k')),
+        ];
         await Task.WhenAll(keys.Select(key => PutAsync(key, MultiGetRequest.MaxValueBytes / MultiGetRequest.MaxKeys)));
         foreach (bool isStrong in new[] { false, true })
         {
@@ -116,7 +124,10 @@ public sealed class MultiGetTests : IAsyncLifetime
         {
             deadline.Token.ThrowIfCancellationRequested();
             MultiGetResult result = await ReadAsync(true, "b", "a");
-            (long b, long a) = (BitConverter.ToInt64(result.Entries[0]!.Value), BitConverter.ToInt64(result.Entries[1]!.Value));
+            (long b, long a) = (
+                BitConverter.ToInt64(result.Entries[0]!.Value),
+                BitConverter.ToInt64(result.Entries[1]!.Value)
+            );
             Assert.InRange(a - b, 0, 1);
             seen.Add(a);
         }
@@ -144,12 +155,18 @@ public sealed class MultiGetTests : IAsyncLifetime
         await PutAsync("short", 1, TimeSpan.FromTicks(1), sweeps: false);
         await _node.StopAsync();
         Start(minInSync: 2);
-        MultiGetResult result = await _node.ReadManyAsync(new MultiGetRequest(["short"], Strong)).AsTask().WaitAsync(Deadline);
+        MultiGetResult result = await _node
+            .ReadManyAsync(new MultiGetRequest(["short"], Strong))
+            .AsTask()
+            .WaitAsync(Deadline);
         Assert.Equal(ReadOutcome.Unavailable, result.Read.Outcome);
         Assert.Contains("some of these keys have expired", result.Read.Detail, StringComparison.Ordinal);
 
         // Other entries can still be read.
-        Assert.Equal(ReadOutcome.Found, (await _node.ReadManyAsync(new MultiGetRequest(["none"], Strong))).Read.Outcome);
+        Assert.Equal(
+            ReadOutcome.Found,
+            (await _node.ReadManyAsync(new MultiGetRequest(["none"], Strong))).Read.Outcome
+        );
     }
 
     [Fact]
@@ -158,16 +175,21 @@ public sealed class MultiGetTests : IAsyncLifetime
         string[] keys = [.. Enumerable.Range(0, 8).Select(static i => $"k{i}"), "none"];
         await WriteAllAsync(1);
         SnapshotReply first = await _node.ReadSnapshotAsync(new MultiGetRequest(keys));
-        Assert.Equal((SnapshotStatus.Read, 2, 9, OneNode.Name), (first.Status, first.Entries.Length, first.Count, first.Node));
+        Assert.Equal(
+            (SnapshotStatus.Read, 2, 9, OneNode.Name),
+            (first.Status, first.Entries.Length, first.Count, first.Node)
+        );
         await WriteAllAsync(2);
 
         var parts = new List<int>();
-        IReadOnlyList<Entry?>? all = await first.GatherAsync(async (node, id, from) =>
-        {
-            SnapshotPart part = await _node.ReadSnapshotRestAsync(id, from);
-            parts.Add(part.Entries.Length);
-            return part;
-        });
+        IReadOnlyList<Entry?>? all = await first.GatherAsync(
+            async (node, id, from) =>
+            {
+                SnapshotPart part = await _node.ReadSnapshotRestAsync(id, from);
+                parts.Add(part.Entries.Length);
+                return part;
+            }
+        );
         Assert.Equal([2, 2, 3], parts);
         Assert.Equal([1, 1, 1, 1, 1, 1, 1, 1, null], all!.Select(static entry => (int?)entry?.Value![0]));
 
@@ -175,12 +197,16 @@ public sealed class MultiGetTests : IAsyncLifetime
         Assert.Empty((await _node.ReadSnapshotRestAsync(first.ContinuationId, 2)).Entries);
         Assert.Empty((await _node.ReadSnapshotRestAsync(Guid.NewGuid(), 0)).Entries);
 
-        Task WriteAllAsync(byte value) => Task.WhenAll(keys[..8].Select(async key =>
-        {
-            byte[] bytes = new byte[400_000];
-            bytes[0] = value;
-            await _node.WriteAsync(new Write(key, bytes));
-        }));
+        Task WriteAllAsync(byte value) =>
+            Task.WhenAll(
+                keys[..8]
+                    .Select(async key =>
+                    {
+                        byte[] bytes = new byte[400_000];
+                        bytes[0] = value;
+                        await _node.WriteAsync(new Write(key, bytes));
+                    })
+            );
     }
 
     [Fact]
@@ -233,13 +259,30 @@ public sealed class MultiGetTests : IAsyncLifetime
         await PutAsync("a", 1);
         _store.Gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         _store.AtGate = 0;
-        Task<SnapshotReply>[] asked = [.. Enumerable.Range(0, SnapshotSessions.MaxReading).Select(_ => _node.ReadSnapshotAsync(new MultiGetRequest(["a"])))];
-        Assert.Equal(SnapshotStatus.Busy, (await _node.ReadSnapshotAsync(new MultiGetRequest(["a"])).WaitAsync(Deadline)).Status);
+        Task<SnapshotReply>[] asked =
+        [
+            .. Enumerable
+                .Range(0, SnapshotSessions.MaxReading)
+                .Select(_ => _node.ReadSnapshotAsync(new MultiGetRequest(["a"]))),
+        ];
+        Assert.Equal(
+            SnapshotStatus.Busy,
+            (await _node.ReadSnapshotAsync(new MultiGetRequest(["a"])).WaitAsync(Deadline)).Status
+        );
         Assert.Equal(SnapshotSessions.MaxReading, _store.AtGate);
         _store.Gate.SetResult();
-        Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static reply => Assert.Equal(SnapshotStatus.Read, reply.Status));
-        asked = [.. Enumerable.Range(0, 4 * SnapshotSessions.MaxReading).Select(_ => _node.ReadSnapshotAsync(new MultiGetRequest(["a"])))];
-        Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static reply => Assert.Equal(SnapshotStatus.Read, reply.Status));
+        Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static reply =>
+            Assert.Equal(SnapshotStatus.Read, reply.Status)
+        );
+        asked =
+        [
+            .. Enumerable
+                .Range(0, 4 * SnapshotSessions.MaxReading)
+                .Select(_ => _node.ReadSnapshotAsync(new MultiGetRequest(["a"]))),
+        ];
+        Assert.All(await Task.WhenAll(asked).WaitAsync(Deadline), static reply =>
+            Assert.Equal(SnapshotStatus.Read, reply.Status)
+        );
     }
 
     [Fact]
@@ -264,7 +307,10 @@ public sealed class MultiGetTests : IAsyncLifetime
         _store.FailsReads = true;
         foreach (ReadOptions options in new[] { default, Strong })
         {
-            MultiGetResult result = await _node.ReadManyAsync(new MultiGetRequest(["a"], options)).AsTask().WaitAsync(Deadline);
+            MultiGetResult result = await _node
+                .ReadManyAsync(new MultiGetRequest(["a"], options))
+                .AsTask()
+                .WaitAsync(Deadline);
             Assert.Equal(ReadOutcome.Unavailable, result.Read.Outcome);
         }
     }
@@ -279,13 +325,29 @@ public sealed class MultiGetTests : IAsyncLifetime
     private async Task PutAsync(string key, int bytes, TimeSpan? timeToLive = null, bool sweeps = true)
     {
         _store.SweepsNothing = !sweeps;
-        Assert.Equal(WriteOutcome.Created, (await _node.WriteAsync(new Write(key, new byte[bytes], TimeToLive: timeToLive))).Outcome);
+        Assert.Equal(
+            WriteOutcome.Created,
+            (await _node.WriteAsync(new Write(key, new byte[bytes], TimeToLive: timeToLive))).Outcome
+        );
     }
 
     private void Start(int minInSync, TimeSpan? replyTimeout = null)
     {
-        var settings = new NodeSettings { Name = OneNode.Name, MinInSync = minInSync, ReplyTimeout = replyTimeout ?? TimeSpan.FromSeconds(10) };
-        _node = new Node(settings, _store, _transport, new NodeScheduler(), TimeProvider.System, new Random(1), NullLogger<Node>.Instance);
+        var settings = new NodeSettings
+        {
+            Name = OneNode.Name,
+            MinInSync = minInSync,
+            ReplyTimeout = replyTimeout ?? TimeSpan.FromSeconds(10),
+        };
+        _node = new Node(
+            settings,
+            _store,
+            _transport,
+            new NodeScheduler(),
+            TimeProvider.System,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
         _transport.Node = _node;
         _node.Start();
     }

@@ -21,7 +21,14 @@ public sealed class NodeKeysTests : IAsyncLifetime
     public Task InitializeAsync()
     {
         _node = new Node(
-            new NodeSettings { Name = OneNode.Name }, _store, _transport, _scheduler, TimeProvider.System, new Random(1), NullLogger<Node>.Instance);
+            new NodeSettings { Name = OneNode.Name },
+            _store,
+            _transport,
+            _scheduler,
+            TimeProvider.System,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
         _transport.Node = _node;
         _node.Start();
         return Task.CompletedTask;
@@ -33,8 +40,14 @@ public sealed class NodeKeysTests : IAsyncLifetime
     public async Task A_master_lists_stored_and_local_only_keys_once_each()
     {
         // Long keys, so that both kinds take several pages, which end at different keys.
-        string[] replicated = [.. Enumerable.Range(0, 1500).Select(static i => $"{i * 7 % 1500:D5}" + new string('r', 900))];
-        string[] local = [.. Enumerable.Range(0, 1300).Select(static i => $"{i:D5}" + new string(i % 3 == 0 ? 'r' : 'l', 900))];
+        string[] replicated =
+        [
+            .. Enumerable.Range(0, 1500).Select(static i => $"{i * 7 % 1500:D5}" + new string('r', 900)),
+        ];
+        string[] local =
+        [
+            .. Enumerable.Range(0, 1300).Select(static i => $"{i:D5}" + new string(i % 3 == 0 ? 'r' : 'l', 900)),
+        ];
         foreach (string[] keys in replicated.Chunk(100))
         {
             await Task.WhenAll(keys.Select(key => _node.WriteAsync(new Write(key, [1])).AsTask()));
@@ -71,7 +84,10 @@ public sealed class NodeKeysTests : IAsyncLifetime
     {
         await _node.WriteAsync(new Write("a", [1]));
         _store.Gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        Task<KeysResult>[] asked = [.. Enumerable.Range(0, NodeKeys.MaxConcurrent).Select(_ => _node.GetKeysAsync(null))];
+        Task<KeysResult>[] asked =
+        [
+            .. Enumerable.Range(0, NodeKeys.MaxConcurrent).Select(_ => _node.GetKeysAsync(null)),
+        ];
         Assert.Equal(KeysOutcome.Busy, (await _node.GetKeysAsync(null)).Outcome);
         _store.Gate.SetResult();
         Assert.All(await Task.WhenAll(asked), static page => Assert.Equal(["a"], page.Keys));
@@ -111,7 +127,10 @@ public sealed class NodeKeysTests : IAsyncLifetime
     public async Task Copies_are_listed_page_by_page(int count)
     {
         var copies = new CacheTable(long.MaxValue, TimeSpan.FromDays(1), TimeProvider.System);
-        string[] keys = [.. Enumerable.Range(0, count).Select(static i => $"{(uint)i * 2654435761u:x8}{new string('k', i % 40)}")];
+        string[] keys =
+        [
+            .. Enumerable.Range(0, count).Select(static i => $"{(uint)i * 2654435761u:x8}{new string('k', i % 40)}"),
+        ];
         foreach (string key in keys)
         {
             copies.TryAdd(new Entry(key, [], null, new LogPosition(1, 1)));
@@ -126,8 +145,7 @@ public sealed class NodeKeysTests : IAsyncLifetime
             Assert.InRange(page.Keys.Sum(static key => key.Length), 0, NodeKeys.MaxPageBytes);
             listed.AddRange(page.Keys);
             after = page.End;
-        }
-        while (after is not null);
+        } while (after is not null);
         Assert.Equal(keys.Order(KeyOrder.Instance), listed);
     }
 
@@ -144,8 +162,7 @@ public sealed class NodeKeysTests : IAsyncLifetime
             listed.AddRange(page.Keys);
             after = page.Next;
             pages++;
-        }
-        while (after is not null);
+        } while (after is not null);
         return (listed, pages);
     }
 }

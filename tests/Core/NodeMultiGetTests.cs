@@ -36,12 +36,23 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
             ReplyTimeout = replyTimeout,
             WhoHasTimeout = TimeSpan.FromMilliseconds(1),
         };
-        _node = new Node(settings, _store, _pair, new NodeScheduler(), TimeProvider.System, new Random(1), NullLogger<Node>.Instance);
+        _node = new Node(
+            settings,
+            _store,
+            _pair,
+            new NodeScheduler(),
+            TimeProvider.System,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
         _pair.View = new MasterView(2, History, _pair.Primary, null, OtherInSync: false);
         _pair.OnFollow = _ =>
         {
             _isTold = true;
-            return new InvalidationReply(_pair.View, new InvalidationPage(History, [], Point(1), IsComplete: true, RequiresReset: false, TimeSpan.Zero));
+            return new InvalidationReply(
+                _pair.View,
+                new InvalidationPage(History, [], Point(1), IsComplete: true, RequiresReset: false, TimeSpan.Zero)
+            );
         };
         _pair.OnFetch = Fetched;
         _node.Start();
@@ -85,7 +96,10 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
     {
         string[] keys = [.. Enumerable.Range(0, MultiGetRequest.MaxKeys).Select(static i => $"k{i}")];
         Array.ForEach(keys, key => Put(key, 1));
-        Assert.Equal(keys.Length, (await ReadAsync(new ReadOptions(NoStore: true), keys)).Entries.OfType<Entry>().Count());
+        Assert.Equal(
+            keys.Length,
+            (await ReadAsync(new ReadOptions(NoStore: true), keys)).Entries.OfType<Entry>().Count()
+        );
         Assert.Equal([256, 256, 256, 232], _pair.FetchCalls);
 
         _pair.FetchCalls.Clear();
@@ -114,11 +128,16 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         MultiGetResult result = await _node.ReadManyAsync(new MultiGetRequest(["a", "none"], options));
         Assert.Equal(which == 2 ? ReadOutcome.NotCached : ReadOutcome.Found, result.Read.Outcome);
         Assert.Equal(which == 2 ? 0 : 2, _pair.Fetches.Count);
-        Assert.All(_pair.Fetches, asked => Assert.Equal((which == 0, which == 1 ? 100 : 0), (asked.IsStrong, asked.MinSequence)));
+        Assert.All(_pair.Fetches, asked =>
+            Assert.Equal((which == 0, which == 1 ? 100 : 0), (asked.IsStrong, asked.MinSequence))
+        );
         if (which == 2)
         {
             Assert.StartsWith("keys[1]:", result.Read.Detail, StringComparison.Ordinal);
-            Assert.Equal(ReadOutcome.Found, (await _node.ReadManyAsync(new MultiGetRequest(["a"], options))).Read.Outcome);
+            Assert.Equal(
+                ReadOutcome.Found,
+                (await _node.ReadManyAsync(new MultiGetRequest(["a"], options))).Read.Outcome
+            );
         }
     }
 
@@ -143,7 +162,8 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         Put("a", 1);
         Put("b", 2);
         int calls = 0;
-        _pair.OnFetch = request => Interlocked.Increment(ref calls) <= 3 ? throw new TimeoutException() : Fetched(request);
+        _pair.OnFetch = request =>
+            Interlocked.Increment(ref calls) <= 3 ? throw new TimeoutException() : Fetched(request);
         MultiGetResult result = await ReadAsync(default, "a", "none", "b");
         Assert.Equal(["a", null, "b"], result.Entries.Select(static entry => entry?.Key));
         Assert.True(calls > 3);
@@ -154,7 +174,10 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
     {
         await ReadAsync(default, "first");
         _pair.OnFetch = static _ => throw new TimeoutException();
-        MultiGetResult result = await _node.ReadManyAsync(new MultiGetRequest(["first", "a", "b"])).AsTask().WaitAsync(Deadline);
+        MultiGetResult result = await _node
+            .ReadManyAsync(new MultiGetRequest(["first", "a", "b"]))
+            .AsTask()
+            .WaitAsync(Deadline);
         Assert.Equal(ReadOutcome.Unavailable, result.Read.Outcome);
         Assert.StartsWith("keys[1]: the current value is unknown: ", result.Read.Detail, StringComparison.Ordinal);
         Assert.Equal(ReadOutcome.Found, (await _node.ReadManyAsync(new MultiGetRequest(["first"]))).Read.Outcome);
@@ -166,7 +189,14 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         Entry?[] all = [Made("a", 1), null, Made("b", 2), Made("c", 3)];
         var id = Guid.NewGuid();
         var asked = new List<(Guid, int)>();
-        _pair.OnSnapshot = query => new SnapshotReply(SnapshotStatus.Read, all[..1], query.Keys.Length, "p", id, TimeSpan.FromSeconds(7));
+        _pair.OnSnapshot = query => new SnapshotReply(
+            SnapshotStatus.Read,
+            all[..1],
+            query.Keys.Length,
+            "p",
+            id,
+            TimeSpan.FromSeconds(7)
+        );
         _pair.OnRest = (rest, from) =>
         {
             asked.Add((rest, from));
@@ -180,13 +210,21 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
 
         // A missing part does not mean that the keys do not exist.
         _pair.OnRest = static (_, _) => new SnapshotPart([]);
-        MultiGetResult broken = await _node.ReadManyAsync(new MultiGetRequest(["a", "none"], new ReadOptions(IsStrong: true)));
+        MultiGetResult broken = await _node.ReadManyAsync(
+            new MultiGetRequest(["a", "none"], new ReadOptions(IsStrong: true))
+        );
         Assert.Equal((ReadOutcome.Unavailable, 0), (broken.Read.Outcome, broken.Entries.Count));
 
         _pair.OnSnapshot = _ => SnapshotReply.Without(SnapshotStatus.Busy, "p");
-        Assert.Equal(ReadOutcome.Busy, (await _node.ReadManyAsync(new MultiGetRequest(["a"], new ReadOptions(IsStrong: true)))).Read.Outcome);
+        Assert.Equal(
+            ReadOutcome.Busy,
+            (await _node.ReadManyAsync(new MultiGetRequest(["a"], new ReadOptions(IsStrong: true)))).Read.Outcome
+        );
         _pair.OnSnapshot = _ => SnapshotReply.Without(SnapshotStatus.Unknown, "p", _pair.View);
-        MultiGetResult nobody = await _node.ReadManyAsync(new MultiGetRequest(["a"], new ReadOptions(IsStrong: true))).AsTask().WaitAsync(Deadline);
+        MultiGetResult nobody = await _node
+            .ReadManyAsync(new MultiGetRequest(["a"], new ReadOptions(IsStrong: true)))
+            .AsTask()
+            .WaitAsync(Deadline);
         Assert.Equal(ReadOutcome.Unavailable, nobody.Read.Outcome);
     }
 
@@ -197,9 +235,19 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         Put("q", 1);
         Assert.True((await _node.GetAsync("p/1")).IsStored);
         Assert.True((await _node.GetAsync("q")).IsStored);
-        _pair.OnDelete = _ => new PrefixDeleteReply(WriteOutcome.Done, 1, null, _pair.View, DeletedThrough: Point(1), Last: Point(2));
+        _pair.OnDelete = _ => new PrefixDeleteReply(
+            WriteOutcome.Done,
+            1,
+            null,
+            _pair.View,
+            DeletedThrough: Point(1),
+            Last: Point(2)
+        );
         PrefixDeleteResult result = await _node.DeleteAsync(new PrefixDelete("p/", 10)).AsTask().WaitAsync(Deadline);
-        Assert.Equal((WriteOutcome.Done, 1L, false, Point(2)), (result.Outcome, result.Deleted, result.HasMore, result.Last));
+        Assert.Equal(
+            (WriteOutcome.Done, 1L, false, Point(2)),
+            (result.Outcome, result.Deleted, result.HasMore, result.Last)
+        );
 
         // A node that lags behind still returns the entry. It is not kept.
         Assert.False((await _node.GetAsync("p/1")).IsStored);
@@ -216,9 +264,25 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         _pair.OnDelete = _ =>
         {
             // Another client has just deleted the key.
-            _pair.OnFollow = _ => new InvalidationReply(_pair.View, new InvalidationPage(
-                History, [new ChangedKey("p/1", Point(2))], Point(2), IsComplete: true, RequiresReset: false, TimeSpan.Zero));
-            return new PrefixDeleteReply(WriteOutcome.Done, 0, null, _pair.View, DeletedThrough: Point(2), Last: Point(2));
+            _pair.OnFollow = _ => new InvalidationReply(
+                _pair.View,
+                new InvalidationPage(
+                    History,
+                    [new ChangedKey("p/1", Point(2))],
+                    Point(2),
+                    IsComplete: true,
+                    RequiresReset: false,
+                    TimeSpan.Zero
+                )
+            );
+            return new PrefixDeleteReply(
+                WriteOutcome.Done,
+                0,
+                null,
+                _pair.View,
+                DeletedThrough: Point(2),
+                Last: Point(2)
+            );
         };
         Assert.Equal(0, (await _node.DeleteAsync(new PrefixDelete("p/", 10)).AsTask().WaitAsync(Deadline)).Deleted);
         _there.Remove("p/1");
@@ -232,11 +296,24 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         await _node.StopAsync();
         await StartAsync(Deadline);
         var limits = new List<int>();
-        var replies = new Queue<PrefixDeleteReply>(
-        [
-            new PrefixDeleteReply(WriteOutcome.Done, 200, "p/2", _pair.View, DeletedThrough: Point(5), Last: Point(205)),
+        var replies = new Queue<PrefixDeleteReply>([
+            new PrefixDeleteReply(
+                WriteOutcome.Done,
+                200,
+                "p/2",
+                _pair.View,
+                DeletedThrough: Point(5),
+                Last: Point(205)
+            ),
             new PrefixDeleteReply(WriteOutcome.NotPrimary, 3, "p/2", _pair.View),
-            new PrefixDeleteReply(WriteOutcome.Done, 100, "p/3", _pair.View, DeletedThrough: Point(300), Last: Point(400)),
+            new PrefixDeleteReply(
+                WriteOutcome.Done,
+                100,
+                "p/3",
+                _pair.View,
+                DeletedThrough: Point(300),
+                Last: Point(400)
+            ),
             new PrefixDeleteReply(WriteOutcome.Busy, 0, "p/3", _pair.View, "too many"),
         ]);
         _pair.OnDelete = request =>
@@ -258,7 +335,14 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         {
             if (request.After is null)
             {
-                return new PrefixDeleteReply(WriteOutcome.Done, 5, "p/5", _pair.View, DeletedThrough: Point(5), Last: Point(10));
+                return new PrefixDeleteReply(
+                    WriteOutcome.Done,
+                    5,
+                    "p/5",
+                    _pair.View,
+                    DeletedThrough: Point(5),
+                    Last: Point(10)
+                );
             }
 
             isOnItsWay.TrySetResult();
@@ -267,7 +351,9 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
         Task<PrefixDeleteResult> deleting = _node.DeleteAsync(new PrefixDelete("p/", 10)).AsTask();
         await isOnItsWay.Task.WaitAsync(Deadline);
         _store.FailsWrites = true;
-        await Assert.ThrowsAsync<StoreFailedException>(() => _node.PutLocalAsync(null, "own", [1], null).AsTask().WaitAsync(Deadline));
+        await Assert.ThrowsAsync<StoreFailedException>(() =>
+            _node.PutLocalAsync(null, "own", [1], null).AsTask().WaitAsync(Deadline)
+        );
         PrefixDeleteResult result = await deleting.WaitAsync(Deadline);
         Assert.Equal((WriteOutcome.Unknown, 5L), (result.Outcome, result.Deleted));
     }
@@ -276,11 +362,21 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
     public async Task The_number_of_waiting_reads_is_limited()
     {
         _pair.OnSnapshot = static _ => throw new TimeoutException();
-        Task<MultiGetResult>[] asked = [.. Enumerable.Range(0, Node.MaxMultiGets + MultiGet.MaxWaiting + 1).Select(
-            _ => _node.ReadManyAsync(new MultiGetRequest(["a"], new ReadOptions(IsStrong: true))).AsTask())];
+        Task<MultiGetResult>[] asked =
+        [
+            .. Enumerable
+                .Range(0, Node.MaxMultiGets + MultiGet.MaxWaiting + 1)
+                .Select(_ => _node.ReadManyAsync(new MultiGetRequest(["a"], new ReadOptions(IsStrong: true))).AsTask()),
+        ];
         MultiGetResult[] results = await Task.WhenAll(asked).WaitAsync(Deadline);
-        Assert.All(results, static result => Assert.True(result.Read.Outcome is ReadOutcome.Unavailable or ReadOutcome.Busy));
-        Assert.InRange(results.Count(static result => result.Read.Outcome == ReadOutcome.Unavailable), Node.MaxMultiGets, results.Length - 1);
+        Assert.All(results, static result =>
+            Assert.True(result.Read.Outcome is ReadOutcome.Unavailable or ReadOutcome.Busy)
+        );
+        Assert.InRange(
+            results.Count(static result => result.Read.Outcome == ReadOutcome.Unavailable),
+            Node.MaxMultiGets,
+            results.Length - 1
+        );
         Assert.Contains("too many", results[^1].Read.Detail, StringComparison.Ordinal);
     }
 
@@ -289,18 +385,29 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
     private static Entry Made(string key, int bytes) => new(key, new byte[bytes], null, Point(1));
 
     private void Put(string key, int bytes, TimeSpan? timeToLive = null, bool isTold = true) =>
-        _there[key] = Made(key, bytes) with { ExpiresAt = isTold ? TimeProvider.System.GetUtcNow() + timeToLive : null, ContentType = timeToLive?.ToString() };
+        _there[key] = Made(key, bytes) with
+        {
+            ExpiresAt = isTold ? TimeProvider.System.GetUtcNow() + timeToLive : null,
+            ContentType = timeToLive?.ToString(),
+        };
 
-    private FetchReply Fetched(FetchRequest request) => _there.TryGetValue(request.Key, out Entry? entry)
-        ? new FetchReply(
-            FetchStatus.Found, entry, RemainingTimeToLive: entry.ContentType is { } timeToLive
-                ? TimeSpan.Parse(timeToLive, null)
-                : null, CompleteThrough: Point(1), History: History)
-        : new FetchReply(FetchStatus.NotFound, CompleteThrough: Point(1), History: History);
+    private FetchReply Fetched(FetchRequest request) =>
+        _there.TryGetValue(request.Key, out Entry? entry)
+            ? new FetchReply(
+                FetchStatus.Found,
+                entry,
+                RemainingTimeToLive: entry.ContentType is { } timeToLive ? TimeSpan.Parse(timeToLive, null) : null,
+                CompleteThrough: Point(1),
+                History: History
+            )
+            : new FetchReply(FetchStatus.NotFound, CompleteThrough: Point(1), History: History);
 
     private async Task<MultiGetResult> ReadAsync(ReadOptions options, params string[] keys)
     {
-        MultiGetResult result = await _node.ReadManyAsync(new MultiGetRequest(keys, options)).AsTask().WaitAsync(Deadline);
+        MultiGetResult result = await _node
+            .ReadManyAsync(new MultiGetRequest(keys, options))
+            .AsTask()
+            .WaitAsync(Deadline);
         Assert.True(result.Read.Outcome == ReadOutcome.Found, result.Read.Detail);
         return result;
     }

@@ -13,30 +13,38 @@ public sealed class NodeSchedulerTests
     [Fact]
     public async Task Tasks_of_many_callers_run_one_at_a_time_and_those_of_one_caller_in_order()
     {
-        const int Callers = 8, Count = 5_000;
+        const int Callers = 8,
+            Count = 5_000;
         var scheduler = new NodeScheduler();
         int[] next = new int[Callers];
-        int running = 0, disorder = 0;
+        int running = 0,
+            disorder = 0;
 
-        await Task.WhenAll(Enumerable.Range(0, Callers).Select(caller => OnOwnThreadAsync(() =>
-        {
-            var tasks = new Task[Count];
-            for (int i = 0; i < Count; i++)
-            {
-                int number = i;
-                tasks[i] = NodeScheduler.RunAsync(scheduler, async () =>
-                {
-                    disorder += ++running != 1 || next[caller]++ != number ? 1 : 0;
-                    running--;
-                    await Task.Yield(); // the rest is queued again, perhaps by this thread
-                    disorder += ++running != 1 ? 1 : 0;
-                    running--;
-                    return true;
-                });
-            }
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, Callers)
+                .Select(caller =>
+                    OnOwnThreadAsync(() =>
+                    {
+                        var tasks = new Task[Count];
+                        for (int i = 0; i < Count; i++)
+                        {
+                            int number = i;
+                            tasks[i] = NodeScheduler.RunAsync(scheduler, async () =>
+                            {
+                                disorder += ++running != 1 || next[caller]++ != number ? 1 : 0;
+                                running--;
+                                await Task.Yield(); // the rest is queued again, perhaps by this thread
+                                disorder += ++running != 1 ? 1 : 0;
+                                running--;
+                                return true;
+                            });
+                        }
 
-            Assert.True(Task.WaitAll(tasks, Deadline), "some tasks never ran");
-        })));
+                        Assert.True(Task.WaitAll(tasks, Deadline), "some tasks never ran");
+                    })
+                )
+        );
 
         Assert.Equal((0, 0), (running, disorder));
         Assert.All(next, static count => Assert.Equal(Count, count));
@@ -53,8 +61,9 @@ public sealed class NodeSchedulerTests
             long began = Environment.TickCount64;
             while (!isOnCaller && Environment.TickCount64 - began < Deadline.TotalMilliseconds)
             {
-                Task<int> thread = NodeScheduler.RunAsync(
-                    scheduler, static () => Task.FromResult(Environment.CurrentManagedThreadId));
+                Task<int> thread = NodeScheduler.RunAsync(scheduler, static () =>
+                    Task.FromResult(Environment.CurrentManagedThreadId)
+                );
                 Assert.True(thread.Wait(Deadline));
                 isOnCaller = thread.Result == Environment.CurrentManagedThreadId;
             }
@@ -69,26 +78,31 @@ public sealed class NodeSchedulerTests
         bool isStopped = false;
         int lent = 0;
         await OnOwnThreadAsync(() =>
-        {
-            // polls: the pool must be idle for a moment
-            for (long began = Environment.TickCount64; lent == 0 && Environment.TickCount64 - began < Deadline.TotalMilliseconds;)
             {
-                Volatile.Write(ref isStopped, false);
-                int caller = Environment.CurrentManagedThreadId;
-                Task<bool> endless = NodeScheduler.RunAsync(scheduler, async () =>
-                {
-                    while (!Volatile.Read(ref isStopped))
-                    {
-                        lent += Environment.CurrentManagedThreadId == caller ? 1 : 0;
-                        await Task.Yield();
-                    }
+                // polls: the pool must be idle for a moment
+                for (
+                    long began = Environment.TickCount64;
+                    lent == 0 && Environment.TickCount64 - began < Deadline.TotalMilliseconds;
 
-                    return true;
-                });
-                Volatile.Write(ref isStopped, true); // reached only when the thread is back
-                Assert.True(endless.Wait(Deadline), "the work did not go on elsewhere");
-            }
-        }).WaitAsync(2 * Deadline);
+                )
+                {
+                    Volatile.Write(ref isStopped, false);
+                    int caller = Environment.CurrentManagedThreadId;
+                    Task<bool> endless = NodeScheduler.RunAsync(scheduler, async () =>
+                    {
+                        while (!Volatile.Read(ref isStopped))
+                        {
+                            lent += Environment.CurrentManagedThreadId == caller ? 1 : 0;
+                            await Task.Yield();
+                        }
+
+                        return true;
+                    });
+                    Volatile.Write(ref isStopped, true); // reached only when the thread is back
+                    Assert.True(endless.Wait(Deadline), "the work did not go on elsewhere");
+                }
+            })
+            .WaitAsync(2 * Deadline);
         Assert.InRange(lent, 1, 256);
     }
 
@@ -117,7 +131,8 @@ public sealed class NodeSchedulerTests
     [Fact]
     public async Task A_node_does_not_run_within_a_task_of_another_one()
     {
-        NodeScheduler first = new(), second = new();
+        NodeScheduler first = new(),
+            second = new();
         for (int i = 0; i < 1_000; i++)
         {
             bool isNested = await NodeScheduler.RunAsync(first, () =>

@@ -23,7 +23,15 @@ public sealed class PrefixDeleteTests : IAsyncLifetime
     {
         // The outcome of a write may take four times as long. The tests write thousands at once.
         var settings = new NodeSettings { Name = OneNode.Name, ReplyTimeout = Deadline / 4 };
-        _node = new Node(settings, _store, _transport, new NodeScheduler(), TimeProvider.System, new Random(1), NullLogger<Node>.Instance);
+        _node = new Node(
+            settings,
+            _store,
+            _transport,
+            new NodeScheduler(),
+            TimeProvider.System,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
         _transport.Node = _node;
         _node.Start();
         return Task.CompletedTask;
@@ -52,7 +60,10 @@ public sealed class PrefixDeleteTests : IAsyncLifetime
         Assert.Equal(many - limit, _store.State.Entries);
 
         // After the tombstones of the earlier ones.
-        Assert.Equal((WriteOutcome.Done, (long)many - limit, false), Of(await DeleteAsync("p/", PrefixDelete.MaxLimit)));
+        Assert.Equal(
+            (WriteOutcome.Done, (long)many - limit, false),
+            Of(await DeleteAsync("p/", PrefixDelete.MaxLimit))
+        );
         Assert.Equal(0, _store.State.Entries);
     }
 
@@ -67,9 +78,13 @@ public sealed class PrefixDeleteTests : IAsyncLifetime
         {
             // It scans for the next keys. The previous page is done and the queue is empty.
             await _store.UntilAtGateAsync(page, Deadline);
-            Assert.Equal(WriteOutcome.Created, (await _node.WriteAsync(new Write($"other/{page}", [1])).AsTask().WaitAsync(Deadline)).Outcome);
+            Assert.Equal(
+                WriteOutcome.Created,
+                (await _node.WriteAsync(new Write($"other/{page}", [1])).AsTask().WaitAsync(Deadline)).Outcome
+            );
             TaskCompletionSource gate = _store.Gate!;
-            _store.Gate = page < Others ? new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously) : null;
+            _store.Gate =
+                page < Others ? new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously) : null;
             gate.SetResult();
         }
 
@@ -83,7 +98,10 @@ public sealed class PrefixDeleteTests : IAsyncLifetime
         await PutAsync(["p/1"]);
         var gate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         (_store.Gate, int before) = (gate, _store.AtGate);
-        Task<PrefixDeleteResult>[] waiting = [.. Enumerable.Range(0, PrimaryDeletes.MaxPages).Select(_ => DeleteAsync("p/", 10))];
+        Task<PrefixDeleteResult>[] waiting =
+        [
+            .. Enumerable.Range(0, PrimaryDeletes.MaxPages).Select(_ => DeleteAsync("p/", 10)),
+        ];
         await Eventually.TrueAsync(() => Volatile.Read(ref _store.AtGate) == before + PrimaryDeletes.MaxPages);
         PrefixDeleteResult beyond = await DeleteAsync("p/", 10);
         Assert.Equal((WriteOutcome.Busy, 0L), (beyond.Outcome, beyond.Deleted));
@@ -96,7 +114,9 @@ public sealed class PrefixDeleteTests : IAsyncLifetime
     public async Task A_page_for_another_epoch_deletes_nothing()
     {
         await PutAsync(["p/1"]);
-        PrefixDeleteReply reply = await _node.DeletePrefixPageAsync(new PrefixDeleteRequest(_node.KnownView!.Epoch + 1, "p/", null, 10));
+        PrefixDeleteReply reply = await _node.DeletePrefixPageAsync(
+            new PrefixDeleteRequest(_node.KnownView!.Epoch + 1, "p/", null, 10)
+        );
         Assert.Equal((WriteOutcome.NotPrimary, 0), (reply.Status, reply.Deleted));
         Assert.Equal(1, _store.State.Entries);
     }
@@ -109,7 +129,10 @@ public sealed class PrefixDeleteTests : IAsyncLifetime
         Task<PrefixDeleteResult> deleting = DeleteAsync("p/", 10);
         await _store.UntilAtGateAsync(1, Deadline);
         _store.FailsWrites = true;
-        Assert.Equal(WriteOutcome.Unknown, (await _node.WriteAsync(new Write("q", [1])).AsTask().WaitAsync(Deadline)).Outcome);
+        Assert.Equal(
+            WriteOutcome.Unknown,
+            (await _node.WriteAsync(new Write("q", [1])).AsTask().WaitAsync(Deadline)).Outcome
+        );
         _store.Gate!.SetResult();
 
         // It is certain that nothing was done.
@@ -127,18 +150,23 @@ public sealed class PrefixDeleteTests : IAsyncLifetime
         Assert.Contains("0 keys were deleted before", result.Detail, StringComparison.Ordinal);
     }
 
-    private static (WriteOutcome, long, bool) Of(PrefixDeleteResult result) => (result.Outcome, result.Deleted, result.HasMore);
+    private static (WriteOutcome, long, bool) Of(PrefixDeleteResult result) =>
+        (result.Outcome, result.Deleted, result.HasMore);
 
     private Task<PrefixDeleteResult> DeleteAsync(string prefix, int limit) =>
         _node.DeleteAsync(new PrefixDelete(prefix, limit)).AsTask().WaitAsync(Deadline);
 
-    private async Task<IEnumerable<string>> KeysAsync() => (await _node.ListAsync(new ListQuery("", null, 1000))).Keys.Select(static key => key.Key);
+    private async Task<IEnumerable<string>> KeysAsync() =>
+        (await _node.ListAsync(new ListQuery("", null, 1000))).Keys.Select(static key => key.Key);
 
     private async Task PutAsync(IReadOnlyList<string> keys)
     {
         foreach (string[] some in keys.Chunk(2000))
         {
-            WriteResult[] results = await Task.WhenAll(some.Select(key => _node.WriteAsync(new Write(key, [1])).AsTask())).WaitAsync(Deadline);
+            WriteResult[] results = await Task.WhenAll(
+                    some.Select(key => _node.WriteAsync(new Write(key, [1])).AsTask())
+                )
+                .WaitAsync(Deadline);
             Assert.All(results, static result => Assert.Equal(WriteOutcome.Created, result.Outcome));
         }
     }

@@ -38,7 +38,10 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
             await Task.Yield();
         }
 
-        Assert.True(Stopwatch.GetElapsedTime(began) > TimeSpan.FromSeconds(1), $"three questions within {Stopwatch.GetElapsedTime(began)}");
+        Assert.True(
+            Stopwatch.GetElapsedTime(began) > TimeSpan.FromSeconds(1),
+            $"three questions within {Stopwatch.GetElapsedTime(began)}"
+        );
     }
 
     [Fact]
@@ -63,7 +66,9 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
         await WriteAsync(node, "first", 1);
         (_, int heads, int entries) = _store.Reads;
 
-        WriteResult[] results = await Task.WhenAll(Enumerable.Range(0, 500).Select(i => WriteAsync(node, $"key-{i}", 1)));
+        WriteResult[] results = await Task.WhenAll(
+            Enumerable.Range(0, 500).Select(i => WriteAsync(node, $"key-{i}", 1))
+        );
 
         Assert.All(results, static result => Assert.Equal(WriteOutcome.Created, result.Outcome));
         Assert.InRange(_store.Reads.Heads - heads, 1, 100);
@@ -83,7 +88,10 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
         ReadResult?[] shown = await node.FindManyLocallyAsync(["none", .. keys], 1 << 20);
         ReadResult?[] least = await node.FindManyLocallyAsync(keys, 1);
 
-        Assert.Equal([false, true, true, false, false, false, false], shown.Select(static result => result is not null));
+        Assert.Equal(
+            [false, true, true, false, false, false, false],
+            shown.Select(static result => result is not null)
+        );
         Assert.Equal([true, false, false, false, false, false], least.Select(static result => result is not null));
     }
 
@@ -93,10 +101,16 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
         Node node = Start(minInSync: 1);
         LogPosition written = (await WriteAsync(node, "key", 1)).Version;
 
-        WatchReply over = await node.WatchAsync(new ChangesQuery(new LogPosition(written.Epoch - 1, written.Sequence + 1000), TimeSpan.Zero));
-        WatchReply ahead = await node.WatchAsync(new ChangesQuery(written with { Sequence = written.Sequence + 1000 }, TimeSpan.Zero));
+        WatchReply over = await node.WatchAsync(
+            new ChangesQuery(new LogPosition(written.Epoch - 1, written.Sequence + 1000), TimeSpan.Zero)
+        );
+        WatchReply ahead = await node.WatchAsync(
+            new ChangesQuery(written with { Sequence = written.Sequence + 1000 }, TimeSpan.Zero)
+        );
 
-        WatchReply lost = await node.WatchAsync(new ChangesQuery(new LogPosition(written.Epoch + 1000, 1), TimeSpan.Zero));
+        WatchReply lost = await node.WatchAsync(
+            new ChangesQuery(new LogPosition(written.Epoch + 1000, 1), TimeSpan.Zero)
+        );
 
         Assert.True(over.IsGone);
         Assert.True(lost.IsGone); // no primary had that epoch
@@ -115,7 +129,8 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
         Assert.Equal(WriteOutcome.Created, result.Outcome);
     }
 
-    private static Task<WriteResult> WriteAsync(Node node, string key, int bytes) => node.WriteAsync(new Write(key, new byte[bytes])).AsTask();
+    private static Task<WriteResult> WriteAsync(Node node, string key, int bytes) =>
+        node.WriteAsync(new Write(key, new byte[bytes])).AsTask();
 
     private async Task ExpiredAsync(int count)
     {
@@ -124,8 +139,20 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
             LogPosition last = _store.State.Last;
             var batch = new Batch(
                 last,
-                [.. part.Select((number, i) => new Entry($"old-{number}", [1], null, new LogPosition(1, last.Sequence + 1 + i), DateTimeOffset.UnixEpoch))],
-                DateTimeOffset.UnixEpoch);
+                [
+                    .. part.Select(
+                        (number, i) =>
+                            new Entry(
+                                $"old-{number}",
+                                [1],
+                                null,
+                                new LogPosition(1, last.Sequence + 1 + i),
+                                DateTimeOffset.UnixEpoch
+                            )
+                    ),
+                ],
+                DateTimeOffset.UnixEpoch
+            );
             await _store.AppendAsync(1, batch);
             await _store.ApplyAsync(batch.Last);
         }
@@ -134,13 +161,19 @@ public sealed class PrimaryBoundsTests : IAsyncLifetime
     private Node Start(int minInSync, TimeSpan? maxStaleness = null)
     {
         _node = new Node(
-            new NodeSettings { Name = OneNode.Name, MinInSync = minInSync, MaxStaleness = maxStaleness ?? TimeSpan.FromSeconds(1) },
+            new NodeSettings
+            {
+                Name = OneNode.Name,
+                MinInSync = minInSync,
+                MaxStaleness = maxStaleness ?? TimeSpan.FromSeconds(1),
+            },
             _store,
             _transport,
             new NodeScheduler(),
             TimeProvider.System,
             new Random(1),
-            NullLogger<Node>.Instance);
+            NullLogger<Node>.Instance
+        );
         _transport.Node = _node;
         _node.Start();
         return _node;

@@ -34,7 +34,8 @@ public sealed class QuerySamplerTests
         var random = new Random(1);
         for (int i = 0; i < 1000; i++)
         {
-            Datagram query = CreateQuery(random), local = query with { IncludingLocalOnly = true };
+            Datagram query = CreateQuery(random),
+                local = query with { IncludingLocalOnly = true };
             Assert.True(Of("a", 1000, isMaster: true).Accepts(query));
             Assert.True(Of("a", 1000).Accepts(query with { AsksEveryNode = true }));
             Assert.True(Of("a", 1000, holdsLocalOnly: true).Accepts(local));
@@ -46,5 +47,8 @@ public sealed class QuerySamplerTests
         QuerySampler.Of(DatagramCodec.SenderOf(node), members, isMaster, holdsLocalOnly);
 
     private static Datagram CreateQuery(Random random) =>
-        new(DatagramType.WhoHas, DatagramCodec.SenderOf("asker"), (ulong)random.NextInt64(long.MinValue, long.MaxValue)) { Key = "key" };
+        new(DatagramType.WhoHas, DatagramCodec.SenderOf("asker"), (ulong)random.NextInt64(long.MinValue, long.MaxValue))
+        {
+            Key = "key",
+        };
 }

@@ -88,10 +88,16 @@ public sealed class RecentChangesTests
 
     private static ChangedKey Change(long sequence) => new($"key-{sequence}", new LogPosition(1, sequence));
 
-    private static Batch Batch(int first, int last) => new(
-        new LogPosition(1, first - 1),
-        [.. Enumerable.Range(first, last - first + 1).Select(static i => new Entry($"key-{i}", [1], null, new LogPosition(1, i)))],
-        default);
+    private static Batch Batch(int first, int last) =>
+        new(
+            new LogPosition(1, first - 1),
+            [
+                .. Enumerable
+                    .Range(first, last - first + 1)
+                    .Select(static i => new Entry($"key-{i}", [1], null, new LogPosition(1, i))),
+            ],
+            default
+        );
 
     private InvalidationPage PageAfter(long since) => _changes.PageAfter(new LogPosition(1, since), TimeSpan.Zero);
 

@@ -53,7 +53,10 @@ public sealed partial class RegistryTests
     {
         FakeNode older = await ReturnOlderAsync();
         MasterView view = _nodes.View!;
-        Assert.Equal(new OlderStore("b", new LogPosition(1, 17), new LogPosition(1, 20), "a"), (await _registry.CheckStorageAsync()).Older);
+        Assert.Equal(
+            new OlderStore("b", new LogPosition(1, 17), new LogPosition(1, 20), "a"),
+            (await _registry.CheckStorageAsync()).Older
+        );
 
         OperatorReply refused = await _registry.ForceElectionAsync("b", acceptsDataLoss: false);
         Assert.Equal((RoleOutcome.Refused, view), (refused.Outcome, _nodes.View));
@@ -88,7 +91,8 @@ public sealed partial class RegistryTests
     [Fact]
     public async Task A_role_is_not_handed_over_to_an_older_store()
     {
-        FakeNode a = _nodes.Add("a", keys: 20), b = _nodes.Add("b", keys: 20);
+        FakeNode a = _nodes.Add("a", keys: 20),
+            b = _nodes.Add("b", keys: 20);
         MasterView view = _nodes.Store(a, b, inSync: true);
         b.History = view.History;
         _nodes.Committed = CommittedAt(view, 21);
@@ -120,5 +124,6 @@ public sealed partial class RegistryTests
         await _registry.CheckStorageAsync();
     }
 
-    private CommittedLog CommittedAt(MasterView view, long sequence) => new(view.History, new LogPosition(1, sequence), _time.GetUtcNow());
+    private CommittedLog CommittedAt(MasterView view, long sequence) =>
+        new(view.History, new LogPosition(1, sequence), _time.GetUtcNow());
 }

@@ -110,7 +110,10 @@ public sealed partial class RegistryTests
         Foreign("b", keys: 9);
 
         await RoundAsync();
-        Assert.Equal((a.Id, lost.History, _nodes.Cluster), (_nodes.View!.Primary, _nodes.View.History, _nodes.View.ClusterIdentity));
+        Assert.Equal(
+            (a.Id, lost.History, _nodes.Cluster),
+            (_nodes.View!.Primary, _nodes.View.History, _nodes.View.ClusterIdentity)
+        );
     }
 
     [Fact]
@@ -119,12 +122,22 @@ public sealed partial class RegistryTests
         FakeNode a = _nodes.Add("a", keys: 1);
         _nodes.Store(a, null, inSync: false);
         FakeNode b = _nodes.Add("b", keys: 2);
-        b.Remembers = new MasterView(3, Guid.NewGuid(), b.Id, null, OtherInSync: false, ClusterIdentity: _nodes.Cluster);
+        b.Remembers = new MasterView(
+            3,
+            Guid.NewGuid(),
+            b.Id,
+            null,
+            OtherInSync: false,
+            ClusterIdentity: _nodes.Cluster
+        );
         await RoundAsync();
         Assert.True(_nodes.View!.IsContested);
 
         Assert.Equal(RoleOutcome.Done, (await _registry.ForceElectionAsync("b", acceptsDataLoss: true)).Outcome);
-        Assert.Equal((b.Id, false, _nodes.Cluster), (_nodes.View.Primary, _nodes.View.IsContested, _nodes.View.ClusterIdentity));
+        Assert.Equal(
+            (b.Id, false, _nodes.Cluster),
+            (_nodes.View.Primary, _nodes.View.IsContested, _nodes.View.ClusterIdentity)
+        );
     }
 
     /// <summary>A registry in the memory of the last master loses its view with it.</summary>
@@ -133,7 +146,16 @@ public sealed partial class RegistryTests
     {
         FakeNode a = _nodes.Add("a");
         StoreState damaged = StoreState.Empty with { Applied = new LogPosition(1, 1), Entries = 1 };
-        a.Kept = [QuarantinedStore.Of(QuarantineReason.Damaged, "a reason", DateTimeOffset.UnixEpoch, Guid.NewGuid(), damaged)];
+        a.Kept =
+        [
+            QuarantinedStore.Of(
+                QuarantineReason.Damaged,
+                "a reason",
+                DateTimeOffset.UnixEpoch,
+                Guid.NewGuid(),
+                damaged
+            ),
+        ];
         Assert.Null(await ElectAsync(writer: "a"));
 
         _nodes.Add("b", keys: 1); // for instance a restored backup
@@ -145,7 +167,14 @@ public sealed partial class RegistryTests
     {
         FakeNode node = _nodes.Add(name, keys);
         node.Cluster = OtherCluster;
-        node.Remembers = new MasterView(9000, Guid.NewGuid(), node.Id, null, OtherInSync: false, ClusterIdentity: OtherCluster);
+        node.Remembers = new MasterView(
+            9000,
+            Guid.NewGuid(),
+            node.Id,
+            null,
+            OtherInSync: false,
+            ClusterIdentity: OtherCluster
+        );
         return node;
     }
 }

@@ -69,10 +69,30 @@ public sealed partial class RegistryTests
             }
 
             LogPosition last = Keys > 0 ? new LogPosition(1, Keys) : LogPosition.Zero;
-            return Task.FromResult(new PingReply(
-                Id, Remembers, Remembers?.Epoch ?? 0, last, last, Keys, Keys > 0, null, Role, IsLeaving,
-                new LearnerReport(PagesTaken, HasBeenIntact, SyncsFully, IsStreaming), History, SyncsFrom, Floor, HasSteppedDown: HasSteppedDown,
-                ClusterIdentity: Cluster, Kept: Kept, Committed: Committed, IsEligible: IsEligible, Reached: Reached));
+            return Task.FromResult(
+                new PingReply(
+                    Id,
+                    Remembers,
+                    Remembers?.Epoch ?? 0,
+                    last,
+                    last,
+                    Keys,
+                    Keys > 0,
+                    null,
+                    Role,
+                    IsLeaving,
+                    new LearnerReport(PagesTaken, HasBeenIntact, SyncsFully, IsStreaming),
+                    History,
+                    SyncsFrom,
+                    Floor,
+                    HasSteppedDown: HasSteppedDown,
+                    ClusterIdentity: Cluster,
+                    Kept: Kept,
+                    Committed: Committed,
+                    IsEligible: IsEligible,
+                    Reached: Reached
+                )
+            );
         }
     }
 
@@ -103,7 +123,11 @@ public sealed partial class RegistryTests
         public IEnumerable<FakeNode> All => _nodes.Values;
 
         public FakeNode Add(string name, long keys = 0, Guid? store = null) =>
-            _nodes[name] = new FakeNode { Id = new MasterId(name, store ?? Guid.NewGuid(), Guid.NewGuid()), Keys = keys };
+            _nodes[name] = new FakeNode
+            {
+                Id = new MasterId(name, store ?? Guid.NewGuid(), Guid.NewGuid()),
+                Keys = keys,
+            };
 
         public void Remove(string name) => _nodes.Remove(name);
 
@@ -164,11 +188,12 @@ public sealed partial class RegistryTests
     {
         public FakeNode? Node { get; set; }
 
-        protected override object? Invoke(MethodInfo? targetMethod, object?[]? args) => targetMethod!.Name switch
-        {
-            nameof(IPeer.PingAsync) => Node!.PingAsync((bool)args![0]!),
-            nameof(IPeer.AnnounceAsync) => Task.CompletedTask,
-            _ => throw new NotSupportedException(targetMethod.Name),
-        };
+        protected override object? Invoke(MethodInfo? targetMethod, object?[]? args) =>
+            targetMethod!.Name switch
+            {
+                nameof(IPeer.PingAsync) => Node!.PingAsync((bool)args![0]!),
+                nameof(IPeer.AnnounceAsync) => Task.CompletedTask,
+                _ => throw new NotSupportedException(targetMethod.Name),
+            };
     }
 }

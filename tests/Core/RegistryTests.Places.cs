@@ -158,7 +158,10 @@ public sealed partial class RegistryTests
         Assert.Equal(2, Maintenance.All(_nodes.View!.Maintenance).Count());
 
         await RoundsAsync(registry, 25);
-        Assert.Equal([_nodes["b"].Id.StoreId], Maintenance.All(_nodes.View.Maintenance).Select(static one => one.StoreId));
+        Assert.Equal(
+            [_nodes["b"].Id.StoreId],
+            Maintenance.All(_nodes.View.Maintenance).Select(static one => one.StoreId)
+        );
         await RoundsAsync(registry, 100);
         Assert.Null(_nodes.View.Maintenance);
     }

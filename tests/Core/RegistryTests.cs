@@ -336,9 +336,23 @@ public sealed partial class RegistryTests
     }
 
     // Calls the registry on one scheduler, as nodes do. It is not thread-safe.
-    private Task<MasterView?> ElectAsync(string? writer) => Task.Factory.StartNew(
-        () => _registry.ElectAsync(writer), CancellationToken.None, TaskCreationOptions.None, _scheduler).Unwrap();
+    private Task<MasterView?> ElectAsync(string? writer) =>
+        Task
+            .Factory.StartNew(
+                () => _registry.ElectAsync(writer),
+                CancellationToken.None,
+                TaskCreationOptions.None,
+                _scheduler
+            )
+            .Unwrap();
 
     private MasterRegistry Begin(TimeSpan grace = default, int minInSync = 1, ILogger<MasterRegistry>? log = null) =>
-        new(_nodes, _nodes, _time, new Random(1), log ?? NullLogger<MasterRegistry>.Instance, new RegistrySettings(minInSync, grace));
+        new(
+            _nodes,
+            _nodes,
+            _time,
+            new Random(1),
+            log ?? NullLogger<MasterRegistry>.Instance,
+            new RegistrySettings(minInSync, grace)
+        );
 }

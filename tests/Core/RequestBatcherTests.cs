@@ -109,10 +109,18 @@ public sealed class RequestBatcherTests
     public async Task A_call_can_throw_synchronously_or_return_too_few_responses()
     {
         var throwing = new RequestBatcher<string, ReadResult?>(
-            _ => throw new InvalidOperationException(), null, _timeout, _time);
+            _ => throw new InvalidOperationException(),
+            null,
+            _timeout,
+            _time
+        );
         await Assert.ThrowsAsync<InvalidOperationException>(async () => await throwing.SendAsync("a"));
         var silent = new RequestBatcher<string, ReadResult?>(
-            _ => Task.FromResult(Array.Empty<ReadResult?>()), null, _timeout, _time);
+            _ => Task.FromResult(Array.Empty<ReadResult?>()),
+            null,
+            _timeout,
+            _time
+        );
         Assert.Null(await silent.SendAsync("a"));
         Assert.Null(await silent.SendAsync("b"));
     }
@@ -128,7 +136,8 @@ public sealed class RequestBatcherTests
             },
             null,
             _timeout,
-            _time);
+            _time
+        );
         await Parallel.ForAsync(0, 20_000, async (number, _) =>
         {
             string key = $"{number % 700}";
@@ -149,10 +158,12 @@ public sealed class RequestBatcherTests
             },
             new ReadResult(ReadOutcome.Unavailable, null, ""),
             _timeout,
-            _time);
+            _time
+        );
     }
 
-    private void Answer(int call) => _calls[call].Answer.SetResult([.. _calls[call].Keys.Select(key => (ReadResult?)Found(key))]);
+    private void Answer(int call) =>
+        _calls[call].Answer.SetResult([.. _calls[call].Keys.Select(key => (ReadResult?)Found(key))]);
 
     private static ReadResult Found(string key) => new(ReadOutcome.Found, new Entry(key, [], null, default), "n");
 }

@@ -19,7 +19,10 @@ public sealed class RetryLogTests
     [Fact]
     public void Reasons_that_differ_only_in_the_counters_at_their_end_are_one()
     {
-        string[] reasons = [.. Enumerable.Range(0, 5).Select(static i => $"{new string('x', RetryLog.ComparedCharacters)}, mc: {i}")];
+        string[] reasons =
+        [
+            .. Enumerable.Range(0, 5).Select(static i => $"{new string('x', RetryLog.ComparedCharacters)}, mc: {i}"),
+        ];
         Assert.Equal([true, false, false, false, false], reasons.Select(_log.OnFailure));
     }
 

@@ -29,7 +29,9 @@ public sealed class SecondaryClockTests : IAsyncLifetime
         var entry = new Entry("key", [1], null, new LogPosition(1, 1), (_time.GetUtcNow() + Ahead).AddSeconds(Seconds));
         await store.WritePageAsync(1, null, new KeyPage([entry], HasMore: false, entry.Version, 0));
         await store.WriteChangesAsync(
-            1, new ChangePage([], 1, IsComplete: true, entry.Version, new EpochHistory([new EpochStart(1, 1)]), 0));
+            1,
+            new ChangePage([], 1, IsComplete: true, entry.Version, new EpochHistory([new EpochStart(1, 1)]), 0)
+        );
         _node = new Node(_settings, store, _pair, new NodeScheduler(), _time, new Random(1), NullLogger<Node>.Instance);
         _pair.View = new MasterView(2, history, _pair.Primary, _node.Id, OtherInSync: true);
         _pair.OnFetch = _ => new FetchReply(FetchStatus.NotFound);
@@ -84,7 +86,14 @@ public sealed class SecondaryClockTests : IAsyncLifetime
         {
             hasPolled |= request.IsMaster;
             DateTimeOffset? clock = sendsClock ? _time.GetUtcNow() + Ahead : null; // each poll gets the current time
-            var page = new InvalidationPage(_pair.View!.History, [], new LogPosition(1, 1), IsComplete: true, RequiresReset: false, TimeSpan.Zero);
+            var page = new InvalidationPage(
+                _pair.View!.History,
+                [],
+                new LogPosition(1, 1),
+                IsComplete: true,
+                RequiresReset: false,
+                TimeSpan.Zero
+            );
             return new InvalidationReply(_pair.View, page, PrimaryClock: clock);
         };
         _node.Start();

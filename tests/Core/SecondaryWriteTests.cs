@@ -26,22 +26,43 @@ public sealed class SecondaryWriteTests : IAsyncLifetime
         var history = Guid.NewGuid();
         LogPosition start = new(1, 1);
         await _store.StartSyncAsync(1, SyncKind.Full, history);
-        await _store.WriteChangesAsync(1, new ChangePage([], 1, IsComplete: true, start, new EpochHistory([new EpochStart(1, 1)]), 0));
+        await _store.WriteChangesAsync(
+            1,
+            new ChangePage([], 1, IsComplete: true, start, new EpochHistory([new EpochStart(1, 1)]), 0)
+        );
         _node = new Node(
-            new NodeSettings { Name = OneNode.Name, MaxStaleness = TimeSpan.FromHours(1), ReplyTimeout = TimeSpan.FromMilliseconds(200) },
-            _store, _pair, new NodeScheduler(), TimeProvider.System, new Random(1), NullLogger<Node>.Instance);
+            new NodeSettings
+            {
+                Name = OneNode.Name,
+                MaxStaleness = TimeSpan.FromHours(1),
+                ReplyTimeout = TimeSpan.FromMilliseconds(200),
+            },
+            _store,
+            _pair,
+            new NodeScheduler(),
+            TimeProvider.System,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
         MasterView view = _pair.View = new MasterView(2, history, _pair.Primary, _node.Id, OtherInSync: true);
         bool hasPolled = false;
         _pair.OnFollow = request =>
         {
             hasPolled |= request.IsMaster;
-            return new InvalidationReply(view, new InvalidationPage(history, [], start, IsComplete: true, RequiresReset: false, TimeSpan.Zero));
+            return new InvalidationReply(
+                view,
+                new InvalidationPage(history, [], start, IsComplete: true, RequiresReset: false, TimeSpan.Zero)
+            );
         };
         _node.Start();
         await Eventually.TrueAsync(() => hasPolled);
 
         string[] keys = ["first", "second", "third"];
-        _batch = new Batch(start, [.. keys.Select((key, i) => new Entry(key, [1], null, new LogPosition(2, 2 + i)))], DateTimeOffset.UnixEpoch);
+        _batch = new Batch(
+            start,
+            [.. keys.Select((key, i) => new Entry(key, [1], null, new LogPosition(2, 2 + i)))],
+            DateTimeOffset.UnixEpoch
+        );
         ReplicateReply reply = await _node.ReplicateAsync(new ReplicateRequest(view, _node.Id, _batch, start));
         Assert.Equal(_batch.Last, reply.Persisted);
         _pair.OnWrite = _ => new WriteReply(WriteOutcome.Created, _batch.Last, view);

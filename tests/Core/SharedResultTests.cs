@@ -17,7 +17,8 @@ public sealed class SharedResultTests
                 return runs[^1].Task;
             },
             TimeSpan.FromSeconds(1),
-            time);
+            time
+        );
 
         Task<int>[] first = [.. Enumerable.Range(0, 1000).Select(_ => shared.GetAsync())];
         time.Advance(TimeSpan.FromSeconds(3));

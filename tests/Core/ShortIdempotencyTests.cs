@@ -19,7 +19,10 @@ public sealed class ShortIdempotencyTests : IAsyncLifetime
     private const int WritesPerSecond = 30_000 / Scale;
 
     private static readonly NodeSettings Real = new() { Name = OneNode.Name };
-    private static readonly NodeSettings Scaled = Real with { ShortIdempotencyMaxBytes = Real.ShortIdempotencyMaxBytes / Scale };
+    private static readonly NodeSettings Scaled = Real with
+    {
+        ShortIdempotencyMaxBytes = Real.ShortIdempotencyMaxBytes / Scale,
+    };
 
     private readonly TestTime _time = new() { HasSystemTimers = true };
     private readonly OneNode _transport = new();
@@ -58,12 +61,15 @@ public sealed class ShortIdempotencyTests : IAsyncLifetime
         do
         {
             result = await WriteAsync(Token());
-        }
-        while (result.Outcome is WriteOutcome.Created or WriteOutcome.Replaced);
+        } while (result.Outcome is WriteOutcome.Created or WriteOutcome.Replaced);
 
         Assert.Equal(WriteOutcome.Busy, result.Outcome);
         Assert.Contains("Idempotency-Lifetime", result.Detail, StringComparison.Ordinal);
-        Assert.InRange(_store.State.ShortIdempotencySize, Scaled.ShortIdempotencyMaxBytes, Scaled.ShortIdempotencyMaxBytes + 1000);
+        Assert.InRange(
+            _store.State.ShortIdempotencySize,
+            Scaled.ShortIdempotencyMaxBytes,
+            Scaled.ShortIdempotencyMaxBytes + 1000
+        );
         Assert.Equal(WriteOutcome.Replaced, (await WriteAsync(Token() with { Lifetime = null })).Outcome);
         Assert.Equal(WriteOutcome.Replaced, (await WriteAsync(null)).Outcome);
 
@@ -101,7 +107,10 @@ public sealed class ShortIdempotencyTests : IAsyncLifetime
             for (int i = 0; i < writesPerSecond; i++)
             {
                 WriteResult result = await WriteAsync(Token());
-                Assert.True(result.Outcome is WriteOutcome.Created or WriteOutcome.Replaced, $"{result.Outcome} after {second} s: {result.Detail}");
+                Assert.True(
+                    result.Outcome is WriteOutcome.Created or WriteOutcome.Replaced,
+                    $"{result.Outcome} after {second} s: {result.Detail}"
+                );
             }
 
             highest = Math.Max(highest, _store.State.ShortIdempotencySize);
@@ -120,7 +129,8 @@ public sealed class ShortIdempotencyTests : IAsyncLifetime
         }
     }
 
-    private Task<WriteResult> WriteAsync(IdempotencyToken? token) => _node.WriteWithPositionAsync(Transaction.Of(new Write("k", [1]), token));
+    private Task<WriteResult> WriteAsync(IdempotencyToken? token) =>
+        _node.WriteWithPositionAsync(Transaction.Of(new Write("k", [1]), token));
 
     private IdempotencyToken Token()
     {
@@ -131,7 +141,15 @@ public sealed class ShortIdempotencyTests : IAsyncLifetime
 
     private void Start()
     {
-        _node = new Node(Scaled, _store, _transport, new NodeScheduler(), _time, new Random(1), NullLogger<Node>.Instance);
+        _node = new Node(
+            Scaled,
+            _store,
+            _transport,
+            new NodeScheduler(),
+            _time,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
         _transport.Node = _node;
         _node.Start();
     }

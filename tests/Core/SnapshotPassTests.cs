@@ -13,7 +13,11 @@ public sealed class SnapshotPassTests : IAsyncLifetime
 {
     private const int LongBytes = 400_000; // two of them are a page
 
-    private static readonly NodeSettings Settings = new() { Name = OneNode.Name, TombstoneRetention = TimeSpan.FromHours(1) };
+    private static readonly NodeSettings Settings = new()
+    {
+        Name = OneNode.Name,
+        TombstoneRetention = TimeSpan.FromHours(1),
+    };
 
     private readonly TestTime _time = new() { HasSystemTimers = true };
     private readonly OneNode _transport = new();
@@ -22,7 +26,15 @@ public sealed class SnapshotPassTests : IAsyncLifetime
     public Task InitializeAsync()
     {
         var store = new MemoryStore(Guid.NewGuid(), _time);
-        _node = new Node(Settings, store, _transport, new NodeScheduler(), _time, new Random(1), NullLogger<Node>.Instance);
+        _node = new Node(
+            Settings,
+            store,
+            _transport,
+            new NodeScheduler(),
+            _time,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
         _transport.Node = _node;
         _node.Start();
         return Task.CompletedTask;
@@ -97,9 +109,11 @@ public sealed class SnapshotPassTests : IAsyncLifetime
         Assert.DoesNotContain('.', token.ToString());
     }
 
-    private async Task PutAsync(string key, int bytes) => Assert.Equal(WriteOutcome.Created, (await _node.WriteAsync(new Write(key, new byte[bytes]))).Outcome);
+    private async Task PutAsync(string key, int bytes) =>
+        Assert.Equal(WriteOutcome.Created, (await _node.WriteAsync(new Write(key, new byte[bytes]))).Outcome);
 
-    private async Task DeleteAsync(string key) => Assert.Equal(WriteOutcome.Deleted, (await _node.WriteAsync(new Write(key, null))).Outcome);
+    private async Task DeleteAsync(string key) =>
+        Assert.Equal(WriteOutcome.Deleted, (await _node.WriteAsync(new Write(key, null))).Outcome);
 
     private async Task ForgetAsync()
     {
@@ -107,5 +121,6 @@ public sealed class SnapshotPassTests : IAsyncLifetime
         await _node.CollectTombstonesAsync();
     }
 
-    private ValueTask<ChangesResult> ReadAsync(ResumeToken since) => _node.ReadChangesAsync(new ChangesQuery(since, TimeSpan.Zero));
+    private ValueTask<ChangesResult> ReadAsync(ResumeToken since) =>
+        _node.ReadChangesAsync(new ChangesQuery(since, TimeSpan.Zero));
 }

@@ -30,12 +30,26 @@ public sealed class StrongReadTests : IAsyncLifetime
         var entry = new Entry("key", [1], null, new LogPosition(1, 1));
         await _store.StartSyncAsync(1, SyncKind.Full, _history);
         await _store.WritePageAsync(1, null, new KeyPage([entry], HasMore: false, entry.Version, 0));
-        await _store.WriteChangesAsync(1, new ChangePage([], 1, IsComplete: true, entry.Version, new EpochHistory([new EpochStart(1, 1)]), 0));
+        await _store.WriteChangesAsync(
+            1,
+            new ChangePage([], 1, IsComplete: true, entry.Version, new EpochHistory([new EpochStart(1, 1)]), 0)
+        );
 
         // Calls time out only after the tests.
         _node = new Node(
-            new NodeSettings { Name = OneNode.Name, ReplyTimeout = TimeSpan.FromHours(1), MaxStaleness = TimeSpan.FromHours(1) },
-            _store, _pair, new NodeScheduler(), TimeProvider.System, new Random(1), NullLogger<Node>.Instance);
+            new NodeSettings
+            {
+                Name = OneNode.Name,
+                ReplyTimeout = TimeSpan.FromHours(1),
+                MaxStaleness = TimeSpan.FromHours(1),
+            },
+            _store,
+            _pair,
+            new NodeScheduler(),
+            TimeProvider.System,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
         _pair.OnConfirm = _ =>
         {
             if (!_isHeld)
@@ -70,7 +84,9 @@ public sealed class StrongReadTests : IAsyncLifetime
         TaskCompletionSource<MasterReply> next = await AskedAsync();
         Assert.DoesNotContain(later, static read => read.IsCompleted);
         next.SetResult(new MasterReply(true, null));
-        Assert.All(await Task.WhenAll(later).WaitAsync(Deadline), static read => Assert.Equal(ReadOutcome.Found, read.Outcome));
+        Assert.All(await Task.WhenAll(later).WaitAsync(Deadline), static read =>
+            Assert.Equal(ReadOutcome.Found, read.Outcome)
+        );
         Assert.Empty(_asked); // one verification was enough for all
     }
 
@@ -121,7 +137,13 @@ public sealed class StrongReadTests : IAsyncLifetime
 
     private async Task StartAsync(bool withSecondary)
     {
-        _pair.View = new MasterView(2, _history, _node.Id, withSecondary ? _pair.Primary : null, OtherInSync: withSecondary);
+        _pair.View = new MasterView(
+            2,
+            _history,
+            _node.Id,
+            withSecondary ? _pair.Primary : null,
+            OtherInSync: withSecondary
+        );
         _node.Start();
         await Eventually.TrueAsync(() => _node.Role == NodeRole.Primary);
 

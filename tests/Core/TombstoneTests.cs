@@ -29,7 +29,15 @@ public sealed class TombstoneTests : IAsyncLifetime
     public async Task InitializeAsync()
     {
         var store = new MemoryStore(Guid.NewGuid(), _time);
-        _node = new Node(Settings, store, _transport, new NodeScheduler(), _time, new Random(1), NullLogger<Node>.Instance);
+        _node = new Node(
+            Settings,
+            store,
+            _transport,
+            new NodeScheduler(),
+            _time,
+            new Random(1),
+            NullLogger<Node>.Instance
+        );
         _transport.Node = _node;
         _node.Start();
         Assert.Equal(WriteOutcome.Created, (await _node.WriteAsync(new Write("key", [1]))).Outcome);
@@ -55,7 +63,9 @@ public sealed class TombstoneTests : IAsyncLifetime
         {
             _time.Advance(more);
             await _node.CollectTombstonesAsync();
-            SyncChangesReply reply = await _node.ReadSyncChangesAsync(new SyncChangesRequest(view, _learner, first.Applied.Sequence));
+            SyncChangesReply reply = await _node.ReadSyncChangesAsync(
+                new SyncChangesRequest(view, _learner, first.Applied.Sequence)
+            );
             Assert.Equal(reply.Page is null, reply.IsCompacted);
             return reply.Page?.Entries.Single().IsTombstone;
         }

@@ -27,7 +27,8 @@ public sealed class ViewChangeTests : IAsyncLifetime
             _scheduler,
             TimeProvider.System,
             new Random(1),
-            NullLogger<Node>.Instance);
+            NullLogger<Node>.Instance
+        );
         _transport.Node = _node;
         _node.Start();
         Assert.Equal(WriteOutcome.Created, (await _node.WriteAsync(new Write("first", [1]))).Outcome);
@@ -40,8 +41,16 @@ public sealed class ViewChangeTests : IAsyncLifetime
     {
         var store = new FailingStore();
         var transport = new OneNode();
-        Node Make() => transport.Node = new Node(
-            new NodeSettings { Name = OneNode.Name }, store, transport, new NodeScheduler(), TimeProvider.System, new Random(1), NullLogger<Node>.Instance);
+        Node Make() =>
+            transport.Node = new Node(
+                new NodeSettings { Name = OneNode.Name },
+                store,
+                transport,
+                new NodeScheduler(),
+                TimeProvider.System,
+                new Random(1),
+                NullLogger<Node>.Instance
+            );
         Node first = Make();
         first.Start();
         Assert.Equal(WriteOutcome.Created, (await first.WriteAsync(new Write("key", [1]))).Outcome);
@@ -95,14 +104,24 @@ public sealed class ViewChangeTests : IAsyncLifetime
             await _node.WriteAsync(new Write(key, new byte[600_000]));
         }
 
-        TaskCompletionSource first = _store.HeadGate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        TaskCompletionSource first = _store.HeadGate = new TaskCompletionSource(
+            TaskCreationOptions.RunContinuationsAsynchronously
+        );
         MasterView view = _node.KnownView!;
         int reads = _store.Reads.Heads;
-        Task<WriteReply> WriteAsync(Write write) => _node.WriteOnPrimaryAsync(new WriteRequest(view.Epoch, new Transaction([write], [])));
+        Task<WriteReply> WriteAsync(Write write) =>
+            _node.WriteOnPrimaryAsync(new WriteRequest(view.Epoch, new Transaction([write], [])));
         Task<WriteReply> earlier = WriteAsync(new Write("first", [2]));
         await Eventually.TrueAsync(() => _store.Reads.Heads == reads + 1);
-        Task<WriteReply>[] touches = [.. keys.Select(key => WriteAsync(new Write(key, null, TimeToLive: TimeSpan.FromHours(1), Kind: WriteKind.Touch)))];
-        TaskCompletionSource second = _store.HeadGate = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        Task<WriteReply>[] touches =
+        [
+            .. keys.Select(key =>
+                WriteAsync(new Write(key, null, TimeToLive: TimeSpan.FromHours(1), Kind: WriteKind.Touch))
+            ),
+        ];
+        TaskCompletionSource second = _store.HeadGate = new TaskCompletionSource(
+            TaskCreationOptions.RunContinuationsAsynchronously
+        );
         first.SetResult();
         await earlier;
         await Eventually.TrueAsync(() => _store.Reads.Heads == reads + 2);

@@ -31,7 +31,8 @@ public sealed class WriteQueueTests
         // The first batch has the waiting short write. Afterwards both kinds alternate.
         Assert.Equal(
             ["short-0", "long-0", "short-1,short-2", "long-1", "short-3,short-4", "long-2", "short-5,short-6"],
-            batches.Take(7));
+            batches.Take(7)
+        );
     }
 
     [Fact]
@@ -103,7 +104,8 @@ public sealed class WriteQueueTests
         Assert.True(Add("again", Long));
     }
 
-    private bool Add(string key, int bytes) => _queue.TryAdd(new WaitingWrite(Transaction.Of(new Write(key, new byte[bytes])), Instruments));
+    private bool Add(string key, int bytes) =>
+        _queue.TryAdd(new WaitingWrite(Transaction.Of(new Write(key, new byte[bytes])), Instruments));
 
     private string Keys() => string.Join(',', _queue.TakeBatch().Select(KeyOf));
 

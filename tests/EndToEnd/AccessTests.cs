@@ -15,13 +15,19 @@ public sealed class AccessTests : IDisposable
     {
         File.WriteAllLines(TokensFile, AccessMatrix.FileLines);
         _silo = ChildProcess.Start(
-            _directory.Path, "silo",
+            _directory.Path,
+            "silo",
             [
-                .. Programs.Silo, $"--Diststore:Http:Port={_ports[0]}", $"--Diststore:Silo:Port={_ports[1]}", $"--Diststore:Silo:GatewayPort={_ports[2]}",
+                .. Programs.Silo,
+                $"--Diststore:Http:Port={_ports[0]}",
+                $"--Diststore:Silo:Port={_ports[1]}",
+                $"--Diststore:Silo:GatewayPort={_ports[2]}",
                 $"--Diststore:Multicast:Port={_ports[3]}",
-                "--Diststore:Node:Name=guarded", $"--Diststore:Security:TokensFile={TokensFile}",
+                "--Diststore:Node:Name=guarded",
+                $"--Diststore:Security:TokensFile={TokensFile}",
                 "--Diststore:Copies:MaxStaleness=00:00:00.05", // a node's first local-only entry waits that long
-            ]);
+            ]
+        );
     }
 
     private string TokensFile => Path.Combine(_directory.Path, "tokens");
@@ -36,11 +42,21 @@ public sealed class AccessTests : IDisposable
     public async Task A_token_allows_the_same_at_a_node_and_at_a_gateway()
     {
         using ChildProcess gateway = StartGateway($"--Diststore:Security:TokensFile={TokensFile}");
-        foreach ((string name, int port, ChildProcess process) in new[] { ("the node", _ports[0], _silo), ("the gateway", _ports[4], gateway) })
+        foreach (
+            (string name, int port, ChildProcess process) in new[]
+            {
+                ("the node", _ports[0], _silo),
+                ("the gateway", _ports[4], gateway),
+            }
+        )
         {
             using var http = new HttpApi(IPAddress.Loopback, port);
             await Readiness.WaitAsync(name, http, process);
-            await Eventually.TrueAsync(() => AccessMatrix.TryWriteAsync("127.0.0.1", port), Eventually.Timeout, () => process.Tail());
+            await Eventually.TrueAsync(
+                () => AccessMatrix.TryWriteAsync("127.0.0.1", port),
+                Eventually.Timeout,
+                () => process.Tail()
+            );
             foreach (AccessToken token in AccessMatrix.Tokens)
             {
                 string? problem = await AccessMatrix.RunAsync(token, "127.0.0.1", port);
@@ -60,11 +76,18 @@ public sealed class AccessTests : IDisposable
             async () =>
             {
                 (int code, string said) = await ChildProcess.RunAsync(
-                    _directory.Path, [.. Programs.Cli, "check", "--masters", "1", "--url", $"http://127.0.0.1:{_ports[4]}"]);
-                return code == 1 && said.Contains(": it requires no token, but these nodes do: guarded", StringComparison.Ordinal) ? null : $"{code} {said}";
+                    _directory.Path,
+                    [.. Programs.Cli, "check", "--masters", "1", "--url", $"http://127.0.0.1:{_ports[4]}"]
+                );
+                return
+                    code == 1
+                    && said.Contains(": it requires no token, but these nodes do: guarded", StringComparison.Ordinal)
+                    ? null
+                    : $"{code} {said}";
             },
             Eventually.Timeout,
-            () => gateway.Tail());
+            () => gateway.Tail()
+        );
 
         // The gateway lets everyone pass, but nodes check the tokens of operators themselves.
         using var http = new HttpApi(IPAddress.Loopback, _ports[4]);
@@ -73,15 +96,26 @@ public sealed class AccessTests : IDisposable
         Assert.Contains("the nodes do not accept this token", refused.Text, StringComparison.Ordinal);
     }
 
-    private ChildProcess StartGateway(params string[] arguments) => ChildProcess.Start(
-        _directory.Path, "gateway",
-        [
-            .. Programs.Gateway, $"--Diststore:Http:Port={_ports[4]}", $"--Diststore:Cluster:Join=127.0.0.1:{_ports[2]}", .. arguments,
-        ]);
+    private ChildProcess StartGateway(params string[] arguments) =>
+        ChildProcess.Start(
+            _directory.Path,
+            "gateway",
+            [
+                .. Programs.Gateway,
+                $"--Diststore:Http:Port={_ports[4]}",
+                $"--Diststore:Cluster:Join=127.0.0.1:{_ports[2]}",
+                .. arguments,
+            ]
+        );
 
     // Log lines reach the file with a delay.
-    private static Task WaitForLineAsync(ChildProcess process, string words) => Eventually.TrueAsync(
-        () => Task.FromResult(process.Output.Contains(words, StringComparison.Ordinal) ? null : $"it did not log \"{words}\""),
-        Eventually.Timeout,
-        () => process.Tail());
+    private static Task WaitForLineAsync(ChildProcess process, string words) =>
+        Eventually.TrueAsync(
+            () =>
+                Task.FromResult(
+                    process.Output.Contains(words, StringComparison.Ordinal) ? null : $"it did not log \"{words}\""
+                ),
+            Eventually.Timeout,
+            () => process.Tail()
+        );
 }

@@ -12,9 +12,14 @@ public sealed class AvailabilityTests : IDisposable
     [SkippableTheory, Trait("Category", "nightly")]
     [InlineData(false, "secondary-lost")]
     [InlineData(true, "primary-silent")]
-    public async Task Without_voters_a_master_is_lost_and_everybody_says_why_writes_are_refused(bool isPrimary, string refused)
+    public async Task Without_voters_a_master_is_lost_and_everybody_says_why_writes_are_refused(
+        bool isPrimary,
+        string refused
+    )
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, HasSeparateVoter = true });
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            new ClusterShape { Nodes = 3, HasSeparateVoter = true }
+        );
         using GatewayProcess gateway = await cluster.StartGatewayAsync();
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
@@ -96,24 +101,35 @@ public sealed class AvailabilityTests : IDisposable
         }
     }
 
-    private static Task WaitForEventAsync(HttpApi http, string words) => Eventually.TrueAsync(
-        async () => (await http.FetchAsync("/v1/events")).Text.Contains(words, StringComparison.Ordinal), what: words);
+    private static Task WaitForEventAsync(HttpApi http, string words) =>
+        Eventually.TrueAsync(
+            async () => (await http.FetchAsync("/v1/events")).Text.Contains(words, StringComparison.Ordinal),
+            what: words
+        );
 
-    private Task WaitForStatusAsync(HttpApi http, WriteStatus expected, Func<string> explain) => Eventually.TrueAsync(
-        async () =>
-        {
-            (WriteStatus? status, string? problem) = await WriteStatus.ReadAsync(http, _directory.Path);
-            return status == expected ? null : problem ?? $"{http.Url} says {status}, expected {expected}";
-        },
-        Eventually.Timeout,
-        explain);
+    private Task WaitForStatusAsync(HttpApi http, WriteStatus expected, Func<string> explain) =>
+        Eventually.TrueAsync(
+            async () =>
+            {
+                (WriteStatus? status, string? problem) = await WriteStatus.ReadAsync(http, _directory.Path);
+                return status == expected ? null : problem ?? $"{http.Url} says {status}, expected {expected}";
+            },
+            Eventually.Timeout,
+            explain
+        );
 
     private async Task<SiloProcess> StartAsync(params string[] settings)
     {
         int[] ports = Ports.Free(3, [IPAddress.Loopback]);
         var node = new SiloProcess(
-            "lone", IPAddress.Loopback, ports[0], _directory.Path,
-            [$"Silo:Port={ports[1]}", $"Silo:GatewayPort={ports[2]}", "Multicast:Enabled=false", .. settings], network: null, []);
+            "lone",
+            IPAddress.Loopback,
+            ports[0],
+            _directory.Path,
+            [$"Silo:Port={ports[1]}", $"Silo:GatewayPort={ports[2]}", "Multicast:Enabled=false", .. settings],
+            network: null,
+            []
+        );
         node.Start();
         await node.WaitUntilReadyAsync();
         return node;

@@ -61,27 +61,38 @@ public sealed class AwayTests(ITestOutputHelper output)
         // Both metrics count from its restart.
         long full = await Metrics.SumAsync(away.Http, "diststore_sync_entries_total", "kind=\"full\"");
         long changes = await Metrics.SumAsync(away.Http, "diststore_sync_entries_total", "kind=\"changes\"");
-        output.WriteLine(string.Create(
-            CultureInfo.InvariantCulture,
-            $"{keys:N0} keys stored in {filled.TotalSeconds:0} s; the {who} was away for {gone.TotalSeconds:0.0} s and {writer.Done:N0} writes, "
-            + $"in sync {back.TotalSeconds:0.0} s after it was started, moved {changes:N0} entries"));
+        output.WriteLine(
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"{keys:N0} keys stored in {filled.TotalSeconds:0} s; the {who} was away for {gone.TotalSeconds:0.0} s and {writer.Done:N0} writes, "
+                    + $"in sync {back.TotalSeconds:0.0} s after it was started, moved {changes:N0} entries"
+            )
+        );
         Assert.Equal(0, full);
         Assert.False(away.HasLogged("Full, from"), away.Output);
         Assert.InRange(changes, 1, Math.Min(writer.Done + Slack, Bound - 1));
         await CheckAllAsync(cluster, away, stays, writer);
     }
 
-    private static async Task CheckAllAsync(TestCluster cluster, SiloProcess away, SiloProcess stays, NumberedWrites writer)
+    private static async Task CheckAllAsync(
+        TestCluster cluster,
+        SiloProcess away,
+        SiloProcess stays,
+        NumberedWrites writer
+    )
     {
         await Eventually.TrueAsync(
             async () =>
             {
                 ClusterView view = await stays.Http.ClusterAsync();
-                bool haveAll = new[] { away, stays }.All(node => view.Nodes.GetValueOrDefault(node.Name) == writer.Keys);
+                bool haveAll = new[] { away, stays }.All(node =>
+                    view.Nodes.GetValueOrDefault(node.Name) == writer.Keys
+                );
                 return haveAll ? null : $"{view}, expected {writer.Keys} keys";
             },
             Recovery,
-            cluster.Tails);
+            cluster.Tails
+        );
         foreach (int number in writer.Some(SpotChecks))
         {
             (string key, string? expected) = writer.Expected(number);

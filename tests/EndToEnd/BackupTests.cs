@@ -26,7 +26,10 @@ public sealed class BackupTests
         await cluster.WaitForTwoMastersAsync(cluster[1], Recovery);
         var up = new UpNodes([.. cluster.Nodes]);
         var follower = new ChangeFollower(up);
-        OwnKeysWriter[] writers = [.. Enumerable.Range(0, Writers).Select(number => new OwnKeysWriter(number, up, Padding))];
+        OwnKeysWriter[] writers =
+        [
+            .. Enumerable.Range(0, Writers).Select(number => new OwnKeysWriter(number, up, Padding)),
+        ];
         Backup backup;
         using (GatewayProcess gateway = await cluster.StartGatewayAsync())
         {
@@ -41,7 +44,11 @@ public sealed class BackupTests
         }
 
         SiloProcess restored = cluster[3]; // not the one that an election prefers
-        await CheckRefusedAsync(restored, backup.Bytes[..(backup.Bytes.Length / 2)], "cannot be restored: it ends too early");
+        await CheckRefusedAsync(
+            restored,
+            backup.Bytes[..(backup.Bytes.Length / 2)],
+            "cannot be restored: it ends too early"
+        );
         await CheckRefusedAsync(restored, Flipped(backup.Bytes), "cannot be restored: it ");
         (int exit, string output) = await RestoreAsync(restored, backup.Bytes);
         Assert.True(exit == 0 && output.StartsWith("Restored ", StringComparison.Ordinal), output);
@@ -87,8 +94,14 @@ public sealed class BackupTests
         await cluster.WaitForTwoMastersAsync(cluster[1], Recovery);
         foreach (int number in Enumerable.Range(0, LargeValues))
         {
-            Answer put = await HttpApi.SteadyAsync(
-                () => cluster[1].Http.SendAsync(HttpMethod.Put, $"/v1/kv/large-{number}", new ByteArrayContent(new byte[LargeBytes])));
+            Answer put = await HttpApi.SteadyAsync(() =>
+                cluster[1]
+                    .Http.SendAsync(
+                        HttpMethod.Put,
+                        $"/v1/kv/large-{number}",
+                        new ByteArrayContent(new byte[LargeBytes])
+                    )
+            );
             Assert.True(put.Status is 201 or 204, $"{put}\n{cluster.Tails()}");
         }
 
@@ -109,11 +122,23 @@ public sealed class BackupTests
         await CheckRefusedAsync(killed, partial.ToArray(), "cannot be restored: it ends too early");
     }
 
-    private static async Task<Backup> TakeAsync(TestCluster cluster, HttpApi gateway, OwnKeysWriter[] writers, ChangeFollower follower)
+    private static async Task<Backup> TakeAsync(
+        TestCluster cluster,
+        HttpApi gateway,
+        OwnKeysWriter[] writers,
+        ChangeFollower follower
+    )
     {
         int Acknowledged() => writers.Sum(static writer => writer.Acknowledged);
-        Task ReachedAsync(int count) => Eventually.TrueAsync(
-            () => Task.FromResult(Acknowledged() >= count ? null : $"{Acknowledged()} of {count} writes are acknowledged"), Recovery, cluster.Tails);
+        Task ReachedAsync(int count) =>
+            Eventually.TrueAsync(
+                () =>
+                    Task.FromResult(
+                        Acknowledged() >= count ? null : $"{Acknowledged()} of {count} writes are acknowledged"
+                    ),
+                Recovery,
+                cluster.Tails
+            );
 
         using var stop = new CancellationTokenSource();
         Task writing = Task.WhenAll(writers.Select(writer => writer.RunAsync(stop.Token)));
@@ -124,12 +149,17 @@ public sealed class BackupTests
             async () =>
             {
                 int before = Acknowledged();
-                Answer taken = await HttpApi.SteadyAsync(() => gateway.SendAsync(HttpMethod.Post, "/v1/cluster/backup"));
+                Answer taken = await HttpApi.SteadyAsync(() =>
+                    gateway.SendAsync(HttpMethod.Post, "/v1/cluster/backup")
+                );
                 Assert.Equal(200, taken.Status);
-                return Acknowledged() > before ? (taken, null) : (null, "nothing was written while the backup was taken");
+                return Acknowledged() > before
+                    ? (taken, null)
+                    : (null, "nothing was written while the backup was taken");
             },
             Recovery,
-            cluster.Tails);
+            cluster.Tails
+        );
         await ReachedAsync(Acknowledged() + 100); // not in the backup
         await stop.CancelAsync();
         await writing;
@@ -137,7 +167,12 @@ public sealed class BackupTests
         return new Backup(answer.Body, acknowledged, keys, id);
     }
 
-    private static async Task CheckVersionsAndChangesAsync(TestCluster cluster, Backup backup, ChangeFollower follower, string at)
+    private static async Task CheckVersionsAndChangesAsync(
+        TestCluster cluster,
+        Backup backup,
+        ChangeFollower follower,
+        string at
+    )
     {
         (Dictionary<string, string?> keys, string id) = await ChangeFollower.ListAsync(cluster[1].Http, at);
         (long, long) newest = keys.Values.Max(static version => ChangeFollower.Parse(version!));
@@ -145,7 +180,10 @@ public sealed class BackupTests
         Assert.Equal(201, put.Status);
         (long Epoch, long Sequence) version = ChangeFollower.Parse(put.ETag!.Trim('"'));
         (_, long listed) = ChangeFollower.Parse(id);
-        Assert.True(version.CompareTo(newest) > 0 && version.Sequence > listed, $"{version} after {newest}, listed up to {id}; {at}");
+        Assert.True(
+            version.CompareTo(newest) > 0 && version.Sequence > listed,
+            $"{version} after {newest}, listed up to {id}; {at}"
+        );
 
         Answer changes = await cluster[2].Http.FetchAsync($"/v1/changes?since={id}&live=false");
         Assert.Equal(200, changes.Status);
@@ -168,12 +206,20 @@ public sealed class BackupTests
         }
 
         (Dictionary<string, string?> restoredKeys, _) = await ChangeFollower.ListAsync(cluster[1].Http, at);
-        string[] lost = [.. backup.Lost.Where(pair => restoredKeys.GetValueOrDefault(pair.Key) != pair.Value).Select(static pair => pair.Key)];
+        string[] lost =
+        [
+            .. backup
+                .Lost.Where(pair => restoredKeys.GetValueOrDefault(pair.Key) != pair.Value)
+                .Select(static pair => pair.Key),
+        ];
         Assert.True(lost.Length > 0, $"nothing was lost; {at}");
         foreach (string key in lost.Take(50))
         {
             Answer put = await cluster[2].Http.PutAsync(key, "0", $"\"{backup.Lost[key]}\"");
-            Assert.True(put.Status == 412, $"{key} at {backup.Lost[key]}, now {restoredKeys.GetValueOrDefault(key)}: {put}; {at}");
+            Assert.True(
+                put.Status == 412,
+                $"{key} at {backup.Lost[key]}, now {restoredKeys.GetValueOrDefault(key)}: {put}; {at}"
+            );
         }
 
         var versions = new HashSet<string?>(backup.Lost.Values, StringComparer.Ordinal);
@@ -209,5 +255,9 @@ public sealed class BackupTests
 
     /// <summary>A backup, and the state when all data was lost.</summary>
     private sealed record Backup(
-        byte[] Bytes, (OwnKey Key, int LastAcknowledged)[] AcknowledgedWrites, Dictionary<string, string?> Lost, string LostId);
+        byte[] Bytes,
+        (OwnKey Key, int LastAcknowledged)[] AcknowledgedWrites,
+        Dictionary<string, string?> Lost,
+        string LostId
+    );
 }

@@ -9,14 +9,25 @@ public sealed class BoundsTests
 {
     // The free ports depend on the machine. MinInSync=2 refuses writes until two masters are in sync.
     private static readonly string[] Excluded =
-        ["Http:Port", "Redis:Port", "Redis:CopiesPort", "Silo:Port", "Silo:GatewayPort", "Cluster:Port", "Multicast:Port", "Masters:MinInSync"];
+    [
+        "Http:Port",
+        "Redis:Port",
+        "Redis:CopiesPort",
+        "Silo:Port",
+        "Silo:GatewayPort",
+        "Cluster:Port",
+        "Multicast:Port",
+        "Masters:MinInSync",
+    ];
 
     [SkippableTheory]
     [InlineData(false)]
     [InlineData(true)]
     public async Task Nodes_and_gateway_serve(bool greatest)
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 2, Settings = Of(SettingBounds.Silo, greatest) });
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            new ClusterShape { Nodes = 2, Settings = Of(SettingBounds.Silo, greatest) }
+        );
         using GatewayProcess gateway = await cluster.StartGatewayAsync(Of(SettingBounds.Gateway, greatest));
         await gateway.Http.PutUntilDoneAsync("key", "1", cluster.Tails);
         await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
@@ -26,12 +37,17 @@ public sealed class BoundsTests
             await Eventually.TrueAsync(
                 async () => await http.ReadStrongAsync("key") is { Status: 200, Text: "2" } ? null : "not shown",
                 Eventually.Timeout,
-                cluster.Tails);
+                cluster.Tails
+            );
             await Eventually.TrueAsync(
                 async () => await http.ReadAsync("key") is { Status: 200, Text: "2" } ? null : "not shown",
                 Eventually.Timeout,
-                cluster.Tails);
-            Assert.Equal(200, (await HttpApi.UntilKnownAsync(() => http.FetchAsync("/v1/changes?live=false"), cluster.Tails)).Status);
+                cluster.Tails
+            );
+            Assert.Equal(
+                200,
+                (await HttpApi.UntilKnownAsync(() => http.FetchAsync("/v1/changes?live=false"), cluster.Tails)).Status
+            );
             await http.PutUntilDoneAsync("gone", "1", cluster.Tails);
             await http.PutUntilDoneAsync("gone", null, cluster.Tails);
         }
@@ -45,6 +61,9 @@ public sealed class BoundsTests
     }
 
     private static string[] Of(IEnumerable<(string Name, string Least, string Greatest)> settings, bool greatest) =>
-        [.. settings.Where(static setting => !Excluded.Contains(setting.Name))
-            .Select(setting => $"{setting.Name}={(greatest ? setting.Greatest : setting.Least)}")];
+        [
+            .. settings
+                .Where(static setting => !Excluded.Contains(setting.Name))
+                .Select(setting => $"{setting.Name}={(greatest ? setting.Greatest : setting.Least)}"),
+        ];
 }

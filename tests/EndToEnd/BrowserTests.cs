@@ -47,7 +47,12 @@ public sealed class BrowserTests(BrowserTests.Machine machine) : IClassFixture<B
     public async Task A_page_of_the_nodes_own_origin_reads_and_changes_all()
     {
         Skip.IfNot(Browser.Missing is null, Browser.Missing);
-        Attack attack = await AttackAsync("http://127.1.2.1:NODE/health/live", "", frames: true, [.. Values.Select(static value => value.Key)]);
+        Attack attack = await AttackAsync(
+            "http://127.1.2.1:NODE/health/live",
+            "",
+            frames: true,
+            [.. Values.Select(static value => value.Key)]
+        );
         Assert.Equal(attack.Ways, attack.Revealing);
         Assert.Equal("put", attack.Events[0]);
         Assert.Equal(attack.Tried, attack.Stored);
@@ -57,7 +62,10 @@ public sealed class BrowserTests(BrowserTests.Machine machine) : IClassFixture<B
     [SkippableTheory]
     [InlineData("text/html", "<script>" + MarkPage + "</script>")]
     [InlineData("image/svg+xml", "<svg xmlns='http://www.w3.org/2000/svg'><script>" + MarkPage + "</script></svg>")]
-    [InlineData("application/xhtml+xml", "<html xmlns='http://www.w3.org/1999/xhtml'><script>" + MarkPage + "</script></html>")]
+    [InlineData(
+        "application/xhtml+xml",
+        "<html xmlns='http://www.w3.org/1999/xhtml'><script>" + MarkPage + "</script></html>"
+    )]
     public async Task A_stored_page_runs_no_script_and_has_no_origin(string mediaType, string value)
     {
         Skip.IfNot(Browser.Missing is null, Browser.Missing);
@@ -70,17 +78,20 @@ public sealed class BrowserTests(BrowserTests.Machine machine) : IClassFixture<B
         await page.RouteAsync("**/*", static async route =>
         {
             IAPIResponse response = await route.FetchAsync();
-            await route.FulfillAsync(new RouteFulfillOptions
-            {
-                Response = response,
-                Headers = response.Headers.Where(static header => header.Key != "content-security-policy"),
-            });
+            await route.FulfillAsync(
+                new RouteFulfillOptions
+                {
+                    Response = response,
+                    Headers = response.Headers.Where(static header => header.Key != "content-security-policy"),
+                }
+            );
         });
         await page.GotoAsync(url);
         Assert.Equal(["marked", machine.Resolve("http://127.1.2.1:NODE")], await StateAsync());
         await page.CloseAsync();
 
-        Task<string[]> StateAsync() => page.EvaluateAsync<string[]>("[document.documentElement.id, self.origin]").WaitAsync(Eventually.Timeout);
+        Task<string[]> StateAsync() =>
+            page.EvaluateAsync<string[]>("[document.documentElement.id, self.origin]").WaitAsync(Eventually.Timeout);
     }
 
     private async Task<Attack> AttackAsync(string url, string api, bool frames, string[] keys)
@@ -102,7 +113,8 @@ public sealed class BrowserTests(BrowserTests.Machine machine) : IClassFixture<B
 
         string[] events = await page.EvaluateAsync<string[]>(HostilePage.Watch, api).WaitAsync(Eventually.Timeout);
         string prefix = $"{Guid.NewGuid():N}-";
-        string[] tried = await page.EvaluateAsync<string[]>(HostilePage.Write, new { api, prefix }).WaitAsync(Eventually.Timeout);
+        string[] tried = await page.EvaluateAsync<string[]>(HostilePage.Write, new { api, prefix })
+            .WaitAsync(Eventually.Timeout);
         await page.CloseAsync();
         string[] all = await machine.Node.ListAsync();
         return new Attack(
@@ -111,13 +123,28 @@ public sealed class BrowserTests(BrowserTests.Machine machine) : IClassFixture<B
             events,
             [.. tried.Order(StringComparer.Ordinal)],
             [.. all.Where(key => key.StartsWith(prefix, StringComparison.Ordinal)).Order(StringComparer.Ordinal)],
-            all.Contains("victim"));
+            all.Contains("victim")
+        );
 
         Task<string[]> ReadAsync(string key) =>
-            page.EvaluateAsync<string[]>(HostilePage.Read, new { api, path = "/v1/kv/" + key, frames }).WaitAsync(Eventually.Timeout);
+            page.EvaluateAsync<string[]>(
+                    HostilePage.Read,
+                    new
+                    {
+                        api,
+                        path = "/v1/kv/" + key,
+                        frames,
+                    }
+                )
+                .WaitAsync(Eventually.Timeout);
 
         static string[] WaysOf(IEnumerable<string> outcomes) =>
-            [.. outcomes.Select(static outcome => outcome[..outcome.IndexOf(':', StringComparison.Ordinal)]).Distinct().Order(StringComparer.Ordinal)];
+            [
+                .. outcomes
+                    .Select(static outcome => outcome[..outcome.IndexOf(':', StringComparison.Ordinal)])
+                    .Distinct()
+                    .Order(StringComparer.Ordinal),
+            ];
     }
 
     /// <summary>The outcome of a page's attack.</summary>
@@ -127,7 +154,14 @@ public sealed class BrowserTests(BrowserTests.Machine machine) : IClassFixture<B
     /// <param name="Tried">The keys that it tried to store.</param>
     /// <param name="Stored">Those that are stored.</param>
     /// <param name="IsVictimAlive">Whether the key that it tried to delete still exists.</param>
-    private sealed record Attack(string[] Ways, string[] Revealing, string[] Events, string[] Tried, string[] Stored, bool IsVictimAlive);
+    private sealed record Attack(
+        string[] Ways,
+        string[] Revealing,
+        string[] Events,
+        string[] Tried,
+        string[] Stored,
+        bool IsVictimAlive
+    );
 
     /// <summary>A node, a web server at its address, and the browser. Empty if the browser is missing.</summary>
     public sealed class Machine : IAsyncLifetime
@@ -149,7 +183,8 @@ public sealed class BrowserTests(BrowserTests.Machine machine) : IClassFixture<B
             }
 
             _cluster = await TestCluster.StartAsync(
-                new ClusterShape { Nodes = 1, Settings = ["Http:AllowedHosts=node.test"] });
+                new ClusterShape { Nodes = 1, Settings = ["Http:AllowedHosts=node.test"] }
+            );
             await Node.PutUntilDoneAsync("first", "1", _cluster.Tails);
 
             WebApplicationBuilder builder = WebApplication.CreateSlimBuilder();
@@ -175,9 +210,9 @@ public sealed class BrowserTests(BrowserTests.Machine machine) : IClassFixture<B
         }
 
         /// <summary>Replaces <c>NODE</c> and <c>PAGES</c> with the ports.</summary>
-        internal string Resolve(string url) => url
-            .Replace("NODE", $"{new Uri(Node.Url).Port}", StringComparison.Ordinal)
-            .Replace("PAGES", $"{new Uri(_pages!.Urls.Single()).Port}", StringComparison.Ordinal);
+        internal string Resolve(string url) =>
+            url.Replace("NODE", $"{new Uri(Node.Url).Port}", StringComparison.Ordinal)
+                .Replace("PAGES", $"{new Uri(_pages!.Urls.Single()).Port}", StringComparison.Ordinal);
 
         internal async Task StoreAsync(string key, string? mediaType, string value)
         {

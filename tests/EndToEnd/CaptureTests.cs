@@ -20,23 +20,33 @@ public sealed class CaptureTests : IDisposable
         Skip.IfNot(FakeClock.Missing is null, FakeClock.Missing);
         Skip.If(Programs.Find("tcpdump") is null, "tcpdump is not installed (Debian: apt-get install tcpdump)");
         using NetworkNamespace network = NetworkNamespace.Create();
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape
-        {
-            Nodes = 3,
-            Network = network,
-            Prefix = static name => name == "node-03" ? FakeClock.OffByHours(-5 * 365 * 24) : [],
-        });
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            new ClusterShape
+            {
+                Nodes = 3,
+                Network = network,
+                Prefix = static name => name == "node-03" ? FakeClock.OffByHours(-5 * 365 * 24) : [],
+            }
+        );
         string capture = Path.Combine(_directory.Path, "capture");
         string betweenNodes = $"tcp and not port {new Uri(cluster[1].Http.Url).Port}";
         using ChildProcess tcpdump = ChildProcess.Start(
-            _directory.Path, "tcpdump", network.Wrap(["tcpdump", "-i", "lo", "-U", "-Z", "root", "-B", "65536", "-w", capture, betweenNodes]));
+            _directory.Path,
+            "tcpdump",
+            network.Wrap(["tcpdump", "-i", "lo", "-U", "-Z", "root", "-B", "65536", "-w", capture, betweenNodes])
+        );
         await Eventually.TrueAsync(
-            () => Task.FromResult(tcpdump.Output.Contains("listening on", StringComparison.Ordinal) ? null : "it does not listen yet"),
+            () =>
+                Task.FromResult(
+                    tcpdump.Output.Contains("listening on", StringComparison.Ordinal) ? null : "it does not listen yet"
+                ),
             Eventually.Timeout,
-            () => tcpdump.Tail());
+            () => tcpdump.Tail()
+        );
 
         // Each node forwards a write or gets it from the primary, and the third one fetches copies.
-        string key = RandomNumberGenerator.GetHexString(40), value = RandomNumberGenerator.GetHexString(40);
+        string key = RandomNumberGenerator.GetHexString(40),
+            value = RandomNumberGenerator.GetHexString(40);
         await cluster[1].Http.PutUntilDoneAsync("first", "value", cluster.Tails);
         await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
         foreach (SiloProcess writer in cluster.Nodes)
@@ -44,18 +54,32 @@ public sealed class CaptureTests : IDisposable
             await writer.Http.PutUntilDoneAsync(key + writer.Name, value, cluster.Tails);
             foreach (SiloProcess reader in cluster.Nodes)
             {
-                Assert.Equal(value, (await HttpApi.UntilKnownAsync(() => reader.Http.ReadStrongAsync(key + writer.Name), cluster.Tails)).Text);
+                Assert.Equal(
+                    value,
+                    (
+                        await HttpApi.UntilKnownAsync(
+                            () => reader.Http.ReadStrongAsync(key + writer.Name),
+                            cluster.Tails
+                        )
+                    ).Text
+                );
             }
         }
 
         // This text goes to a port of the nodes without TLS. When it is in the file, all earlier packets are too.
         string open = RandomNumberGenerator.GetHexString(40);
-        await ChildProcess.RunAsync(_directory.Path, network.Wrap(["curl", "-s", "--noproxy", "*", $"http://{cluster[1].Address}:{cluster.SiloPort}/{open}"]));
+        await ChildProcess.RunAsync(
+            _directory.Path,
+            network.Wrap(["curl", "-s", "--noproxy", "*", $"http://{cluster[1].Address}:{cluster.SiloPort}/{open}"])
+        );
         string seen = await Eventually.GetAsync<string>(
-            async () => Encoding.Latin1.GetString(await File.ReadAllBytesAsync(capture)) is var text && text.Contains(open, StringComparison.Ordinal)
-                ? (text, null)
-                : (null, "not captured yet"),
-            Eventually.Timeout);
+            async () =>
+                Encoding.Latin1.GetString(await File.ReadAllBytesAsync(capture)) is var text
+                && text.Contains(open, StringComparison.Ordinal)
+                    ? (text, null)
+                    : (null, "not captured yet"),
+            Eventually.Timeout
+        );
         Assert.DoesNotContain(key, seen, StringComparison.Ordinal);
         Assert.DoesNotContain(value, seen, StringComparison.Ordinal);
     }

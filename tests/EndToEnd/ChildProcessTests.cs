@@ -17,12 +17,17 @@ public sealed partial class ChildProcessTests
     public async Task A_program_has_the_default_signals_where_the_tests_ignore_some()
     {
         using var directory = new TempDirectory();
-        nint[] ignore = new nint[ActionLength], before = new nint[ActionLength];
+        nint[] ignore = new nint[ActionLength],
+            before = new nint[ActionLength];
         ignore[0] = Ignore;
         Assert.Equal(0, SetAction(SigInt, ignore, before));
         try
         {
-            using ChildProcess program = ChildProcess.Start(directory.Path, "signals", ["grep", "SigIgn", "/proc/self/status"]);
+            using ChildProcess program = ChildProcess.Start(
+                directory.Path,
+                "signals",
+                ["grep", "SigIgn", "/proc/self/status"]
+            );
             Assert.Equal(0, await program.WaitForExitAsync(Eventually.Timeout));
             Assert.Equal("SigIgn:\t0000000000000000", program.Output.Trim());
         }

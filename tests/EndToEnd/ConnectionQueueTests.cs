@@ -19,7 +19,8 @@ public sealed class ConnectionQueueTests
         cluster[1].Process.Pause();
         try
         {
-            await Task.WhenAll(clients.Select(client => client.ConnectAsync(cluster[1].Address, port))).WaitAsync(Eventually.Timeout);
+            await Task.WhenAll(clients.Select(client => client.ConnectAsync(cluster[1].Address, port)))
+                .WaitAsync(Eventually.Timeout);
         }
         finally
         {

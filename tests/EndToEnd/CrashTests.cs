@@ -65,7 +65,11 @@ public sealed class CrashTests(ITestOutputHelper output)
         Task writing = Task.WhenAll(writers.Select(writer => writer.RunAsync(stop.Token)));
         Task watching = watcher.RunAsync(stop.Token);
         int round = 0;
-        for (long began = Stopwatch.GetTimestamp(); round < rounds || Stopwatch.GetElapsedTime(began) < duration; round++)
+        for (
+            long began = Stopwatch.GetTimestamp();
+            round < rounds || Stopwatch.GetElapsedTime(began) < duration;
+            round++
+        )
         {
             Fault fault = faults[round % faults.Length];
             await HarmAsync(fault, cluster, lan, up, random);
@@ -74,7 +78,8 @@ public sealed class CrashTests(ITestOutputHelper output)
 
         await stop.CancelAsync();
         await Task.WhenAll(writing, watching);
-        string at = $"seed {seed}, {writers.Sum(static writer => writer.Acknowledged)} writes acknowledged\n{cluster.Tails()}";
+        string at =
+            $"seed {seed}, {writers.Sum(static writer => writer.Acknowledged)} writes acknowledged\n{cluster.Tails()}";
         foreach (OwnKeysWriter writer in writers)
         {
             await OwnKeysWriter.CheckAsync(cluster[1].Http, writer.AcknowledgedWrites(), at, strongly: true);
@@ -82,11 +87,16 @@ public sealed class CrashTests(ITestOutputHelper output)
 
         await watcher.CatchUpAsync(cluster[1].Http);
         await watcher.CheckAsync(cluster[1].Http, at);
-        int unknown = writers.SelectMany(static writer => writer.AcknowledgedWrites()).Count(static write => write.Key.IsOutcomeUnknown);
-        output.WriteLine(string.Create(
-            CultureInfo.InvariantCulture,
-            $"{round} rounds, seed {seed}: {writers.Sum(static writer => writer.Acknowledged):N0} writes acknowledged, "
-            + $"{unknown:N0} of unknown outcome"));
+        int unknown = writers
+            .SelectMany(static writer => writer.AcknowledgedWrites())
+            .Count(static write => write.Key.IsOutcomeUnknown);
+        output.WriteLine(
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"{round} rounds, seed {seed}: {writers.Sum(static writer => writer.Acknowledged):N0} writes acknowledged, "
+                    + $"{unknown:N0} of unknown outcome"
+            )
+        );
     }
 
     // Harms one or two nodes for a while, then lets all nodes run.
@@ -135,9 +145,15 @@ public sealed class CrashTests(ITestOutputHelper output)
     {
         int before = writers.Sum(static writer => writer.Acknowledged);
         await Eventually.TrueAsync(
-            () => Task.FromResult(writers.Sum(static writer => writer.Acknowledged) > before + Writers ? null : $"nothing is acknowledged after {at}"),
+            () =>
+                Task.FromResult(
+                    writers.Sum(static writer => writer.Acknowledged) > before + Writers
+                        ? null
+                        : $"nothing is acknowledged after {at}"
+                ),
             Recovery,
-            cluster.Tails);
+            cluster.Tails
+        );
         await cluster.WaitForTwoMastersAsync(cluster[1], Recovery);
     }
 }

@@ -30,7 +30,9 @@ public sealed class DamageTests
         await alone.WaitForLogAsync("keeps its damaged store");
         await learner.WaitForLogAsync("Full, from");
         await alone.WaitForLogAsync("is repaired without");
-        Assert.NotEmpty(Directory.EnumerateFiles(Path.Combine(cluster.DataOf(alone), "kept"), "*.sst", SearchOption.AllDirectories));
+        Assert.NotEmpty(
+            Directory.EnumerateFiles(Path.Combine(cluster.DataOf(alone), "kept"), "*.sst", SearchOption.AllDirectories)
+        );
 
         // The learner has a part of the data, the other node none. They must return neither a value nor 404.
         foreach (SiloProcess node in new[] { alone, learner })
@@ -46,10 +48,13 @@ public sealed class DamageTests
                 {
                     Answer write = await AnswerAsync(() => node.Http.PostAsync("after", "1"), cluster);
                     Assert.True(write.Status == 503, $"{write}\n{cluster.Tails()}");
-                    return write.Text.Contains($"the data of {alone.Name} is damaged", StringComparison.Ordinal) ? null : $"{write}";
+                    return write.Text.Contains($"the data of {alone.Name} is damaged", StringComparison.Ordinal)
+                        ? null
+                        : $"{write}";
                 },
                 Deadline,
-                cluster.Tails);
+                cluster.Tails
+            );
         }
 
         Assert.False(learner.HasLogged("Secondary in view"), learner.Output);
@@ -67,11 +72,17 @@ public sealed class DamageTests
 
         // If the engine merges tables just now, the node finds the damage first. Then the other master may give the backup.
         Answer? broken = await other.Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup").OrNothingAsync();
-        Assert.True(broken is null or { Status: 503 } || broken.Node == other.Name, $"{broken} by {broken?.Node}\n{cluster.Tails()}");
+        Assert.True(
+            broken is null or { Status: 503 } || broken.Node == other.Name,
+            $"{broken} by {broken?.Node}\n{cluster.Tails()}"
+        );
 
         await WaitForFullSyncAsync(cluster, damaged, other, view);
         Answer backup = await HttpApi.SteadyAsync(() => other.Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup"));
-        Assert.True(backup.Status == 200 && backup.Body.Length > Damage.LargeKeys.Length * 150_000, $"{backup}\n{cluster.Tails()}");
+        Assert.True(
+            backup.Status == 200 && backup.Body.Length > Damage.LargeKeys.Length * 150_000,
+            $"{backup}\n{cluster.Tails()}"
+        );
         other.Kill();
         await Damage.CheckAllAsync(damaged.Http, cluster.Tails);
     }
@@ -90,22 +101,32 @@ public sealed class DamageTests
             {
                 Answer page = await other.Http.FetchAsync("/v1/kv?prefix=large-&limit=1000");
                 Assert.True(page.Status is 200 or 503, $"{page}\n{cluster.Tails()}");
-                Assert.True(page.Status == 503 || KeysOf(page).SequenceEqual(Damage.LargeKeys), $"{page}\n{cluster.Tails()}");
+                Assert.True(
+                    page.Status == 503 || KeysOf(page).SequenceEqual(Damage.LargeKeys),
+                    $"{page}\n{cluster.Tails()}"
+                );
 
                 // A listing reads no values, so it may miss the damage. The change feed reads all values.
                 await ReadChangesAsync(other, cluster);
-                return damaged.HasLogged("keeps its damaged store") ? null : $"it has not found the damage: {page.Status}";
+                return damaged.HasLogged("keeps its damaged store")
+                    ? null
+                    : $"it has not found the damage: {page.Status}";
             },
             Deadline,
-            cluster.Tails);
+            cluster.Tails
+        );
 
         await WaitForFullSyncAsync(cluster, damaged, other, view);
         await Damage.CheckAllAsync(other.Http, cluster.Tails);
     }
 
     // A node with a repaired store starts again, and refuses connections for a moment.
-    private static Task<Answer> AnswerAsync(Func<Task<Answer>> send, TestCluster cluster) => Eventually.GetAsync<Answer>(
-        async () => await send().OrNothingAsync() is { } answer ? (answer, null) : (null, "no answer"), Deadline, cluster.Tails);
+    private static Task<Answer> AnswerAsync(Func<Task<Answer>> send, TestCluster cluster) =>
+        Eventually.GetAsync<Answer>(
+            async () => await send().OrNothingAsync() is { } answer ? (answer, null) : (null, "no answer"),
+            Deadline,
+            cluster.Tails
+        );
 
     // The response is complete or breaks off.
     private static async Task ReadChangesAsync(SiloProcess node, TestCluster cluster)
@@ -114,7 +135,11 @@ public sealed class DamageTests
         {
             Answer all = await node.Http.SendAsync(HttpMethod.Get, "/v1/changes?live=false");
             Assert.True(all.Status is 200 or 503, $"{all.Status}\n{cluster.Tails()}");
-            Assert.True(all.Status == 503 || Damage.LargeKeys.All(key => all.Text.Contains($"\"{key}\"", StringComparison.Ordinal)), cluster.Tails());
+            Assert.True(
+                all.Status == 503
+                    || Damage.LargeKeys.All(key => all.Text.Contains($"\"{key}\"", StringComparison.Ordinal)),
+                cluster.Tails()
+            );
         }
         catch (HttpRequestException)
         {
@@ -123,11 +148,17 @@ public sealed class DamageTests
     }
 
     private static IEnumerable<string?> KeysOf(Answer page) =>
-        JsonDocument.Parse(page.Body).RootElement.GetProperty("keys").EnumerateArray().Select(static key => key.GetProperty("key").GetString());
+        JsonDocument
+            .Parse(page.Body)
+            .RootElement.GetProperty("keys")
+            .EnumerateArray()
+            .Select(static key => key.GetProperty("key").GetString());
 
     private static async Task<TestCluster> StartAsync()
     {
-        TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 2, Settings = [Damage.SmallCache] });
+        TestCluster cluster = await TestCluster.StartAsync(
+            new ClusterShape { Nodes = 2, Settings = [Damage.SmallCache] }
+        );
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
         await Damage.FillAsync(cluster[1].Http, cluster.Tails);
@@ -135,16 +166,24 @@ public sealed class DamageTests
     }
 
     // The damaged node must continue with a new store and a full sync from the other one.
-    private static async Task WaitForFullSyncAsync(TestCluster cluster, SiloProcess damaged, SiloProcess other, ClusterView before)
+    private static async Task WaitForFullSyncAsync(
+        TestCluster cluster,
+        SiloProcess damaged,
+        SiloProcess other,
+        ClusterView before
+    )
     {
         await Eventually.TrueAsync(
             async () =>
             {
                 ClusterView now = await other.Http.ClusterAsync();
-                return now.HasTwoMasters && now.Epoch > before.Epoch && now.Primary == other.Name ? null : $"{now}, after {before}";
+                return now.HasTwoMasters && now.Epoch > before.Epoch && now.Primary == other.Name
+                    ? null
+                    : $"{now}, after {before}";
             },
             Deadline,
-            cluster.Tails);
+            cluster.Tails
+        );
         Assert.True(damaged.IsRunning, damaged.Tail);
         await damaged.WaitForLogAsync("keeps its damaged store");
         await damaged.WaitForLogAsync("Full, from");

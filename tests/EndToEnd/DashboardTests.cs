@@ -28,7 +28,9 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
         await page.GetByRole(AriaRole.Button, new() { Name = "Save" }).ClickAsync();
 
         await page.GetByRole(AriaRole.Region, new() { Name = "Value" }).GetByText("hello").WaitForAsync();
-        await page.GetByRole(AriaRole.Region, new() { Name = "Keys" }).GetByRole(AriaRole.Link, new() { Name = "ä b" }).WaitForAsync();
+        await page.GetByRole(AriaRole.Region, new() { Name = "Keys" })
+            .GetByRole(AriaRole.Link, new() { Name = "ä b" })
+            .WaitForAsync();
         await page.GetByRole(AriaRole.Region, new() { Name = "Live changes" }).GetByText("new/ä b").WaitForAsync();
         Assert.Equal("hello", (await machine.Api.ReadStrongAsync("new/ä b")).Text);
         await page.CloseAsync();
@@ -46,7 +48,8 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
 
         await page.EvaluateAsync("location.hash = '#/keys?key=mixed'");
         await page.GetByRole(AriaRole.Button, new() { Name = "Edit" }).ClickAsync();
-        await page.GetByRole(AriaRole.Textbox, new() { Name = "Value", Exact = true }).FillAsync("ONE\ntwo\nnew\nthree\nfour\nfive");
+        await page.GetByRole(AriaRole.Textbox, new() { Name = "Value", Exact = true })
+            .FillAsync("ONE\ntwo\nnew\nthree\nfour\nfive");
         await page.GetByRole(AriaRole.Button, new() { Name = "Save" }).ClickAsync();
         await page.GetByRole(AriaRole.Button, new() { Name = "Edit" }).WaitForAsync();
 
@@ -63,7 +66,8 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
         IPage page = await machine.OpenAsync("");
         await page.EvaluateAsync(
             "fetch('/v1/kv/hash', { method: 'PUT', body: '\\0\\0\\0\\x04name\\0\\0\\0\\x03Ann', "
-            + "headers: { 'Content-Type': 'application/vnd.diststore.hash' } })");
+                + "headers: { 'Content-Type': 'application/vnd.diststore.hash' } })"
+        );
 
         await page.EvaluateAsync("location.hash = '#/keys?key=hash'");
 
@@ -121,8 +125,14 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
                 await page.EvaluateAsync($"location.hash = '#/{view}'");
                 await page.Locator("h1").WaitForAsync();
                 AxeResult result = await page.RunAxe();
-                string problems = string.Join('\n', result.Violations.Where(static violation => violation.Impact is "serious" or "critical")
-                    .Select(violation => $"{scheme} #/{view}: {violation.Help}: {string.Join(", ", violation.Nodes.Select(static node => node.Html))}"));
+                string problems = string.Join(
+                    '\n',
+                    result
+                        .Violations.Where(static violation => violation.Impact is "serious" or "critical")
+                        .Select(violation =>
+                            $"{scheme} #/{view}: {violation.Help}: {string.Join(", ", violation.Nodes.Select(static node => node.Html))}"
+                        )
+                );
                 Assert.True(problems.Length == 0, problems);
             }
         }
@@ -147,7 +157,8 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
 
                 return await key.CountAsync() > 0 ? null : await page.Locator("main").InnerTextAsync();
             },
-            Eventually.Timeout);
+            Eventually.Timeout
+        );
         await page.CloseAsync();
     }
 
@@ -158,7 +169,11 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
         Skip.IfNot(SyscallFault.Missing is null, SyscallFault.Missing);
         ClusterView view = await machine.Cluster.WaitForTwoMastersAsync(machine.Cluster[1], Eventually.Timeout);
         SiloProcess master = machine.Cluster[view.Secondary!];
-        using SyscallFault slow = await SyscallFault.DelayAsync(master.Process, "fsync,fdatasync", TimeSpan.FromMilliseconds(200));
+        using SyscallFault slow = await SyscallFault.DelayAsync(
+            master.Process,
+            "fsync,fdatasync",
+            TimeSpan.FromMilliseconds(200)
+        );
         for (int i = 0; i < 5; i++)
         {
             await machine.Api.PutUntilDoneAsync("slow", $"{i}", machine.Cluster.Tails);
@@ -190,7 +205,11 @@ public sealed class DashboardTests(DashboardTests.Machine machine) : IClassFixtu
             await page.GetByText(new Regex($"{learner.Name} becomes the secondary \\(\\d+ %")).WaitForAsync();
         }
 
-        await page.GetByRole(AriaRole.Heading, new() { Name = $"{secondary.Name} is down, and every write is still on two nodes" }).WaitForAsync();
+        await page.GetByRole(
+                AriaRole.Heading,
+                new() { Name = $"{secondary.Name} is down, and every write is still on two nodes" }
+            )
+            .WaitForAsync();
         await page.GetByRole(AriaRole.Row).Filter(new() { HasText = secondary.Name }).GetByText("down").WaitForAsync();
         await page.CloseAsync();
         secondary.Start();

@@ -18,7 +18,8 @@ public sealed class DatagramTests
     public async Task Without_multicast_everything_works()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(
-            new ClusterShape { Nodes = 3, Settings = ["Multicast:Enabled=false"] });
+            new ClusterShape { Nodes = 3, Settings = ["Multicast:Enabled=false"] }
+        );
         await ReplicatedWorksAsync(cluster);
         await LocalOnlyIsFoundAsync(cluster);
     }
@@ -30,7 +31,8 @@ public sealed class DatagramTests
         using NetworkNamespace network = NetworkNamespace.Create();
         network.DropDatagrams();
         await using TestCluster cluster = await TestCluster.StartAsync(
-            new ClusterShape { Nodes = 3, Network = network });
+            new ClusterShape { Nodes = 3, Network = network }
+        );
         await ReplicatedWorksAsync(cluster);
         await LocalOnlyIsFoundAsync(cluster);
         // Otherwise the test would prove nothing.
@@ -53,7 +55,9 @@ public sealed class DatagramTests
             SiloProcess writer = cluster.Nodes[round % cluster.Nodes.Count];
             Answer posted = await HttpApi.SteadyAsync(() => writer.Http.PostAsync($"key {round}", $"value {round}"));
             Assert.True(posted.Status == 200, $"{writer.Name}: {posted}\n{cluster.Tails()}");
-            Answer[] answers = await Task.WhenAll(cluster.Nodes.Select(node => HttpApi.SteadyAsync(() => node.Http.GetAsync($"key {round}"))));
+            Answer[] answers = await Task.WhenAll(
+                cluster.Nodes.Select(node => HttpApi.SteadyAsync(() => node.Http.GetAsync($"key {round}")))
+            );
             Assert.All(answers, answer => Assert.Equal((200, $"value {round}"), (answer.Status, answer.Text)));
         }
 
@@ -69,11 +73,17 @@ public sealed class DatagramTests
     {
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
         SiloProcess holder = cluster.Nodes.Single(node => !view.Masters.Contains(node.Name));
-        Assert.Equal(200, (await HttpApi.SteadyAsync(() => holder.Http.PostLocalAsync("mine alone", "kept here"))).Status);
+        Assert.Equal(
+            200,
+            (await HttpApi.SteadyAsync(() => holder.Http.PostLocalAsync("mine alone", "kept here"))).Status
+        );
         foreach (SiloProcess node in cluster.Nodes)
         {
             Answer answer = await HttpApi.SteadyAsync(() => node.Http.GetAsync("mine alone"));
-            Assert.True(answer.Status == 200 && answer.Text == "kept here", $"{node.Name}: {answer}\n{cluster.Tails()}");
+            Assert.True(
+                answer.Status == 200 && answer.Text == "kept here",
+                $"{node.Name}: {answer}\n{cluster.Tails()}"
+            );
         }
     }
 }

@@ -23,26 +23,43 @@ public sealed partial class DemoTests
             directory.Path,
             "demo",
             [
-                .. Programs.Silo, "--nodes", "3", $"--Diststore:Http:Port={port}", $"--Diststore:Silo:Port={port + 3}",
-                $"--Diststore:Silo:GatewayPort={port + 6}", $"--Diststore:Multicast:Port={port + 9}", .. arguments,
-            ]);
+                .. Programs.Silo,
+                "--nodes",
+                "3",
+                $"--Diststore:Http:Port={port}",
+                $"--Diststore:Silo:Port={port + 3}",
+                $"--Diststore:Silo:GatewayPort={port + 6}",
+                $"--Diststore:Multicast:Port={port + 9}",
+                .. arguments,
+            ]
+        );
 
         string[] lines = await Eventually.GetAsync<string[]>(
             () =>
             {
                 Assert.False(demo.HasExited, $"it ended; output:\n{demo.Output}");
                 string[] found = [.. CurlLine().Matches(demo.Output).Select(static match => match.Value.Trim())];
-                return Task.FromResult<(string[]?, string?)>(found.Length >= 3 ? (found, null) : (null, $"{found.Length} curl lines"));
+                return Task.FromResult<(string[]?, string?)>(
+                    found.Length >= 3 ? (found, null) : (null, $"{found.Length} curl lines")
+                );
             },
             Eventually.Timeout,
-            () => demo.Tail());
-        Assert.All(Enumerable.Range(1, 3), number => Assert.Contains($"node-{number}", demo.Output, StringComparison.Ordinal));
-        await Eventually.TrueAsync(() => demo.Output.Contains($"Open http://127.0.0.1:{port}/ in a browser", StringComparison.Ordinal));
+            () => demo.Tail()
+        );
+        Assert.All(Enumerable.Range(1, 3), number =>
+            Assert.Contains($"node-{number}", demo.Output, StringComparison.Ordinal)
+        );
+        await Eventually.TrueAsync(() =>
+            demo.Output.Contains($"Open http://127.0.0.1:{port}/ in a browser", StringComparison.Ordinal)
+        );
         Assert.DoesNotContain(" info: ", demo.Output, StringComparison.Ordinal);
 
         foreach (string line in lines)
         {
-            (int exit, string output) = await RunAsync(line.Replace("curl ", "curl --silent --show-error --fail ", StringComparison.Ordinal), directory.Path);
+            (int exit, string output) = await RunAsync(
+                line.Replace("curl ", "curl --silent --show-error --fail ", StringComparison.Ordinal),
+                directory.Path
+            );
             Assert.True(exit == 0, $"{line}\n{output}\n{demo.Tail()}");
         }
 
@@ -63,23 +80,36 @@ public sealed partial class DemoTests
                 directory.Path,
                 $"demo-{nodes}",
                 [
-                    .. Programs.Silo, "--nodes", $"{nodes}", $"--Diststore:Http:Port={port}", $"--Diststore:Silo:Port={port + 4}",
-                    $"--Diststore:Silo:GatewayPort={port + 8}", $"--Diststore:Multicast:Port={port + 12}",
-                ]);
-            await Eventually.TrueAsync(() => demo.Output.Contains("Ctrl-C", StringComparison.Ordinal), () => demo.Tail());
+                    .. Programs.Silo,
+                    "--nodes",
+                    $"{nodes}",
+                    $"--Diststore:Http:Port={port}",
+                    $"--Diststore:Silo:Port={port + 4}",
+                    $"--Diststore:Silo:GatewayPort={port + 8}",
+                    $"--Diststore:Multicast:Port={port + 12}",
+                ]
+            );
+            await Eventually.TrueAsync(
+                () => demo.Output.Contains("Ctrl-C", StringComparison.Ordinal),
+                () => demo.Tail()
+            );
 
             // The node of the first write becomes the primary.
             string? count = null;
             await Eventually.TrueAsync(
                 async () =>
                 {
-                    using var add = new HttpRequestMessage(HttpMethod.Post, $"http://127.0.0.1:{port + nodes - 1}/v1/kv/runs?add=1");
+                    using var add = new HttpRequestMessage(
+                        HttpMethod.Post,
+                        $"http://127.0.0.1:{port + nodes - 1}/v1/kv/runs?add=1"
+                    );
                     add.Headers.Add("Idempotency-Key", $"run-{before}");
                     using HttpResponseMessage response = await http.SendAsync(add);
                     count = await response.Content.ReadAsStringAsync();
                     return response.IsSuccessStatusCode;
                 },
-                () => $"{count}\n{demo.Tail()}");
+                () => $"{count}\n{demo.Tail()}"
+            );
             Assert.Equal($"{before + 1}", count);
             demo.Kill();
         }
@@ -87,7 +117,11 @@ public sealed partial class DemoTests
 
     private static async Task<(int Exit, string Output)> RunAsync(string line, string directory)
     {
-        var start = new ProcessStartInfo("/bin/sh", ["-c", line + " 2>&1"]) { RedirectStandardOutput = true, WorkingDirectory = directory };
+        var start = new ProcessStartInfo("/bin/sh", ["-c", line + " 2>&1"])
+        {
+            RedirectStandardOutput = true,
+            WorkingDirectory = directory,
+        };
         start.Environment["TOKEN"] = Token;
         using Process process = Process.Start(start)!;
         string output = await process.StandardOutput.ReadToEndAsync();

@@ -13,7 +13,9 @@ public sealed class DiskTests
     [SkippableFact, Trait("Category", "long")]
     public async Task A_damaged_table_of_the_secondary_is_never_served_and_it_syncs_in_full()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 2, Settings = [Damage.SmallCache] });
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            new ClusterShape { Nodes = 2, Settings = [Damage.SmallCache] }
+        );
         string[] keys = Damage.LargeKeys;
         await Damage.FillAsync(cluster[1].Http, cluster.Tails);
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
@@ -27,13 +29,17 @@ public sealed class DiskTests
                 foreach (string key in keys)
                 {
                     Answer answer = await damaged.Http.GetLocalAsync(key);
-                    Assert.True(answer.Status != 200 || answer.Text == Damage.ValueOf(key), $"{key} at {damaged.Name}: {answer}");
+                    Assert.True(
+                        answer.Status != 200 || answer.Text == Damage.ValueOf(key),
+                        $"{key} at {damaged.Name}: {answer}"
+                    );
                 }
 
                 return damaged.HasLogged("keeps its damaged store") ? null : "it has not found the damage";
             },
             Deadline,
-            cluster.Tails);
+            cluster.Tails
+        );
 
         ClusterView after = await Eventually.GetAsync<ClusterView>(
             async () =>
@@ -42,7 +48,8 @@ public sealed class DiskTests
                 return now.Masters.Count == 2 && now.Epoch > view.Epoch ? (now, null) : (null, $"{now}");
             },
             Deadline,
-            cluster.Tails);
+            cluster.Tails
+        );
         Assert.True(damaged.IsRunning, damaged.Tail);
         await damaged.WaitForLogAsync("Full, from");
         cluster[after.Primary!].Kill();
@@ -66,17 +73,22 @@ public sealed class DiskTests
                 Answer answer = await silo.Http.FetchAsync($"/v1/kv/{key}");
                 Assert.True(answer.Status is 200 or 503, $"{key}: {answer}");
                 Assert.True(answer.Status != 200 || answer.Text == Damage.ValueOf(key), $"{key}: {answer}");
-                return process.Output.Contains("keeps its damaged store", StringComparison.Ordinal) ? null : "it has not found the damage";
+                return process.Output.Contains("keeps its damaged store", StringComparison.Ordinal)
+                    ? null
+                    : "it has not found the damage";
             },
             Deadline,
-            () => process.Tail());
+            () => process.Tail()
+        );
         await RefusesAsync(silo, process);
         process.Kill();
 
         // The registry of a single node forgets the view with the process.
         using ChildProcess again = silo.Start();
         await RefusesAsync(silo, again);
-        Assert.NotEmpty(Directory.EnumerateFiles(Path.Combine(silo.Data, "kept"), "*.sst", SearchOption.AllDirectories));
+        Assert.NotEmpty(
+            Directory.EnumerateFiles(Path.Combine(silo.Data, "kept"), "*.sst", SearchOption.AllDirectories)
+        );
     }
 
     [Fact, Trait("Category", "nightly")]
@@ -92,9 +104,13 @@ public sealed class DiskTests
         File.Delete(Path.Combine(silo.Data, "CURRENT"));
         using ChildProcess again = await silo.StartAsync();
         await Eventually.TrueAsync(
-            async () => await silo.Http.FetchAsync($"/v1/kv/{Damage.LargeKeys[0]}").OrNothingAsync() is { Status: 200 } ? null : "the store is not repaired",
+            async () =>
+                await silo.Http.FetchAsync($"/v1/kv/{Damage.LargeKeys[0]}").OrNothingAsync() is { Status: 200 }
+                    ? null
+                    : "the store is not repaired",
             Deadline,
-            () => again.Tail());
+            () => again.Tail()
+        );
         await Damage.CheckAllAsync(silo.Http, () => again.Tail());
     }
 
@@ -125,12 +141,18 @@ public sealed class DiskTests
         await silo.FailsWithOneLineAsync(["--Diststore:Cluster:Id=other"], "belongs to the cluster 'diststore'");
         using (ChildProcess process = await silo.StartAsync())
         {
-            Assert.Equal("1", (await HttpApi.UntilKnownAsync(() => silo.Http.GetAsync("b"), () => process.Tail())).Text);
+            Assert.Equal(
+                "1",
+                (await HttpApi.UntilKnownAsync(() => silo.Http.GetAsync("b"), () => process.Tail())).Text
+            );
             await silo.Http.PostUntilDoneAsync("c", "1", () => process.Tail());
             process.Kill();
         }
 
-        string log = Directory.EnumerateFiles(silo.Data, "*.log").OrderBy(static file => file, StringComparer.Ordinal).Last();
+        string log = Directory
+            .EnumerateFiles(silo.Data, "*.log")
+            .OrderBy(static file => file, StringComparer.Ordinal)
+            .Last();
         using (FileStream file = File.OpenWrite(log))
         {
             file.SetLength(file.Length - 10);
@@ -156,15 +178,17 @@ public sealed class DiskTests
     public async Task A_secondary_whose_disk_is_full_is_dropped_and_nothing_is_lost()
     {
         using SmallDisk disk = SmallDisk.Mount("64m");
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape
-        {
-            Nodes = 2,
-            Prepare = data =>
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            new ClusterShape
             {
-                Directory.CreateDirectory(data);
-                Directory.CreateSymbolicLink(Path.Combine(data, "node-02"), disk.Path);
-            },
-        });
+                Nodes = 2,
+                Prepare = data =>
+                {
+                    Directory.CreateDirectory(data);
+                    Directory.CreateSymbolicLink(Path.Combine(data, "node-02"), disk.Path);
+                },
+            }
+        );
         var acknowledged = new List<string>();
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
@@ -176,7 +200,10 @@ public sealed class DiskTests
         }
 
         ClusterView after = await cluster[1].Http.ClusterAsync();
-        Assert.True(after.Epoch > view.Epoch && after.Primary == "node-01" && after.Masters.Count == 0, $"{view} then {after}\n{cluster.Tails()}");
+        Assert.True(
+            after.Epoch > view.Epoch && after.Primary == "node-01" && after.Masters.Count == 0,
+            $"{view} then {after}\n{cluster.Tails()}"
+        );
         Assert.All(acknowledged, key => Assert.Equal(Damage.ValueOf(key), cluster[1].Http.GetAsync(key).Result.Text));
     }
 
@@ -190,17 +217,27 @@ public sealed class DiskTests
         using ChildProcess process = silo.Start();
         const string Reason = "No space left on device";
         await Eventually.TrueAsync(
-            async () => await silo.Http.FetchAsync("/health/ready") is { Status: 503 } answer && answer.Text.Contains(Reason, StringComparison.Ordinal)
-                ? null : "it does not say that the disk is full",
+            async () =>
+                await silo.Http.FetchAsync("/health/ready") is { Status: 503 } answer
+                && answer.Text.Contains(Reason, StringComparison.Ordinal)
+                    ? null
+                    : "it does not say that the disk is full",
             Deadline,
-            () => process.Tail());
+            () => process.Tail()
+        );
         Assert.Equal(200, (await silo.Http.FetchAsync("/health/live")).Status);
         Answer write = await silo.Http.PutAsync("key", "1");
         Assert.True(write.Status == 503 && write.Text.Contains(Reason, StringComparison.Ordinal), $"{write}");
         await Eventually.TrueAsync(
-            () => Task.FromResult(process.Output.Contains("at least every 30 s", StringComparison.Ordinal) ? null : "the log does not say that it tries again"),
+            () =>
+                Task.FromResult(
+                    process.Output.Contains("at least every 30 s", StringComparison.Ordinal)
+                        ? null
+                        : "the log does not say that it tries again"
+                ),
             Deadline,
-            () => process.Tail());
+            () => process.Tail()
+        );
 
         File.Delete(ballast);
         await Readiness.WaitAsync("the node", silo.Http, process);
@@ -208,15 +245,20 @@ public sealed class DiskTests
     }
 
     // Neither a write nor a read of the data succeeds, and the reason is there.
-    private static async Task RefusesAsync(OneSilo silo, ChildProcess process) => await Eventually.TrueAsync(
-        async () =>
-        {
-            Answer write = await silo.Http.PutAsync("after", "1"), read = await silo.Http.FetchAsync("/v1/kv/b");
-            Assert.True(write.Status == 503 && read.Status == 503, $"{write}, {read}");
-            return write.Text.Contains("the data of alone is damaged and was set aside", StringComparison.Ordinal) ? null : $"{write}";
-        },
-        Deadline,
-        () => process.Tail());
+    private static async Task RefusesAsync(OneSilo silo, ChildProcess process) =>
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                Answer write = await silo.Http.PutAsync("after", "1"),
+                    read = await silo.Http.FetchAsync("/v1/kv/b");
+                Assert.True(write.Status == 503 && read.Status == 503, $"{write}, {read}");
+                return write.Text.Contains("the data of alone is damaged and was set aside", StringComparison.Ordinal)
+                    ? null
+                    : $"{write}";
+            },
+            Deadline,
+            () => process.Tail()
+        );
 
     private static void Fill(string path)
     {
@@ -251,7 +293,11 @@ public sealed class DiskTests
             Http = new HttpApi(IPAddress.Loopback, ports[0]);
             string[] all =
             [
-                "Node:Name=alone", $"Http:Port={ports[0]}", $"Silo:Port={ports[1]}", $"Silo:GatewayPort={ports[2]}", $"Multicast:Port={ports[3]}",
+                "Node:Name=alone",
+                $"Http:Port={ports[0]}",
+                $"Silo:Port={ports[1]}",
+                $"Silo:GatewayPort={ports[2]}",
+                $"Multicast:Port={ports[3]}",
                 .. settings,
             ];
             _command = [.. Programs.Silo, .. all.Select(static setting => "--Diststore:" + setting)];
@@ -274,7 +320,11 @@ public sealed class DiskTests
 
         public async Task FailsWithOneLineAsync(string[] arguments, string words)
         {
-            using ChildProcess process = ChildProcess.Start(_directory.Path, $"run-{++_runs}", [.. _command, .. arguments]);
+            using ChildProcess process = ChildProcess.Start(
+                _directory.Path,
+                $"run-{++_runs}",
+                [.. _command, .. arguments]
+            );
             Assert.Equal(1, await process.WaitForExitAsync(Deadline));
             string output = process.Output.Trim();
             Assert.Contains(words, output, StringComparison.Ordinal);

@@ -33,13 +33,18 @@ public sealed class DownNodeTests
         voter.Kill();
         await SaysAsync($"the voter {voter.Name} does not answer, so the loss of {primary.Name}");
 
-        Task SaysAsync(string words) => Eventually.TrueAsync(
-            async () =>
-            {
-                (_, string check) = await ChildProcess.RunAsync(Path.GetTempPath(), [.. Programs.Cli, "check", "--url", primary.Http.Url]);
-                return check.Contains(words, StringComparison.Ordinal) ? null : check;
-            },
-            Eventually.Timeout,
-            cluster.Tails);
+        Task SaysAsync(string words) =>
+            Eventually.TrueAsync(
+                async () =>
+                {
+                    (_, string check) = await ChildProcess.RunAsync(
+                        Path.GetTempPath(),
+                        [.. Programs.Cli, "check", "--url", primary.Http.Url]
+                    );
+                    return check.Contains(words, StringComparison.Ordinal) ? null : check;
+                },
+                Eventually.Timeout,
+                cluster.Tails
+            );
     }
 }

@@ -29,9 +29,17 @@ public sealed class EventsTests
         stranger.Kill();
 
         ClusterView after = await cluster.WaitForTwoMastersAsync(cluster[next], Eventually.Timeout);
-        Answer maintenance = await gateway.Http.SendAsync(HttpMethod.Post, $"/v1/cluster/maintenance?node={after.Secondary}&for=600");
+        Answer maintenance = await gateway.Http.SendAsync(
+            HttpMethod.Post,
+            $"/v1/cluster/maintenance?node={after.Secondary}&for=600"
+        );
         Assert.True(maintenance.Status == 200, $"{maintenance}\n{cluster.Tails()}");
-        await WaitForAsync(cluster, gateway.Http, "maintenance", $"{after.Secondary} is in maintenance for up to 10 min");
+        await WaitForAsync(
+            cluster,
+            gateway.Http,
+            "maintenance",
+            $"{after.Secondary} is in maintenance for up to 10 min"
+        );
 
         foreach (SiloProcess node in cluster.Nodes)
         {
@@ -51,17 +59,34 @@ public sealed class EventsTests
     }
 
     // Returns the event as JSON.
-    private static Task<string> WaitForAsync(TestCluster cluster, HttpApi http, string kind, string words) => Eventually.GetAsync<string>(
-        async () =>
-        {
-            Answer answer = await http.FetchAsync("/v1/events?limit=1000");
-            string[] events = answer.Status == 200
-                ? [.. JsonDocument.Parse(answer.Body).RootElement.GetProperty("events").EnumerateArray().Select(static one => one.GetRawText())]
-                : [];
-            string? found = events.FirstOrDefault(one =>
-                one.Contains($"\"kind\":\"{kind}\"", StringComparison.Ordinal) && one.Contains(words, StringComparison.Ordinal));
-            return (found, found is null ? $"no event {kind} with \"{words}\": {answer.Status} {string.Join('\n', events)}" : null);
-        },
-        Eventually.Timeout,
-        cluster.Tails);
+    private static Task<string> WaitForAsync(TestCluster cluster, HttpApi http, string kind, string words) =>
+        Eventually.GetAsync<string>(
+            async () =>
+            {
+                Answer answer = await http.FetchAsync("/v1/events?limit=1000");
+                string[] events =
+                    answer.Status == 200
+                        ?
+                        [
+                            .. JsonDocument
+                                .Parse(answer.Body)
+                                .RootElement.GetProperty("events")
+                                .EnumerateArray()
+                                .Select(static one => one.GetRawText()),
+                        ]
+                        : [];
+                string? found = events.FirstOrDefault(one =>
+                    one.Contains($"\"kind\":\"{kind}\"", StringComparison.Ordinal)
+                    && one.Contains(words, StringComparison.Ordinal)
+                );
+                return (
+                    found,
+                    found is null
+                        ? $"no event {kind} with \"{words}\": {answer.Status} {string.Join('\n', events)}"
+                        : null
+                );
+            },
+            Eventually.Timeout,
+            cluster.Tails
+        );
 }

@@ -23,7 +23,9 @@ public sealed class FreshnessTests(ITestOutputHelper output)
     {
         Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
         using NetworkNamespace network = NetworkNamespace.Create();
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = Nodes, Network = network });
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            new ClusterShape { Nodes = Nodes, Network = network }
+        );
         await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
         var key = new RewrittenKey([.. cluster.Nodes.Select(static node => node.Http)], cluster.Tails);
         await key.WriteAsync();
@@ -41,13 +43,17 @@ public sealed class FreshnessTests(ITestOutputHelper output)
         (HttpApi Node, TimeSpan Age)[] ages = key.Ages();
         (HttpApi Node, TimeSpan Age) oldest = ages.MaxBy(static read => read.Age);
         double share = ages.Count(static read => read.Age > Fresh) / (double)ages.Length;
-        output.WriteLine(string.Create(
-            CultureInfo.InvariantCulture,
-            $"{how}: {ages.Length:N0} reads of {key.Writes:N0} versions in {key.Took.TotalSeconds:0.0} s; "
-            + $"{share:P2} showed what had been superseded for more than "
-            + $"{Fresh.TotalMilliseconds:0} ms, the oldest for {oldest.Age.TotalMilliseconds:0} ms"));
+        output.WriteLine(
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"{how}: {ages.Length:N0} reads of {key.Writes:N0} versions in {key.Took.TotalSeconds:0.0} s; "
+                    + $"{share:P2} showed what had been superseded for more than "
+                    + $"{Fresh.TotalMilliseconds:0} ms, the oldest for {oldest.Age.TotalMilliseconds:0} ms"
+            )
+        );
         int tooOld = ages.Count(static read => read.Age > Bound);
-        string what = $"{tooOld} of {ages.Length} reads were older than {Bound.TotalSeconds} s, one of {oldest.Node.Url} by {oldest.Age}";
+        string what =
+            $"{tooOld} of {ages.Length} reads were older than {Bound.TotalSeconds} s, one of {oldest.Node.Url} by {oldest.Age}";
         Assert.True(tooOld == 0, $"{what}\n{cluster.Tails()}");
     }
 }
@@ -78,9 +84,13 @@ internal sealed class RewrittenKey(HttpApi[] nodes, Func<string> explain)
         Answer answer = await HttpApi.SteadyAsync(() =>
         {
             attempts++;
-            return nodes[_writes.Count % nodes.Length].PutAsync(Key, _writes.Count.ToString(CultureInfo.InvariantCulture));
+            return nodes[_writes.Count % nodes.Length]
+                .PutAsync(Key, _writes.Count.ToString(CultureInfo.InvariantCulture));
         });
-        Assert.True(answer.Status is 201 or 204 && answer.ETag is not null, $"write {_writes.Count}: {answer}\n{explain()}");
+        Assert.True(
+            answer.Status is 201 or 204 && answer.ETag is not null,
+            $"write {_writes.Count}: {answer}\n{explain()}"
+        );
         _writes.Add((attempts == 1 ? answer.ETag : null, Stopwatch.GetTimestamp()));
     }
 
@@ -90,7 +100,11 @@ internal sealed class RewrittenKey(HttpApi[] nodes, Func<string> explain)
         _reads.Clear();
         long started = Stopwatch.GetTimestamp();
         int reads = (int)(time.TotalSeconds * ReadsPerSecond) / nodes.Length;
-        Task reading = Task.WhenAll(nodes.Select(node => EachAsync(ReadsPerSecond / nodes.Length, number => number < reads, () => ReadAsync(node))));
+        Task reading = Task.WhenAll(
+            nodes.Select(node =>
+                EachAsync(ReadsPerSecond / nodes.Length, number => number < reads, () => ReadAsync(node))
+            )
+        );
         await EachAsync(WritesPerSecond, _ => !reading.IsCompleted, WriteAsync);
         await reading;
         Took = Stopwatch.GetElapsedTime(started);
@@ -107,7 +121,10 @@ internal sealed class RewrittenKey(HttpApi[] nodes, Func<string> explain)
         {
             // A value must have its own version.
             bool isWritten = number < _writes.Count && tag == (_writes[number].Tag ?? tag);
-            Assert.True(isWritten, $"{number} was shown as {tag}, in place of {_writes.ElementAtOrDefault(number).Tag}");
+            Assert.True(
+                isWritten,
+                $"{number} was shown as {tag}, in place of {_writes.ElementAtOrDefault(number).Tag}"
+            );
             return number + 1 < _writes.Count && _writes[number + 1].AcknowledgedAt < begunAt
                 ? Stopwatch.GetElapsedTime(_writes[number + 1].AcknowledgedAt, begunAt)
                 : TimeSpan.Zero;

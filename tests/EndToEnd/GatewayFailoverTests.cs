@@ -20,7 +20,9 @@ public sealed class GatewayFailoverTests
             for (int i = 0; i < 20; i++)
             {
                 string key = $"key {++number}";
-                await gateway.Http.PostUntilDoneAsync(key, $"value {number}", () => $"{gateway.Process.Tail()}\n{cluster.Tails()}");
+                await gateway.Http.PostUntilDoneAsync(key, $"value {number}", () =>
+                    $"{gateway.Process.Tail()}\n{cluster.Tails()}"
+                );
                 acknowledged[key] = $"value {number}";
             }
         }
@@ -42,7 +44,11 @@ public sealed class GatewayFailoverTests
         await AllReadableAsync(gateway.Http, acknowledged, cluster);
     }
 
-    private static async Task AllReadableAsync(HttpApi http, ConcurrentDictionary<string, string> acknowledged, TestCluster cluster)
+    private static async Task AllReadableAsync(
+        HttpApi http,
+        ConcurrentDictionary<string, string> acknowledged,
+        TestCluster cluster
+    )
     {
         foreach ((string key, string value) in acknowledged)
         {
@@ -51,10 +57,13 @@ public sealed class GatewayFailoverTests
                 {
                     Answer answer = await http.GetAsync(key);
                     Assert.True(answer.Status is 200 or 503, $"acknowledged {key}: {answer}\n{cluster.Tails()}");
-                    return answer.Status == 503 ? $"{key}: {answer}" : answer.Text == value ? null : $"{key} is {answer.Text}";
+                    return answer.Status == 503 ? $"{key}: {answer}"
+                        : answer.Text == value ? null
+                        : $"{key} is {answer.Text}";
                 },
                 Eventually.Timeout,
-                cluster.Tails);
+                cluster.Tails
+            );
         }
     }
 }

@@ -30,13 +30,18 @@ public sealed class GatewayFreshnessTests(ITestOutputHelper output)
         using GatewayProcess gateway = await cluster.StartGatewayAsync($"Node:Name={Name}");
         await NoneIsTooOldAsync(cluster, gateway, "undisturbed", static _ => Task.CompletedTask);
         await NoneIsTooOldAsync(cluster, gateway, "the gateway is paused", _ => PauseAsync(gateway.Process));
-        await NoneIsTooOldAsync(cluster, gateway, "the node that it follows is paused", _ => PauseAsync(cluster[Followed(gateway)].Process));
+        await NoneIsTooOldAsync(cluster, gateway, "the node that it follows is paused", _ =>
+            PauseAsync(cluster[Followed(gateway)].Process)
+        );
         await NoneIsTooOldAsync(cluster, gateway, "the node that it follows is killed", async _ =>
         {
             string followed = Followed(gateway);
             cluster[followed].Kill();
             await Eventually.TrueAsync(
-                () => Task.FromResult(Followed(gateway) != followed ? null : $"{followed} is followed still"), Eventually.Timeout, cluster.Tails);
+                () => Task.FromResult(Followed(gateway) != followed ? null : $"{followed} is followed still"),
+                Eventually.Timeout,
+                cluster.Tails
+            );
         });
     }
 
@@ -56,7 +61,10 @@ public sealed class GatewayFreshnessTests(ITestOutputHelper output)
             // The gateway must connect to the silo's own address. A redirect puts the relay in between.
             foreach (SiloProcess node in cluster.Nodes)
             {
-                DelayedRelay relay = await DelayedRelay.StartAsync(lan.Server, new IPEndPoint(node.Address, cluster.SiloGatewayPort));
+                DelayedRelay relay = await DelayedRelay.StartAsync(
+                    lan.Server,
+                    new IPEndPoint(node.Address, cluster.SiloGatewayPort)
+                );
                 relays.Add(relay);
                 machine.Divert(node.Network!, cluster.SiloGatewayPort, relay.Address);
             }
@@ -89,18 +97,27 @@ public sealed class GatewayFreshnessTests(ITestOutputHelper output)
     private static string Followed(GatewayProcess gateway) =>
         Regex.Matches(gateway.Process.Output, "Polling ([^ ]+) for invalidations[.]")[^1].Groups[1].Value;
 
-    private async Task NoneIsTooOldAsync(TestCluster cluster, GatewayProcess gateway, string what, Func<TimeSpan, Task> disturb)
+    private async Task NoneIsTooOldAsync(
+        TestCluster cluster,
+        GatewayProcess gateway,
+        string what,
+        Func<TimeSpan, Task> disturb
+    )
     {
         await _key.WriteAsync(cluster);
         await cluster.WaitForTwoMastersAsync(cluster.Running.First(), Eventually.Timeout);
         await Eventually.TrueAsync(
-            async () => await ReadAsync(gateway) is { Node: Name } ? null : "the gateway answers from no copy", Eventually.Timeout, cluster.Tails);
+            async () => await ReadAsync(gateway) is { Node: Name } ? null : "the gateway answers from no copy",
+            Eventually.Timeout,
+            cluster.Tails
+        );
         _reads.Clear();
 
         using var stop = new CancellationTokenSource();
         Task load = Task.WhenAll(
             _key.WriteAsync(cluster, stop.Token),
-            NumberedKey.EachAsync(NumberedKey.ReadsPerSecond, () => ReadAsync(gateway), stop.Token));
+            NumberedKey.EachAsync(NumberedKey.ReadsPerSecond, () => ReadAsync(gateway), stop.Token)
+        );
         TimeSpan time = TimeSpan.FromSeconds(LongRun.Number("DISTSTORE_FRESHNESS_SECONDS", 8));
         await Task.Delay(time / 4); // polls: the load runs meanwhile
         await disturb(time / 2);
@@ -110,12 +127,21 @@ public sealed class GatewayFreshnessTests(ITestOutputHelper output)
 
         TimeSpan oldest = _reads.Max(read => _key.AgeOf(read.Number, read.BegunAt));
         int hits = _reads.Count(static read => read.Node == Name);
-        output.WriteLine(string.Create(
-            CultureInfo.InvariantCulture,
-            $"{what}: {_key.Writes} writes, {_reads.Count} reads, {hits} of them from the gateway's copies; "
-            + $"the oldest showed what had been superseded for {oldest.TotalMilliseconds:0} ms"));
-        Assert.True(oldest <= Bound, $"{what}: a read was older than the bound: {oldest}\n{cluster.Tails()}\n{gateway.Process.Tail()}");
-        Assert.True(hits > _reads.Count / 2, $"{what}: only {hits} of {_reads.Count} reads were answered from copies\n{gateway.Process.Tail()}");
+        output.WriteLine(
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"{what}: {_key.Writes} writes, {_reads.Count} reads, {hits} of them from the gateway's copies; "
+                    + $"the oldest showed what had been superseded for {oldest.TotalMilliseconds:0} ms"
+            )
+        );
+        Assert.True(
+            oldest <= Bound,
+            $"{what}: a read was older than the bound: {oldest}\n{cluster.Tails()}\n{gateway.Process.Tail()}"
+        );
+        Assert.True(
+            hits > _reads.Count / 2,
+            $"{what}: only {hits} of {_reads.Count} reads were answered from copies\n{gateway.Process.Tail()}"
+        );
     }
 
     private async Task<Answer?> ReadAsync(GatewayProcess gateway)

@@ -32,15 +32,21 @@ public sealed class GatewayTests
         var calls = new List<Task<(string What, Answer Answer, TimeSpan Ended)>>();
         foreach ((string where, HttpApi http) in new[] { ("gateway", gateway.Http), (witness.Name, witness.Http) })
         {
-            foreach ((HttpMethod method, string target) in new[]
+            foreach (
+                (HttpMethod method, string target) in new[]
+                {
+                    (HttpMethod.Get, $"/getlocal/key?node={doomed.Name}"),
+                    (HttpMethod.Post, $"/local/mine?node={doomed.Name}"),
+                    (HttpMethod.Get, $"/list?node={doomed.Name}"),
+                    (HttpMethod.Post, $"/v1/cluster/step-down?node={doomed.Name}"),
+                }
+            )
             {
-                (HttpMethod.Get, $"/getlocal/key?node={doomed.Name}"),
-                (HttpMethod.Post, $"/local/mine?node={doomed.Name}"),
-                (HttpMethod.Get, $"/list?node={doomed.Name}"),
-                (HttpMethod.Post, $"/v1/cluster/step-down?node={doomed.Name}"),
-            })
-            {
-                calls.Add(TimedAsync($"{method} {target} at the {where}", () => http.SendAsync(method, target, new ByteArrayContent([1]))));
+                calls.Add(
+                    TimedAsync($"{method} {target} at the {where}", () =>
+                        http.SendAsync(method, target, new ByteArrayContent([1]))
+                    )
+                );
             }
         }
 
@@ -53,11 +59,18 @@ public sealed class GatewayTests
 
         Assert.Equal(200, (await gateway.Http.FetchAsync("/health/live")).Status);
         doomed.Kill();
-        (TimeSpan declared, TimeSpan slowBy) = await UntilDeclaredDeadAsync(doomed.Name, [.. cluster.Running], gateway, clock, Task.WhenAll(calls));
+        (TimeSpan declared, TimeSpan slowBy) = await UntilDeclaredDeadAsync(
+            doomed.Name,
+            [.. cluster.Running],
+            gateway,
+            clock,
+            Task.WhenAll(calls)
+        );
 
         foreach ((string what, Answer answer, TimeSpan ended) in await Task.WhenAll(calls).WaitAsync(Deadline))
         {
-            string details = $"{what}: {answer} at {ended}; declared dead at {declared}, slow by {slowBy}\n"
+            string details =
+                $"{what}: {answer} at {ended}; declared dead at {declared}, slow by {slowBy}\n"
                 + $"{gateway.Process.Tail()}\n{cluster.Tails()}";
             Assert.True(answer.Status == 503 || what.StartsWith("PUT", StringComparison.Ordinal), details);
             Assert.True(answer.Status is 201 or 204 or 503, details);
@@ -67,8 +80,21 @@ public sealed class GatewayTests
         }
 
         // The gateway may ask a node that has not yet learned of the death.
-        Assert.Equal(404, (await HttpApi.UntilKnownAsync(() => gateway.Http.FetchAsync($"/getlocal/key?node={doomed.Name}"), cluster.Tails)).Status);
-        Assert.Equal(404, (await HttpApi.UntilKnownAsync(() => witness.Http.FetchAsync($"/list?node={doomed.Name}"), cluster.Tails)).Status);
+        Assert.Equal(
+            404,
+            (
+                await HttpApi.UntilKnownAsync(
+                    () => gateway.Http.FetchAsync($"/getlocal/key?node={doomed.Name}"),
+                    cluster.Tails
+                )
+            ).Status
+        );
+        Assert.Equal(
+            404,
+            (
+                await HttpApi.UntilKnownAsync(() => witness.Http.FetchAsync($"/list?node={doomed.Name}"), cluster.Tails)
+            ).Status
+        );
         await gateway.Http.PostUntilDoneAsync("key", "2", cluster.Tails);
 
         async Task<(string What, Answer Answer, TimeSpan Ended)> TimedAsync(string what, Func<Task<Answer>> send)
@@ -88,36 +114,57 @@ public sealed class GatewayTests
         using var directory = new TempDirectory();
         int[] ports = Ports.Free(5, [IPAddress.Loopback]);
         using ChildProcess gateway = ChildProcess.Start(
-            directory.Path, "gateway",
-            [
-                .. Programs.Gateway, $"--Diststore:Http:Port={ports[4]}", $"--Diststore:Cluster:Join=localhost:{ports[2]}",
-            ]);
+            directory.Path,
+            "gateway",
+            [.. Programs.Gateway, $"--Diststore:Http:Port={ports[4]}", $"--Diststore:Cluster:Join=localhost:{ports[2]}"]
+        );
         using var http = new HttpApi(IPAddress.Loopback, ports[4]);
         await Eventually.TrueAsync(
-            () => Task.FromResult(
-                gateway.Output.Contains($"trying again: localhost:{ports[2]} (127.0.0.1", StringComparison.Ordinal) ? null : "it did not log its attempts"),
+            () =>
+                Task.FromResult(
+                    gateway.Output.Contains($"trying again: localhost:{ports[2]} (127.0.0.1", StringComparison.Ordinal)
+                        ? null
+                        : "it did not log its attempts"
+                ),
             Eventually.Timeout,
-            () => gateway.Tail());
+            () => gateway.Tail()
+        );
         Assert.Equal(503, (await http.ReadAsync("key")).Status);
 
         using ChildProcess silo = ChildProcess.Start(
-            directory.Path, "silo",
+            directory.Path,
+            "silo",
             [
-                .. Programs.Silo, $"--Diststore:Http:Port={ports[0]}", $"--Diststore:Silo:Port={ports[1]}", $"--Diststore:Silo:GatewayPort={ports[2]}",
+                .. Programs.Silo,
+                $"--Diststore:Http:Port={ports[0]}",
+                $"--Diststore:Silo:Port={ports[1]}",
+                $"--Diststore:Silo:GatewayPort={ports[2]}",
                 $"--Diststore:Multicast:Port={ports[3]}",
-            ]);
+            ]
+        );
         await Readiness.WaitAsync("the gateway", http, gateway);
         await http.PostUntilDoneAsync("key", "1", () => $"{gateway.Tail()}\n{silo.Tail()}");
         await Eventually.TrueAsync(
-            () => Task.FromResult(gateway.Output.Contains("The cluster answers.", StringComparison.Ordinal) ? null : "it did not log that the cluster answers"),
+            () =>
+                Task.FromResult(
+                    gateway.Output.Contains("The cluster answers.", StringComparison.Ordinal)
+                        ? null
+                        : "it did not log that the cluster answers"
+                ),
             Eventually.Timeout,
-            () => gateway.Tail());
+            () => gateway.Tail()
+        );
     }
 
     // Returns the time when another node first omitted the dead one, and the slowest round of health checks until the end.
     // A poll may itself wait for the dead node, so the polls run concurrently.
     private static async Task<(TimeSpan Declared, TimeSpan SlowBy)> UntilDeclaredDeadAsync(
-        string dead, SiloProcess[] others, GatewayProcess gateway, Stopwatch clock, Task calls)
+        string dead,
+        SiloProcess[] others,
+        GatewayProcess gateway,
+        Stopwatch clock,
+        Task calls
+    )
     {
         var declared = new ConcurrentBag<TimeSpan>();
         TimeSpan slowBy = TimeSpan.Zero;

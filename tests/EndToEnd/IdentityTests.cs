@@ -13,7 +13,10 @@ public sealed class IdentityTests : IAsyncLifetime
 
     private readonly TempDirectory _directory = new();
     private readonly List<SiloProcess> _processes = [];
-    private readonly int[] _ports = Ports.Free(5, [IPAddress.Parse("127.1.3.1"), IPAddress.Parse("127.1.3.2"), IPAddress.Parse("127.1.3.3")]);
+    private readonly int[] _ports = Ports.Free(
+        5,
+        [IPAddress.Parse("127.1.3.1"), IPAddress.Parse("127.1.3.2"), IPAddress.Parse("127.1.3.3")]
+    );
     private SeparateVoter? _voter;
 
     public async Task InitializeAsync() => _voter = await SeparateVoter.StartAsync(network: null, ClusterId, key: null);
@@ -42,13 +45,16 @@ public sealed class IdentityTests : IAsyncLifetime
 
         // The second node reports the conflict. If neither was first, both do.
         await Eventually.TrueAsync(
-            () => Task.FromResult(
-                joined.Any(static node => !node.IsRunning && node.HasLogged("belongs to another cluster"))
-                || joined.All(static node => node.HasLogged("hold data of different clusters"))
-                    ? null
-                    : "neither node reports data of another cluster"),
+            () =>
+                Task.FromResult(
+                    joined.Any(static node => !node.IsRunning && node.HasLogged("belongs to another cluster"))
+                    || joined.All(static node => node.HasLogged("hold data of different clusters"))
+                        ? null
+                        : "neither node reports data of another cluster"
+                ),
             Timeout,
-            Tails);
+            Tails
+        );
 
         // The emptied node may have been elected already.
         SiloProcess other = joined[2 - emptied];
@@ -71,7 +77,8 @@ public sealed class IdentityTests : IAsyncLifetime
     {
         await RunAloneAsync(1, starts: 1, key: "kept");
         await RunAloneAsync(2, starts: 4, key: null);
-        SiloProcess first = Node(1, joined: true), second = Node(2, joined: true);
+        SiloProcess first = Node(1, joined: true),
+            second = Node(2, joined: true);
         first.Start();
         await first.WaitUntilReadyAsync();
         await first.Http.PostUntilDoneAsync("more", "1", Tails);
@@ -87,9 +94,13 @@ public sealed class IdentityTests : IAsyncLifetime
 
         await HoldsAsync(second, "kept");
         await Eventually.GetAsync<ClusterView>(
-            async () => await second.Http.ClusterAsync() is { HasTwoMasters: true } view ? (view, null) : (null, "two masters are not in sync yet"),
+            async () =>
+                await second.Http.ClusterAsync() is { HasTwoMasters: true } view
+                    ? (view, null)
+                    : (null, "two masters are not in sync yet"),
             Timeout,
-            Tails);
+            Tails
+        );
     }
 
     [SkippableFact, Trait("Category", "nightly")]
@@ -104,7 +115,11 @@ public sealed class IdentityTests : IAsyncLifetime
         SiloProcess second = Node(2, joined: true);
         second.Start();
         Assert.Equal(1, await second.Process.WaitForExitAsync(Timeout));
-        Assert.Contains("its data (1 key, last written under the primary n2) belongs to another cluster", second.Output, StringComparison.Ordinal);
+        Assert.Contains(
+            "its data (1 key, last written under the primary n2) belongs to another cluster",
+            second.Output,
+            StringComparison.Ordinal
+        );
         Assert.Equal(200, (await first.Http.PostAsync("old", "2")).Status);
         first.Process.Terminate();
         Assert.Equal(0, await first.Process.WaitForExitAsync(Timeout));
@@ -113,7 +128,10 @@ public sealed class IdentityTests : IAsyncLifetime
         (int refused, string why) = await first.RunAsync(Timeout, "--source", "n2");
         Assert.True(refused == 1 && why.Contains("Nothing was changed", StringComparison.Ordinal), why);
         (int done, string output) = await second.RunAsync(Timeout, "--source", "n2");
-        Assert.True(done == 0 && output.Contains("The new cluster starts with 1 key.", StringComparison.Ordinal), output);
+        Assert.True(
+            done == 0 && output.Contains("The new cluster starts with 1 key.", StringComparison.Ordinal),
+            output
+        );
         (done, output) = await first.RunAsync(Timeout, "--empty");
         Assert.True(done == 0 && output.Contains("n1 syncs from the others", StringComparison.Ordinal), output);
 
@@ -129,17 +147,20 @@ public sealed class IdentityTests : IAsyncLifetime
     }
 
     // A read fails if the election of the masters takes longer than it waits.
-    private Task HoldsAsync(SiloProcess node, string key) => ReadsAsync(node, key, static answer => answer is { Status: 200, Text: "1" });
+    private Task HoldsAsync(SiloProcess node, string key) =>
+        ReadsAsync(node, key, static answer => answer is { Status: 200, Text: "1" });
 
-    private Task ReadsAsync(SiloProcess node, string key, Func<Answer, bool> isExpected) => Eventually.TrueAsync(
-        async () =>
-        {
-            Answer answer = await node.Http.GetAsync(key);
-            Assert.True(answer.Status == 503 || isExpected(answer), $"{key} at {node.Name}: {answer}\n{Tails()}");
-            return answer.Status == 503 ? $"{key} at {node.Name}: {answer}" : null;
-        },
-        Timeout,
-        Tails);
+    private Task ReadsAsync(SiloProcess node, string key, Func<Answer, bool> isExpected) =>
+        Eventually.TrueAsync(
+            async () =>
+            {
+                Answer answer = await node.Http.GetAsync(key);
+                Assert.True(answer.Status == 503 || isExpected(answer), $"{key} at {node.Name}: {answer}\n{Tails()}");
+                return answer.Status == 503 ? $"{key} at {node.Name}: {answer}" : null;
+            },
+            Timeout,
+            Tails
+        );
 
     private async Task RunAloneAsync(int number, int starts, string? key)
     {
@@ -166,10 +187,21 @@ public sealed class IdentityTests : IAsyncLifetime
     {
         string[] settings =
         [
-            $"Silo:Port={_ports[1]}", $"Silo:GatewayPort={_ports[2]}", $"Multicast:Port={_ports[3]}", $"Cluster:Id={ClusterId}",
+            $"Silo:Port={_ports[1]}",
+            $"Silo:GatewayPort={_ports[2]}",
+            $"Multicast:Port={_ports[3]}",
+            $"Cluster:Id={ClusterId}",
             .. joined ? [$"Cluster:Join={_voter!.Address}", $"Cluster:Port={_ports[4]}"] : Array.Empty<string>(),
         ];
-        var node = new SiloProcess($"n{number}", IPAddress.Parse($"127.1.3.{number}"), _ports[0], _directory.Path, settings, network: null, []);
+        var node = new SiloProcess(
+            $"n{number}",
+            IPAddress.Parse($"127.1.3.{number}"),
+            _ports[0],
+            _directory.Path,
+            settings,
+            network: null,
+            []
+        );
         _processes.Add(node);
         return node;
     }

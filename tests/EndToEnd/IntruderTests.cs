@@ -34,15 +34,35 @@ public sealed class IntruderTests
         await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
 
         // Without the key, no byte comes back: not to a client of Orleans, not to a master, and not to anything else.
-        Assert.Equal(0, await BytesAnsweredAsync(cluster[1].Address, cluster.SiloPort, Encoding.ASCII.GetBytes("DSM1" + new string('x', 200))));
-        Assert.Equal(0, await BytesAnsweredAsync(cluster[1].Address, cluster.SiloGatewayPort, [0x20, 0, 0, 0, .. new byte[60]]));
-        Assert.Equal(0, await BytesAnsweredAsync(cluster[1].Address, cluster.SiloGatewayPort, Encoding.ASCII.GetBytes("DSC1" + new string('x', 200))));
+        Assert.Equal(
+            0,
+            await BytesAnsweredAsync(
+                cluster[1].Address,
+                cluster.SiloPort,
+                Encoding.ASCII.GetBytes("DSM1" + new string('x', 200))
+            )
+        );
+        Assert.Equal(
+            0,
+            await BytesAnsweredAsync(cluster[1].Address, cluster.SiloGatewayPort, [0x20, 0, 0, 0, .. new byte[60]])
+        );
+        Assert.Equal(
+            0,
+            await BytesAnsweredAsync(
+                cluster[1].Address,
+                cluster.SiloGatewayPort,
+                Encoding.ASCII.GetBytes("DSC1" + new string('x', 200))
+            )
+        );
         await Assert.ThrowsAnyAsync<Exception>(() => ConnectAsync(cluster, identity: null));
         PeerIdentity wrong = ClusterKey.IdentityOf("the key of another cluster", PeerRole.Gateway, "intruder");
         await Assert.ThrowsAnyAsync<Exception>(() => ConnectAsync(cluster, wrong));
         await cluster[1].WaitForLogAsync("Refused a connection from 127.0.0.1 to the Gateway port: it");
 
-        using IHost client = await ConnectAsync(cluster, ClusterKey.TryParseGateway(ClusterKey.GatewayKey([TestCluster.Key], "intruder"), ""));
+        using IHost client = await ConnectAsync(
+            cluster,
+            ClusterKey.TryParseGateway(ClusterKey.GatewayKey([TestCluster.Key], "intruder"), "")
+        );
         await AttackAsync(client.Services.GetRequiredService<IClusterClient>(), cluster);
         await cluster[2].Http.PostUntilDoneAsync("key", "2", cluster.Tails);
         Assert.Equal("2", (await cluster[1].Http.FetchAsync("/v1/kv/key?consistency=strong")).Text);
@@ -52,11 +72,13 @@ public sealed class IntruderTests
     public async Task Nodes_with_another_key_or_none_do_not_join_and_both_sides_say_why()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 1 });
-        foreach ((string name, string? key, string atCluster, string atIntruder) in new[]
-        {
-            ("other-key", "the key of another cluster", "has another cluster key", "it has another cluster key"),
-            ("no-key", null, "sent no handshake: it did not wait, or has no cluster key", "cluster key"),
-        })
+        foreach (
+            (string name, string? key, string atCluster, string atIntruder) in new[]
+            {
+                ("other-key", "the key of another cluster", "has another cluster key", "it has another cluster key"),
+                ("no-key", null, "sent no handshake: it did not wait, or has no cluster key", "cluster key"),
+            }
+        )
         {
             SiloProcess intruder = cluster.Another(name, "127.1.2.9", key: key);
             intruder.Start();
@@ -76,11 +98,17 @@ public sealed class IntruderTests
         listener.Start();
         using var stop = new CancellationTokenSource();
         Task passing = PassOnAsync(listener, IPEndPoint.Parse(cluster.VoterOf(cluster[1])), stop.Token);
-        SiloProcess joining = cluster.Another("joining", "127.1.2.9", settings: $"Cluster:Join={listener.LocalEndpoint}");
+        SiloProcess joining = cluster.Another(
+            "joining",
+            "127.1.2.9",
+            settings: $"Cluster:Join={listener.LocalEndpoint}"
+        );
         joining.Start();
 
         // It has the key, and gets the server's proof. That is for another certificate.
-        await joining.WaitForLogAsync("it does not have the cluster key, belongs to a cluster of another name, or another process answers for it");
+        await joining.WaitForLogAsync(
+            "it does not have the cluster key, belongs to a cluster of another name, or another process answers for it"
+        );
         Assert.Equal([cluster[1].Name], (await cluster[1].Http.ClusterAsync()).Nodes.Keys);
         await stop.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => passing);
@@ -90,17 +118,30 @@ public sealed class IntruderTests
     private static async Task PassOnAsync(TcpListener listener, IPEndPoint server, CancellationToken stop)
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        using X509Certificate2 forged = new CertificateRequest("CN=diststore", key, HashAlgorithmName.SHA256)
-            .CreateSelfSigned(DateTimeOffset.UnixEpoch, DateTimeOffset.MaxValue);
+        using X509Certificate2 forged = new CertificateRequest(
+            "CN=diststore",
+            key,
+            HashAlgorithmName.SHA256
+        ).CreateSelfSigned(DateTimeOffset.UnixEpoch, DateTimeOffset.MaxValue);
         while (true)
         {
-            using TcpClient accepted = await listener.AcceptTcpClientAsync(stop), connected = new();
+            using TcpClient accepted = await listener.AcceptTcpClientAsync(stop),
+                connected = new();
             await connected.ConnectAsync(server, stop);
             await using SslStream toClient = new(accepted.GetStream());
-            await using SslStream toServer = new(connected.GetStream(), leaveInnerStreamOpen: false, static (_, shown, _, _) => shown is not null);
+            await using SslStream toServer = new(
+                connected.GetStream(),
+                leaveInnerStreamOpen: false,
+                static (_, shown, _, _) => shown is not null
+            );
 
             // On a busy machine either end may give up. The node then connects again.
-            if (await Record.ExceptionAsync(() => Task.WhenAll(toClient.AuthenticateAsServerAsync(forged), toServer.AuthenticateAsClientAsync(""))) is null)
+            if (
+                await Record.ExceptionAsync(() =>
+                    Task.WhenAll(toClient.AuthenticateAsServerAsync(forged), toServer.AuthenticateAsClientAsync(""))
+                )
+                is null
+            )
             {
                 await Task.WhenAny(toClient.CopyToAsync(toServer, stop), toServer.CopyToAsync(toClient, stop));
             }
@@ -122,7 +163,10 @@ public sealed class IntruderTests
             () => registry.RemoveFromInSyncAsync(view.Epoch, view.Primary),
             () => registry.AddToInSyncAsync(view.Epoch, view.Primary, view.Other with { Name = "empty" }, 0),
             () => registry.HandOverAsync(view.Epoch, view.Primary, 0),
-            () => secondary.ReplicateAsync(new ReplicateRequest(view, view.Other, new Batch(default, [], default), default)),
+            () =>
+                secondary.ReplicateAsync(
+                    new ReplicateRequest(view, view.Other, new Batch(default, [], default), default)
+                ),
             () => secondary.AnnounceAsync(view with { Epoch = long.MaxValue }),
             () => client.GetGrain<IManagementGrain>(0).GetHosts(),
         ];
@@ -137,17 +181,22 @@ public sealed class IntruderTests
     private static async Task<IHost> ConnectAsync(TestCluster cluster, PeerIdentity? identity)
     {
         var guard = new ConnectionGuard(cluster.Id, TimeProvider.System, NullLogger<ConnectionGuard>.Instance);
-        IHost host = Host.CreateDefaultBuilder().UseOrleansClient(client =>
-        {
-            client.UseStaticClustering(new IPEndPoint(cluster[1].Address, cluster.SiloGatewayPort));
-            client.Configure<ClusterOptions>(options => options.ClusterId = options.ServiceId = cluster.Id);
-            client.UseConnectionRetryFilter(static (_, _) => Task.FromResult(false));
-            if (identity is not null)
+        IHost host = Host.CreateDefaultBuilder()
+            .UseOrleansClient(client =>
             {
-                client.Configure<ClientConnectionOptions>(options =>
-                    options.ConfigureConnection(connection => guard.Connect(connection, ClusterPort.Gateway, identity)));
-            }
-        }).Build();
+                client.UseStaticClustering(new IPEndPoint(cluster[1].Address, cluster.SiloGatewayPort));
+                client.Configure<ClusterOptions>(options => options.ClusterId = options.ServiceId = cluster.Id);
+                client.UseConnectionRetryFilter(static (_, _) => Task.FromResult(false));
+                if (identity is not null)
+                {
+                    client.Configure<ClientConnectionOptions>(options =>
+                        options.ConfigureConnection(connection =>
+                            guard.Connect(connection, ClusterPort.Gateway, identity)
+                        )
+                    );
+                }
+            })
+            .Build();
         try
         {
             await host.StartAsync();

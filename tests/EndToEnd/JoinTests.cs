@@ -20,7 +20,11 @@ public sealed class JoinTests
         SiloProcess second = cluster.Another(first.Name, "127.1.2.9", elsewhere.Path);
         second.Start();
         Assert.Equal(1, await second.Process.WaitForExitAsync(Timeout));
-        Assert.Contains($"Another node named {first.Name} runs at {first.Address}", second.Output, StringComparison.Ordinal);
+        Assert.Contains(
+            $"Another node named {first.Name} runs at {first.Address}",
+            second.Output,
+            StringComparison.Ordinal
+        );
         Assert.Equal("1", (await first.Http.GetAsync("key")).Text);
         await cluster.WaitUntilCompleteAsync();
 
@@ -46,7 +50,11 @@ public sealed class JoinTests
         SiloProcess copied = cluster.Another("copy", "127.1.2.9", elsewhere.Path, settings: $"Data:Path={copy}");
         copied.Start();
         Assert.Equal(1, await copied.Process.WaitForExitAsync(Timeout));
-        Assert.Contains($"belongs to {cluster[2].Name}, which runs at {cluster[2].Address}", copied.Output, StringComparison.Ordinal);
+        Assert.Contains(
+            $"belongs to {cluster[2].Name}, which runs at {cluster[2].Address}",
+            copied.Output,
+            StringComparison.Ordinal
+        );
         await cluster.WaitUntilCompleteAsync();
 
         // The copy waits until the cluster declares the silent original dead. When the original resumes, it is the
@@ -80,9 +88,13 @@ public sealed class JoinTests
             await now.WaitUntilReadyAsync();
             await RestartTests.HoldsAsync(cluster, now, ["key"]);
             await Eventually.TrueAsync(
-                async () => await cluster[1].Http.ClusterAsync() is var view && view.Nodes.ContainsKey("late") ? null : $"{view}",
+                async () =>
+                    await cluster[1].Http.ClusterAsync() is var view && view.Nodes.ContainsKey("late")
+                        ? null
+                        : $"{view}",
                 Eventually.Timeout,
-                cluster.Tails);
+                cluster.Tails
+            );
             now.Process.Terminate();
             Assert.Equal(0, await now.Process.WaitForExitAsync(Timeout));
         }

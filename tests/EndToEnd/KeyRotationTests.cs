@@ -25,7 +25,14 @@ public sealed class KeyRotationTests : IDisposable
     public async Task A_running_cluster_begins_to_use_another_key_without_a_failed_request()
     {
         SetKeys(TestCluster.Key);
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, Key = null, Prefix = ReadEnvironment });
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            new ClusterShape
+            {
+                Nodes = 3,
+                Key = null,
+                Prefix = ReadEnvironment,
+            }
+        );
 
         // Each step works with the one before, on nodes and gateways.
         foreach (string keys in new[] { $"{TestCluster.Key},{NextKey}", $"{NextKey},{TestCluster.Key}", NextKey })
@@ -41,7 +48,9 @@ public sealed class KeyRotationTests : IDisposable
         using GatewayProcess gateway = await cluster.StartGatewayAsync($"Security:ClusterKey={gatewayKey}");
         var load = new SteadyLoad(gateway.Http);
         using var stop = new CancellationTokenSource();
-        Task clients = Task.WhenAll(Enumerable.Range(0, RollingRestartTests.Clients).Select(number => load.RunAsync(number, stop.Token)));
+        Task clients = Task.WhenAll(
+            Enumerable.Range(0, RollingRestartTests.Clients).Select(number => load.RunAsync(number, stop.Token))
+        );
         SetKeys(keys);
         foreach (SiloProcess node in cluster.Nodes)
         {
@@ -51,10 +60,15 @@ public sealed class KeyRotationTests : IDisposable
         await load.WaitForProgressAsync();
         await stop.CancelAsync();
         await clients;
-        Assert.True(load.Failed == 0, $"{keys}: {load.Failed} of {load.Answered} requests failed\n{load}\n{gateway.Process.Tail()}\n{cluster.Tails()}");
+        Assert.True(
+            load.Failed == 0,
+            $"{keys}: {load.Failed} of {load.Answered} requests failed\n{load}\n{gateway.Process.Tail()}\n{cluster.Tails()}"
+        );
     }
 
-    private void SetKeys(string keys) => File.WriteAllText(EnvironmentFile, $"export Diststore__Security__ClusterKey='{keys}'\n");
+    private void SetKeys(string keys) =>
+        File.WriteAllText(EnvironmentFile, $"export Diststore__Security__ClusterKey='{keys}'\n");
 
-    private IReadOnlyList<string> ReadEnvironment(string node) => ["/bin/sh", "-c", $". {EnvironmentFile}; exec \"$@\"", "sh"];
+    private IReadOnlyList<string> ReadEnvironment(string node) =>
+        ["/bin/sh", "-c", $". {EnvironmentFile}; exec \"$@\"", "sh"];
 }

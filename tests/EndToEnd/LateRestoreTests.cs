@@ -27,7 +27,10 @@ public sealed class LateRestoreTests
 
         restored.Start();
         Assert.Equal(1, await restored.Process.WaitForExitAsync(Timeout));
-        Assert.Matches("the cluster has newer data: .*'diststore restore --empty' here and .* --source", restored.Output);
+        Assert.Matches(
+            "the cluster has newer data: .*'diststore restore --empty' here and .* --source",
+            restored.Output
+        );
         await RestartTests.HoldsAsync(cluster, others[1], newer);
 
         await EmptyAsync(restored);
@@ -57,7 +60,10 @@ public sealed class LateRestoreTests
         foreach (SiloProcess node in cluster.Nodes)
         {
             await RestartTests.HoldsAsync(cluster, node, RestartTests.Keys(Keys));
-            Assert.Equal(404, (await HttpApi.UntilKnownAsync(() => node.Http.GetAsync("after the backup"), cluster.Tails)).Status);
+            Assert.Equal(
+                404,
+                (await HttpApi.UntilKnownAsync(() => node.Http.GetAsync("after the backup"), cluster.Tails)).Status
+            );
         }
     }
 
@@ -67,7 +73,9 @@ public sealed class LateRestoreTests
         await RestartTests.FillAsync(cluster, Keys);
         using var directory = new TempDirectory();
         string file = Path.Combine(directory.Path, "backup");
-        Answer backup = await HttpApi.SteadyAsync(() => cluster[1].Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup"));
+        Answer backup = await HttpApi.SteadyAsync(() =>
+            cluster[1].Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup")
+        );
         await File.WriteAllBytesAsync(file, backup.Body);
         await cluster[1].Http.PostUntilDoneAsync("after the backup", "1", cluster.Tails);
 

@@ -26,7 +26,9 @@ public sealed class LateWorkTests(ITestOutputHelper output)
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
         SiloProcess paused = cluster.Nodes.Single(node => !view.Masters.Contains(node.Name));
         using GatewayProcess gateway = await cluster.StartGatewayAsync($"Redis:Port={_port}");
-        Wire[] clients = await Task.WhenAll(Enumerable.Range(0, 12).Select(_ => Wire.ConnectAsync(_port, IPAddress.Loopback)));
+        Wire[] clients = await Task.WhenAll(
+            Enumerable.Range(0, 12).Select(_ => Wire.ConnectAsync(_port, IPAddress.Loopback))
+        );
         await Task.WhenAll(clients.Select((client, i) => client.AskAsync($"SET k{i} first"))); // connects to all nodes
 
         // The gateway calls the nodes in turn, so some first attempts wait in the socket of the paused one.
@@ -41,8 +43,10 @@ public sealed class LateWorkTests(ITestOutputHelper output)
         string[] before = await clients[0].SendAsync(reads);
         await Eventually.TrueAsync(
             "the records have expired",
-            async () => await Metrics.SumAsync(cluster[view.Primary!].Http, "diststore_idempotency_short_size_bytes") == 0,
-            Deadline);
+            async () =>
+                await Metrics.SumAsync(cluster[view.Primary!].Http, "diststore_idempotency_short_size_bytes") == 0,
+            Deadline
+        );
         paused.Process.Resume();
         await cluster.WaitUntilCompleteAsync();
         await paused.Http.PutUntilDoneAsync("last", "1", cluster.Tails);
@@ -56,13 +60,24 @@ public sealed class LateWorkTests(ITestOutputHelper output)
     [InlineData(false)]
     public async Task Costly_transactions_of_clients_that_have_gone_cause_no_failover(bool isAtPrimary)
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={_port}"] });
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={_port}"] }
+        );
         await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
-        IPAddress target = isAtPrimary ? cluster[view.Primary!].Address : cluster.Nodes.Single(node => !view.Masters.Contains(node.Name)).Address;
+        IPAddress target = isAtPrimary
+            ? cluster[view.Primary!].Address
+            : cluster.Nodes.Single(node => !view.Masters.Contains(node.Name)).Address;
         using Wire good = await Wire.ConnectAsync(_port, target);
-        Assert.Equal($":{Members}", await good.AskAsync("ZADD set " + string.Join(' ', Enumerable.Range(0, Members).Select(static i => $"{i} member{i}"))));
-        string transaction = string.Concat(((string[])["MULTI", .. Enumerable.Repeat("ZSCORE set member1", 8), "EXEC"]).Select(Wire.Encode));
+        Assert.Equal(
+            $":{Members}",
+            await good.AskAsync(
+                "ZADD set " + string.Join(' ', Enumerable.Range(0, Members).Select(static i => $"{i} member{i}"))
+            )
+        );
+        string transaction = string.Concat(
+            ((string[])["MULTI", .. Enumerable.Repeat("ZSCORE set member1", 8), "EXEC"]).Select(Wire.Encode)
+        );
 
         Wire[] clients = await Task.WhenAll(Enumerable.Range(0, Clients).Select(_ => Wire.ConnectAsync(_port, target)));
         await Task.WhenAll(clients.Select(client => client.WriteAsync(transaction)));

@@ -19,7 +19,8 @@ public sealed class MasterConnectionTests
         for (int round = 0; round < 3; round++)
         {
             ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
-            SiloProcess primary = cluster[view.Primary!], secondary = cluster[view.Secondary!];
+            SiloProcess primary = cluster[view.Primary!],
+                secondary = cluster[view.Secondary!];
             string connected = $"Batches to {secondary.Name} have a connection of their own";
             string ends = $"{primary.Name} {secondary.Name}";
             await Eventually.TrueAsync(
@@ -27,10 +28,13 @@ public sealed class MasterConnectionTests
                 {
                     await primary.Http.PostAsync("key", $"{round}"); // the primary opens the connection when it needs one
                     int count = primary.Output.Split(connected).Length - 1;
-                    return count > opened.GetValueOrDefault(ends) ? null : $"round {round}: {count} connections of {ends}";
+                    return count > opened.GetValueOrDefault(ends)
+                        ? null
+                        : $"round {round}: {count} connections of {ends}";
                 },
                 Eventually.Timeout,
-                cluster.Tails);
+                cluster.Tails
+            );
             opened[ends] = primary.Output.Split(connected).Length - 1;
 
             lan.CutOff(secondary.Network!);
@@ -41,7 +45,8 @@ public sealed class MasterConnectionTests
                     return now.HasTwoMasters && !now.Masters.Contains(secondary.Name) ? null : $"round {round}: {now}";
                 },
                 Eventually.Timeout,
-                cluster.Tails);
+                cluster.Tails
+            );
             lan.Heal();
             await cluster.WaitUntilCompleteAsync();
             await cluster[1].Http.PostUntilDoneAsync("key", $"after {round}", cluster.Tails);

@@ -15,7 +15,9 @@ public sealed class MembershipLostTests
     [SkippableFact]
     public async Task The_silos_are_one_cluster_again_with_one_that_is_new_and_nothing_is_lost()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, HasSeparateVoter = true });
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            new ClusterShape { Nodes = 3, HasSeparateVoter = true }
+        );
         using GatewayProcess gateway = await cluster.StartGatewayAsync();
         await gateway.Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         ClusterView before = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
@@ -27,11 +29,15 @@ public sealed class MembershipLostTests
 
         await cluster.Voter.LoseStateAsync();
         await Eventually.TrueAsync(
-            () => Task.FromResult(cluster.Nodes.Any(static node => node.HasLogged("The cluster membership is restored"))
-                ? null
-                : "the membership is not back"),
+            () =>
+                Task.FromResult(
+                    cluster.Nodes.Any(static node => node.HasLogged("The cluster membership is restored"))
+                        ? null
+                        : "the membership is not back"
+                ),
             Recovery,
-            cluster.Tails);
+            cluster.Tails
+        );
 
         // The same again, this time while a node starts.
         await cluster.Voter.LoseStateAsync();
@@ -53,7 +59,12 @@ public sealed class MembershipLostTests
         (OwnKey, int)[] acknowledged = [.. writers.SelectMany(static writer => writer.AcknowledgedWrites())];
         foreach (SiloProcess node in all.Where(node => node != primary))
         {
-            await OwnKeysWriter.CheckAsync(node.Http, acknowledged, $"at {node.Name}\n{cluster.Tails()}", strongly: true);
+            await OwnKeysWriter.CheckAsync(
+                node.Http,
+                acknowledged,
+                $"at {node.Name}\n{cluster.Tails()}",
+                strongly: true
+            );
         }
 
         await gateway.Http.PostUntilDoneAsync("last", "1", cluster.Tails);
@@ -62,29 +73,35 @@ public sealed class MembershipLostTests
         {
             int target = writers.Sum(static writer => writer.Acknowledged) + Some;
             await Eventually.TrueAsync(
-                () => Task.FromResult(writers.Sum(static writer => writer.Acknowledged) >= target
-                    ? null
-                    : $"not yet {target} acknowledged writes"),
+                () =>
+                    Task.FromResult(
+                        writers.Sum(static writer => writer.Acknowledged) >= target
+                            ? null
+                            : $"not yet {target} acknowledged writes"
+                    ),
                 Recovery,
-                cluster.Tails);
+                cluster.Tails
+            );
         }
 
-        Task SeeEachOtherAsync(SiloProcess[] nodes) => Eventually.TrueAsync(
-            async () =>
-            {
-                string[] names = [.. nodes.Select(static node => node.Name).Order(StringComparer.Ordinal)];
-                foreach (SiloProcess node in nodes)
+        Task SeeEachOtherAsync(SiloProcess[] nodes) =>
+            Eventually.TrueAsync(
+                async () =>
                 {
-                    ClusterView view = await node.Http.ClusterAsync();
-                    if (!view.Nodes.Keys.Order(StringComparer.Ordinal).SequenceEqual(names) || !view.HasTwoMasters)
+                    string[] names = [.. nodes.Select(static node => node.Name).Order(StringComparer.Ordinal)];
+                    foreach (SiloProcess node in nodes)
                     {
-                        return $"{node.Name} sees {view}";
+                        ClusterView view = await node.Http.ClusterAsync();
+                        if (!view.Nodes.Keys.Order(StringComparer.Ordinal).SequenceEqual(names) || !view.HasTwoMasters)
+                        {
+                            return $"{node.Name} sees {view}";
+                        }
                     }
-                }
 
-                return null;
-            },
-            Recovery,
-            cluster.Tails);
+                    return null;
+                },
+                Recovery,
+                cluster.Tails
+            );
     }
 }

@@ -20,7 +20,9 @@ public sealed class MoveTests(ITestOutputHelper output)
     {
         Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
         using NetworkNamespace network = NetworkNamespace.Create();
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, Network = network });
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            new ClusterShape { Nodes = 3, Network = network }
+        );
         SiloProcess[] nodes = [.. cluster.Nodes];
         await nodes[0].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         await WaitUntilCompleteAsync(nodes);
@@ -48,8 +50,15 @@ public sealed class MoveTests(ITestOutputHelper output)
         }
 
         await moved.CancelAsync();
-        output.WriteLine($"one after the other: the longest wait of a writer was {(await pause).TotalMilliseconds:0} ms");
-        Assert.All(writers, writer => Assert.True(writer.LastFailure is null || Stalls.WasOneWithin(clock.Elapsed), $"{writer.LastFailure}\n{Tails(nodes)}"));
+        output.WriteLine(
+            $"one after the other: the longest wait of a writer was {(await pause).TotalMilliseconds:0} ms"
+        );
+        Assert.All(writers, writer =>
+            Assert.True(
+                writer.LastFailure is null || Stalls.WasOneWithin(clock.Elapsed),
+                $"{writer.LastFailure}\n{Tails(nodes)}"
+            )
+        );
 
         // All at once: names and addresses change together.
         foreach ((int subnet, bool hasNames) in new[] { (2, true), (3, false) })
@@ -61,7 +70,9 @@ public sealed class MoveTests(ITestOutputHelper output)
             clock.Restart();
             up.Up = [.. nodes];
             await nodes[0].Http.PutUntilDoneAsync("moved", "1", () => Tails(nodes));
-            output.WriteLine($"all at once: a write was acknowledged {clock.ElapsedMilliseconds} ms after the nodes were ready");
+            output.WriteLine(
+                $"all at once: a write was acknowledged {clock.ElapsedMilliseconds} ms after the nodes were ready"
+            );
             await WaitUntilCompleteAsync(nodes);
         }
 
@@ -83,8 +94,11 @@ public sealed class MoveTests(ITestOutputHelper output)
             string[] hosts = hasNames ? Names : [.. addresses.Select(static address => $"{address}")];
             string port = cluster.VoterOf(cluster[1]).Split(':')[1];
             return cluster.Another(
-                cluster[number + 1].Name, $"{addresses[number]}", prefix: NetworkNamespace.OnHost(Host),
-                settings: $"Cluster:Join={string.Join(',', hosts.Select(host => $"{host}:{port}"))}");
+                cluster[number + 1].Name,
+                $"{addresses[number]}",
+                prefix: NetworkNamespace.OnHost(Host),
+                settings: $"Cluster:Join={string.Join(',', hosts.Select(host => $"{host}:{port}"))}"
+            );
         }
     }
 
@@ -107,17 +121,22 @@ public sealed class MoveTests(ITestOutputHelper output)
                     return view.HasTwoMasters && view.Nodes.Count == nodes.Length ? null : $"{node.Name} sees {view}";
                 },
                 Eventually.Timeout,
-                () => Tails(nodes));
+                () => Tails(nodes)
+            );
         }
     }
 
-    private static string Tails(SiloProcess[] nodes) => string.Join('\n', nodes.Select(static node => $"--- {node.Name}\n{node.Tail}"));
+    private static string Tails(SiloProcess[] nodes) =>
+        string.Join('\n', nodes.Select(static node => $"--- {node.Name}\n{node.Tail}"));
 
     // Returns the longest time in which one of the writers got no acknowledgement.
     private static async Task<TimeSpan> LongestPauseAsync(OwnKeysWriter[] writers, CancellationToken stop)
     {
         TimeSpan longest = TimeSpan.Zero;
-        (int Count, long At)[] last = [.. writers.Select(static writer => (writer.Acknowledged, Stopwatch.GetTimestamp()))];
+        (int Count, long At)[] last =
+        [
+            .. writers.Select(static writer => (writer.Acknowledged, Stopwatch.GetTimestamp())),
+        ];
         using var timer = new PeriodicTimer(TimeSpan.FromMilliseconds(20));
         while (!stop.IsCancellationRequested && await timer.WaitForNextTickAsync(CancellationToken.None))
         {
@@ -125,7 +144,10 @@ public sealed class MoveTests(ITestOutputHelper output)
             {
                 TimeSpan pause = Stopwatch.GetElapsedTime(last[i].At);
                 longest = pause > longest ? pause : longest;
-                last[i] = writers[i].Acknowledged is var count && count > last[i].Count ? (count, Stopwatch.GetTimestamp()) : last[i];
+                last[i] =
+                    writers[i].Acknowledged is var count && count > last[i].Count
+                        ? (count, Stopwatch.GetTimestamp())
+                        : last[i];
             }
         }
 

@@ -22,16 +22,24 @@ public sealed class NodeLogTests
 
         faulty.Process.Pause();
         await Eventually.TrueAsync(
-            async () => (await cluster[1].Http.ClusterAsync()).Nodes.ContainsKey(faulty.Name) ? "the paused node is not declared dead" : null,
+            async () =>
+                (await cluster[1].Http.ClusterAsync()).Nodes.ContainsKey(faulty.Name)
+                    ? "the paused node is not declared dead"
+                    : null,
             Eventually.Timeout,
-            cluster.Tails);
+            cluster.Tails
+        );
         faulty.Process.Resume();
         await faulty.WaitForLogAsync("the other nodes declared it dead");
         await faulty.WaitForLogAsync("has started again");
         await cluster.WaitUntilCompleteAsync();
 
-        string[] foreign = [.. cluster.Nodes.SelectMany(static node => node.Process.Output.Split('\n'))
-            .Where(static line => Regex.IsMatch(line, " (warn|fail|crit): (?!Diststore)"))];
+        string[] foreign =
+        [
+            .. cluster
+                .Nodes.SelectMany(static node => node.Process.Output.Split('\n'))
+                .Where(static line => Regex.IsMatch(line, " (warn|fail|crit): (?!Diststore)")),
+        ];
         Assert.True(foreign.Length <= MaxLibraryLines, string.Join('\n', foreign));
     }
 }

@@ -13,7 +13,8 @@ public sealed class OutputTests
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
     // A pipe that is full from the start, and whose reader never reads.
-    private const string Stuck = "mkfifo stuck && exec 3<>stuck; "
+    private const string Stuck =
+        "mkfifo stuck && exec 3<>stuck; "
         + "dd if=/dev/zero of=stuck oflag=nonblock 2>/dev/null; exec \"$@\" >stuck 2>&1";
     private const string Full = "exec \"$@\" >/dev/full 2>&1";
 
@@ -28,34 +29,55 @@ public sealed class OutputTests
         using var directory = new TempDirectory();
         int[] ports = Ports.Free(4, [IPAddress.Loopback]);
         IReadOnlyList<string> settings = isNode
-            ? [$"--Diststore:Silo:Port={ports[1]}", $"--Diststore:Silo:GatewayPort={ports[2]}", $"--Diststore:Multicast:Port={ports[3]}"]
+            ?
+            [
+                $"--Diststore:Silo:Port={ports[1]}",
+                $"--Diststore:Silo:GatewayPort={ports[2]}",
+                $"--Diststore:Multicast:Port={ports[3]}",
+            ]
             : [$"--Diststore:Cluster:Join=127.0.0.1:{ports[1]}"]; // no cluster runs there
         using ChildProcess process = ChildProcess.Start(
             directory.Path,
             "quiet",
             [
-                "/bin/sh", "-c", shell, "sh", .. isNode ? Programs.Silo : Programs.Gateway, $"--Diststore:Http:Port={ports[0]}", .. settings,
-                "--Logging:LogLevel:Default=Trace", "--Logging:LogLevel:Microsoft=Trace",
-            ]);
+                "/bin/sh",
+                "-c",
+                shell,
+                "sh",
+                .. isNode ? Programs.Silo : Programs.Gateway,
+                $"--Diststore:Http:Port={ports[0]}",
+                .. settings,
+                "--Logging:LogLevel:Default=Trace",
+                "--Logging:LogLevel:Microsoft=Trace",
+            ]
+        );
         using var http = new HttpApi(IPAddress.Loopback, ports[0]);
         await Eventually.TrueAsync(
             async () =>
             {
                 Assert.False(process.HasExited, "it has ended");
-                return (await http.FetchAsync(isNode ? "/health/ready" : "/health/live")).Status == 200 ? null : "it is not there yet";
+                return (await http.FetchAsync(isNode ? "/health/ready" : "/health/live")).Status == 200
+                    ? null
+                    : "it is not there yet";
             },
-            Deadline);
+            Deadline
+        );
         if (isNode)
         {
             await http.PostUntilDoneAsync("key", "1");
         }
 
         // Each request has its own connection, because connections are logged.
-        await Parallel.ForAsync(0, Requests, new ParallelOptions { MaxDegreeOfParallelism = Concurrency }, async (_, _) =>
-        {
-            using var once = new HttpApi(IPAddress.Loopback, ports[0]);
-            Assert.Equal(isNode ? 200 : 503, (await once.GetAsync("key")).Status);
-        });
+        await Parallel.ForAsync(
+            0,
+            Requests,
+            new ParallelOptions { MaxDegreeOfParallelism = Concurrency },
+            async (_, _) =>
+            {
+                using var once = new HttpApi(IPAddress.Loopback, ports[0]);
+                Assert.Equal(isNode ? 200 : 503, (await once.GetAsync("key")).Status);
+            }
+        );
         Assert.Equal(200, (await http.FetchAsync("/health/live")).Status);
 
         process.Terminate();
@@ -73,7 +95,10 @@ public sealed class OutputTests
         using var directory = new TempDirectory();
         IReadOnlyList<string> program = isNode ? Programs.Silo : Programs.Gateway;
         using ChildProcess process = ChildProcess.Start(
-            directory.Path, "quiet", ["/bin/sh", "-c", shell, "sh", .. program, "--Diststore:Http:Port=none"]);
+            directory.Path,
+            "quiet",
+            ["/bin/sh", "-c", shell, "sh", .. program, "--Diststore:Http:Port=none"]
+        );
         Assert.Equal(1, await process.WaitForExitAsync(Deadline));
     }
 }

@@ -34,7 +34,11 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
     private static readonly string Files = Path.Combine(Programs.Root(), "observability");
 
     private readonly TempDirectory _directory = new();
-    private readonly TrialAuthority _authority = TrialAuthority.Create("a CA for tests", DateTimeOffset.UtcNow.AddDays(-1), DateTimeOffset.UtcNow.AddYears(1));
+    private readonly TrialAuthority _authority = TrialAuthority.Create(
+        "a CA for tests",
+        DateTimeOffset.UtcNow.AddDays(-1),
+        DateTimeOffset.UtcNow.AddYears(1)
+    );
     private readonly HashSet<string> _fired = new(StringComparer.Ordinal);
     private readonly Stopwatch _clock = Stopwatch.StartNew();
 
@@ -56,7 +60,11 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
     {
         Skip.IfNot(PrometheusServer.Missing is null, PrometheusServer.Missing);
         string path = Path.Combine(Files, "prometheus", file);
-        using ChildProcess process = ChildProcess.Start(_directory.Path, "promtool", ["promtool", command, "rules", path]);
+        using ChildProcess process = ChildProcess.Start(
+            _directory.Path,
+            "promtool",
+            ["promtool", command, "rules", path]
+        );
         Assert.True(await process.WaitForExitAsync(Eventually.Timeout) == 0, process.Output);
     }
 
@@ -69,18 +77,25 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
         using Lan lan = Lan.Create(4); // the fourth machine is for the gateway and Prometheus
         NetworkNamespace monitor = lan.Machines[3];
         IssueCertificate(days: 300);
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape
-        {
-            Nodes = 3,
-            HasSeparateVoter = true,
-            Lan = lan,
-            Settings = [$"Data:MaxBytes={QuotaBytes}", $"Https:CertificateFile={CertificateFile}", $"Https:KeyFile={CertificateFile}"],
-            Prepare = data =>
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            new ClusterShape
             {
-                Directory.CreateDirectory(data);
-                Directory.CreateSymbolicLink(Path.Combine(data, "node-03"), disk.Path);
-            },
-        });
+                Nodes = 3,
+                HasSeparateVoter = true,
+                Lan = lan,
+                Settings =
+                [
+                    $"Data:MaxBytes={QuotaBytes}",
+                    $"Https:CertificateFile={CertificateFile}",
+                    $"Https:KeyFile={CertificateFile}",
+                ],
+                Prepare = data =>
+                {
+                    Directory.CreateDirectory(data);
+                    Directory.CreateSymbolicLink(Path.Combine(data, "node-03"), disk.Path);
+                },
+            }
+        );
         using GatewayProcess gateway = await cluster.StartGatewayAsync(monitor);
         CopyConfiguration(cluster);
         File.Copy(Path.Combine(Files, "prometheus", "alerts.yaml"), RulesFile);
@@ -104,7 +119,12 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
 
         await File.WriteAllBytesAsync(ballast, new byte[new DriveInfo(disk.Path).AvailableFreeSpace * 9 / 10]);
         IssueCertificate(days: 10);
-        await ExpectAsync("little space, and certificates that end soon", QuotaNearlyUsed, DiskNearlyFull, CertificateExpires);
+        await ExpectAsync(
+            "little space, and certificates that end soon",
+            QuotaNearlyUsed,
+            DiskNearlyFull,
+            CertificateExpires
+        );
         File.Delete(ballast);
         foreach (int number in Enumerable.Range(1, 3))
         {
@@ -122,7 +142,11 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
         cluster[view.Primary!].Kill();
         await ExpectAsync("the primary was killed, and cannot be replaced", NodeDown, MastersNotInSync, WritesRefused);
         await Eventually.TrueAsync(
-            async () => await gateway.Http.PutAsync("key", "2") is { Status: not 503 } answer ? $"a write: {answer}" : null, Eventually.Timeout, cluster.Tails);
+            async () =>
+                await gateway.Http.PutAsync("key", "2") is { Status: not 503 } answer ? $"a write: {answer}" : null,
+            Eventually.Timeout,
+            cluster.Tails
+        );
 
         // The third node becomes a learner. The slow link makes its sync last long enough for Prometheus to see it.
         cluster[view.Secondary!].Network!.Slow(megabits: 20);
@@ -136,7 +160,13 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
         await ExpectAsync("the secondary is back");
 
         _fired.UnionWith([VoterMissing, StoreDiffers]);
-        Assert.Equal(AlertName().Matches(await File.ReadAllTextAsync(RulesFile)).Select(static match => match.Groups[1].Value).Order(), _fired.Order());
+        Assert.Equal(
+            AlertName()
+                .Matches(await File.ReadAllTextAsync(RulesFile))
+                .Select(static match => match.Groups[1].Value)
+                .Order(),
+            _fired.Order()
+        );
         await CheckDashboardAsync(prometheus, start);
 
         // Waits until these alerts fire, or until none does.
@@ -147,10 +177,13 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
                 {
                     string[] firing = await prometheus.FiringAsync();
                     bool isExpected = alerts.Length == 0 ? firing.Length == 0 : !alerts.Except(firing).Any();
-                    return isExpected ? null : $"{situation}: expected [{string.Join(' ', alerts)}], and these fire: [{string.Join(' ', firing)}]";
+                    return isExpected
+                        ? null
+                        : $"{situation}: expected [{string.Join(' ', alerts)}], and these fire: [{string.Join(' ', firing)}]";
                 },
                 Eventually.Timeout,
-                cluster.Tails);
+                cluster.Tails
+            );
             _fired.UnionWith(alerts);
             output.WriteLine($"{_clock.Elapsed.TotalSeconds:0.0} s: {situation}: {string.Join(' ', alerts)}");
         }
@@ -170,8 +203,15 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
     // Prometheus still reaches the secondary.
     private static async Task CutOffSecondaryAsync(Lan lan, TestCluster cluster)
     {
-        SiloProcess secondary = cluster[(await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout)).Secondary!];
-        foreach (NetworkNamespace other in cluster.Nodes.Where(node => node != secondary).Select(static node => node.Network!).Append(lan.Server))
+        SiloProcess secondary = cluster[
+            (await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout)).Secondary!
+        ];
+        foreach (
+            NetworkNamespace other in cluster
+                .Nodes.Where(node => node != secondary)
+                .Select(static node => node.Network!)
+                .Append(lan.Server)
+        )
         {
             Lan.Cut(secondary.Network!, other);
         }
@@ -184,9 +224,12 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
         primary.Process.Terminate();
         Assert.Equal(0, await primary.Process.WaitForExitAsync(Eventually.Timeout));
         await Eventually.TrueAsync(
-            async () => await prometheus.CountAsync($$"""ALERTS{alertname="{{NodeDown}}"}""", start, DateTimeOffset.UtcNow) > 0
-                ? null : "Prometheus has not seen the restart",
-            Eventually.Timeout);
+            async () =>
+                await prometheus.CountAsync($$"""ALERTS{alertname="{{NodeDown}}"}""", start, DateTimeOffset.UtcNow) > 0
+                    ? null
+                    : "Prometheus has not seen the restart",
+            Eventually.Timeout
+        );
         await cluster.StartAgainAsync();
         await cluster.WaitForTwoMastersAsync(primary, Eventually.Timeout);
         Assert.Equal(0, await prometheus.CountAsync("""ALERTS{alertstate="firing"}""", start, DateTimeOffset.UtcNow));
@@ -195,18 +238,26 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
 
     private async Task ShortenWaitingTimesAsync(PrometheusServer prometheus)
     {
-        await File.WriteAllTextAsync(RulesFile, WaitingTime().Replace(await File.ReadAllTextAsync(RulesFile), "for: 1s"));
+        await File.WriteAllTextAsync(
+            RulesFile,
+            WaitingTime().Replace(await File.ReadAllTextAsync(RulesFile), "for: 1s")
+        );
         await prometheus.ReloadAsync();
     }
 
     private void CopyConfiguration(TestCluster cluster)
     {
         string text = File.ReadAllText(Path.Combine(Files, "prometheus", "prometheus.yaml"));
-        foreach ((string from, string to) in new[]
-        {
-            ("10.0.0.11:8181", $"{cluster[1].Http.Url}"), ("10.0.0.12:8181", $"{cluster[2].Http.Url}"), ("10.0.0.13:8181", $"{cluster[3].Http.Url}"),
-            ("10.0.0.20:8080", $"127.0.0.1:{cluster.GatewayPort}"), ("_interval: 15s", "_interval: 1s"),
-        })
+        foreach (
+            (string from, string to) in new[]
+            {
+                ("10.0.0.11:8181", $"{cluster[1].Http.Url}"),
+                ("10.0.0.12:8181", $"{cluster[2].Http.Url}"),
+                ("10.0.0.13:8181", $"{cluster[3].Http.Url}"),
+                ("10.0.0.20:8080", $"127.0.0.1:{cluster.GatewayPort}"),
+                ("_interval: 15s", "_interval: 1s"),
+            }
+        )
         {
             Assert.Contains(from, text, StringComparison.Ordinal);
             text = text.Replace(from, to.Replace("http://", "", StringComparison.Ordinal), StringComparison.Ordinal);
@@ -217,7 +268,12 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
 
     private void IssueCertificate(int days)
     {
-        IssuedCertificate issued = _authority.Issue("node", ["localhost"], DateTimeOffset.UtcNow.AddDays(-1), DateTimeOffset.UtcNow.AddDays(days));
+        IssuedCertificate issued = _authority.Issue(
+            "node",
+            ["localhost"],
+            DateTimeOffset.UtcNow.AddDays(-1),
+            DateTimeOffset.UtcNow.AddDays(days)
+        );
         File.WriteAllText(CertificateFile, issued.Certificate + "\n" + issued.Key);
         if (!OperatingSystem.IsWindows())
         {
@@ -227,7 +283,9 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
 
     private static async Task CheckDashboardAsync(PrometheusServer prometheus, DateTimeOffset start)
     {
-        using JsonDocument dashboard = JsonDocument.Parse(await File.ReadAllTextAsync(Path.Combine(Files, "grafana", "diststore.json")));
+        using JsonDocument dashboard = JsonDocument.Parse(
+            await File.ReadAllTextAsync(Path.Combine(Files, "grafana", "diststore.json"))
+        );
         var silent = new List<string>();
         string[] queries = [.. QueriesIn(dashboard.RootElement).Select(WithVariables)];
         foreach (string query in queries)
@@ -243,20 +301,26 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
     }
 
     // Queries of panels and variables have an id.
-    private static IEnumerable<string> QueriesIn(JsonElement element) => element.ValueKind switch
-    {
-        JsonValueKind.Array => element.EnumerateArray().SelectMany(QueriesIn),
-        JsonValueKind.Object when element.TryGetProperty("refId", out _) =>
-            [(element.TryGetProperty("expr", out JsonElement query) ? query : element.GetProperty("query")).GetString()!],
-        JsonValueKind.Object => element.EnumerateObject().SelectMany(static property => QueriesIn(property.Value)),
-        _ => [],
-    };
+    private static IEnumerable<string> QueriesIn(JsonElement element) =>
+        element.ValueKind switch
+        {
+            JsonValueKind.Array => element.EnumerateArray().SelectMany(QueriesIn),
+            JsonValueKind.Object when element.TryGetProperty("refId", out _) =>
+            [
+                (
+                    element.TryGetProperty("expr", out JsonElement query) ? query : element.GetProperty("query")
+                ).GetString()!,
+            ],
+            JsonValueKind.Object => element.EnumerateObject().SelectMany(static property => QueriesIn(property.Value)),
+            _ => [],
+        };
 
-    private static string WithVariables(string query) => LabelValues()
-        .Replace(query, "group by ($2) ($1)")
-        .Replace("$__rate_interval", "10s", StringComparison.Ordinal)
-        .Replace("$cluster", ".*", StringComparison.Ordinal)
-        .Replace("$node", ".*", StringComparison.Ordinal);
+    private static string WithVariables(string query) =>
+        LabelValues()
+            .Replace(query, "group by ($2) ($1)")
+            .Replace("$__rate_interval", "10s", StringComparison.Ordinal)
+            .Replace("$cluster", ".*", StringComparison.Ordinal)
+            .Replace("$node", ".*", StringComparison.Ordinal);
 
     [GeneratedRegex(@"^label_values\((.+), (\w+)\)$")]
     private static partial Regex LabelValues();

@@ -28,9 +28,21 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
 
     private const int KeysPerRead = 100;
 
-    private static readonly IPAddress[] Nodes = [.. Enumerable.Range(1, 3).Select(static number => IPAddress.Parse($"127.1.2.{number}"))];
+    private static readonly IPAddress[] Nodes =
+    [
+        .. Enumerable.Range(1, 3).Select(static number => IPAddress.Parse($"127.1.2.{number}")),
+    ];
 
-    private static readonly string[] Results = ["acknowledged", "read", "refused", "LOADING", "UNKNOWN", "connection lost", "reply lost"];
+    private static readonly string[] Results =
+    [
+        "acknowledged",
+        "read",
+        "refused",
+        "LOADING",
+        "UNKNOWN",
+        "connection lost",
+        "reply lost",
+    ];
 
     [SkippableFact]
     public async Task Counters_locks_and_transactions_are_linearizable_while_primaries_are_killed_and_paused()
@@ -41,14 +53,18 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
         IPAddress[] addresses = [.. Nodes, IPAddress.Loopback];
         int[] ports = Ports.Free(2, addresses);
         string[] settings = [$"Redis:Port={ports[0]}", $"Redis:CopiesPort={ports[1]}"];
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, Settings = settings });
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            new ClusterShape { Nodes = 3, Settings = settings }
+        );
         using GatewayProcess gateway = await cluster.StartGatewayAsync(settings);
         await gateway.Http.PutUntilDoneAsync("first", "1", cluster.Tails);
 
         var clients = new List<RedisLoadClient>();
         try
         {
-            foreach ((IPAddress address, int port) in addresses.SelectMany(address => ports.Select(port => (address, port))))
+            foreach (
+                (IPAddress address, int port) in addresses.SelectMany(address => ports.Select(port => (address, port)))
+            )
             {
                 clients.Add(new RedisLoadClient(clients.Count, address, port, directory.Path));
             }
@@ -56,10 +72,15 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
             var duration = TimeSpan.FromMinutes(LongRun.Number("DISTSTORE_REDIS_MINUTES", 0));
             int faults = 0;
             await WaitForWritesAsync(clients, WritesBetweenFaults, cluster);
-            for (long began = Stopwatch.GetTimestamp(); faults < MinFaults || Stopwatch.GetElapsedTime(began) < duration; faults++)
+            for (
+                long began = Stopwatch.GetTimestamp();
+                faults < MinFaults || Stopwatch.GetElapsedTime(began) < duration;
+                faults++
+            )
             {
-                await HarmPrimaryAsync(
-                    cluster, kills: faults % 2 == 0, (at, writes) => WaitForWritesAsync(clients.FindAll(client => at(client.Address)), writes, cluster));
+                await HarmPrimaryAsync(cluster, kills: faults % 2 == 0, (at, writes) =>
+                    WaitForWritesAsync(clients.FindAll(client => at(client.Address)), writes, cluster)
+                );
             }
 
             foreach (RedisLoadClient client in clients)
@@ -70,7 +91,12 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
 
             output.WriteLine($"{(faults + 1) / 2} kills, {faults / 2} pauses: {Totals(clients)}");
             using Wire reader = await Wire.ConnectAsync(ports[0], cluster[1].Address);
-            await CheckAsync(clients.SelectMany(static client => client.History).ToLookup(static one => one.Key, static one => one.Operation), reader);
+            await CheckAsync(
+                clients
+                    .SelectMany(static client => client.History)
+                    .ToLookup(static one => one.Key, static one => one.Operation),
+                reader
+            );
         }
         finally
         {
@@ -83,7 +109,9 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
     public async Task A_session_keeps_its_writes_and_a_lock_has_one_holder_while_primaries_are_killed()
     {
         int port = Ports.Free(1, Nodes)[0];
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={port}"] });
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={port}"] }
+        );
         await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
         using var site = new RedisSite();
         await site.StartAsync(Nodes, port);
@@ -91,7 +119,11 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
         for (; kills == 0 || site.Turns < turns; kills++)
         {
             // A restart takes long, so a longer run has more turns between its kills.
-            await site.WaitForWritesAsync(static _ => true, Math.Clamp(turns / 100, WritesDuringFault, MaxTurnsBetweenKills), cluster);
+            await site.WaitForWritesAsync(
+                static _ => true,
+                Math.Clamp(turns / 100, WritesDuringFault, MaxTurnsBetweenKills),
+                cluster
+            );
             await HarmPrimaryAsync(cluster, kills: true, (at, writes) => site.WaitForWritesAsync(at, writes, cluster));
         }
 
@@ -100,7 +132,11 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
     }
 
     // The fault lasts until the next primary has acknowledged writes. Returns when all clients write again.
-    private async Task HarmPrimaryAsync(TestCluster cluster, bool kills, Func<Predicate<IPAddress>, int, Task> waitForWrites)
+    private async Task HarmPrimaryAsync(
+        TestCluster cluster,
+        bool kills,
+        Func<Predicate<IPAddress>, int, Task> waitForWrites
+    )
     {
         SiloProcess primary = cluster[(await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout)).Primary!];
         var clock = Stopwatch.StartNew();
@@ -125,7 +161,8 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
         await waitForWrites(static _ => true, WritesBetweenFaults);
         output.WriteLine(
             $"{(kills ? "killed" : "paused")} {primary.Name}: the clients of the other nodes wrote after {failover.TotalSeconds:0.0} s, "
-            + $"all after {clock.Elapsed.TotalSeconds:0.0} s");
+                + $"all after {clock.Elapsed.TotalSeconds:0.0} s"
+        );
     }
 
     // Fails unless each client gets so many more acknowledgements.
@@ -137,15 +174,24 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
             () =>
             {
                 clients.ForEach(static client => client.ReadOutput());
-                RedisLoadClient? behind = clients.Where((client, i) => client.Acknowledged < needed[i]).FirstOrDefault();
-                return Task.FromResult(behind is null ? null : $"{behind.Name} has not written {writes} more times: {Totals([behind])}");
+                RedisLoadClient? behind = clients
+                    .Where((client, i) => client.Acknowledged < needed[i])
+                    .FirstOrDefault();
+                return Task.FromResult(
+                    behind is null ? null : $"{behind.Name} has not written {writes} more times: {Totals([behind])}"
+                );
             },
             Eventually.Timeout,
-            cluster.Tails);
+            cluster.Tails
+        );
     }
 
-    private static string Totals(List<RedisLoadClient> clients) => $"{clients.Sum(static client => client.Results.Values.Sum())} operations, "
-        + string.Join(", ", Results.Select(result => $"{clients.Sum(client => client.Results.GetValueOrDefault(result))} {result}"));
+    private static string Totals(List<RedisLoadClient> clients) =>
+        $"{clients.Sum(static client => client.Results.Values.Sum())} operations, "
+        + string.Join(
+            ", ",
+            Results.Select(result => $"{clients.Sum(client => client.Results.GetValueOrDefault(result))} {result}")
+        );
 
     // Ends the history of each key with a strong read after all faults.
     private async Task CheckAsync(ILookup<string, Operation> histories, Wire reader)
@@ -154,14 +200,23 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
         foreach (string[] keys in histories.Select(static history => history.Key).Chunk(KeysPerRead))
         {
             string[] values = await Eventually.GetAsync<string[]>(
-                async () => await reader.AskAsync($"MGET {string.Join(' ', keys)}") is var reply && reply[0] == '['
-                    ? (reply[1..^1].Split(' '), null)
-                    : (null, reply),
-                Eventually.Timeout);
+                async () =>
+                    await reader.AskAsync($"MGET {string.Join(' ', keys)}") is var reply && reply[0] == '['
+                        ? (reply[1..^1].Split(' '), null)
+                        : (null, reply),
+                Eventually.Timeout
+            );
             foreach ((string key, string value) in keys.Zip(values))
             {
                 long last = value == "$-1" ? 0 : long.Parse(value, CultureInfo.InvariantCulture);
-                var read = new Operation(OperationKind.Read, last, 0, last == 0 ? OperationOutcome.Absent : OperationOutcome.Existed, began, began + 1);
+                var read = new Operation(
+                    OperationKind.Read,
+                    last,
+                    0,
+                    last == 0 ? OperationOutcome.Absent : OperationOutcome.Existed,
+                    began,
+                    began + 1
+                );
                 string? violation = LinearizabilityChecker.FindViolation([.. histories[key], read]);
                 Assert.True(violation is null, $"{key}: {violation}");
             }
@@ -169,6 +224,7 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
 
         output.WriteLine(
             $"{histories.Count} keys with up to {histories.Max(static history => history.Count())} operations are linearizable; "
-            + $"the check took {Stopwatch.GetElapsedTime(began).TotalMilliseconds:0} ms");
+                + $"the check took {Stopwatch.GetElapsedTime(began).TotalMilliseconds:0} ms"
+        );
     }
 }

@@ -50,22 +50,32 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
     public Task Other_clients_are_answered_and_memory_is_bounded() => CheckAsync(AttackAsync, MaxGrowthMiB);
 
     [Fact]
-    public Task Hostile_scripts_end_with_their_reason_beside_other_clients() => CheckAsync(_ => RunScriptsAsync(), MaxScriptsGrowthMiB);
+    public Task Hostile_scripts_end_with_their_reason_beside_other_clients() =>
+        CheckAsync(_ => RunScriptsAsync(), MaxScriptsGrowthMiB);
 
     private async Task CheckAsync(Func<GoodClient[], Task> attack, int maxGrowthMiB)
     {
         // With AllowFlush, the browser's FLUSHALL would take effect if the node read it.
         string[] settings =
         [
-            $"Redis:Port={_port}", "Redis:AllowFlush=true",
-            $"Limits:MaxBytesInFlight={InFlightMiB} MiB", $"Data:CacheBytes={CacheMiB} MiB", $"Copies:MaxBytes={CacheMiB} MiB",
+            $"Redis:Port={_port}",
+            "Redis:AllowFlush=true",
+            $"Limits:MaxBytesInFlight={InFlightMiB} MiB",
+            $"Data:CacheBytes={CacheMiB} MiB",
+            $"Copies:MaxBytes={CacheMiB} MiB",
         ];
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 1, Settings = settings });
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            new ClusterShape { Nodes = 1, Settings = settings }
+        );
         SiloProcess node = cluster[1];
         await node.Http.PutUntilDoneAsync("kept", Kept, cluster.Tails);
         using Wire wire = await Wire.ConnectAsync(_port, Address);
         using var stop = new CancellationTokenSource();
-        GoodClient[] good = [new("Redis", value => UseRedisAsync(wire, value), stop.Token), new("HTTP", value => UseHttpAsync(node.Http, value), stop.Token)];
+        GoodClient[] good =
+        [
+            new("Redis", value => UseRedisAsync(wire, value), stop.Token),
+            new("HTTP", value => UseHttpAsync(node.Http, value), stop.Token),
+        ];
         try
         {
             await WaitForRequestsAsync(good);
@@ -75,7 +85,9 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
             await Task.WhenAll(good.Select(static client => client.Running));
 
             long peak = MemoryMiB(node, "VmHWM");
-            output.WriteLine($"resident memory: {before} MiB before, {peak} MiB at most, the bound is {before + maxGrowthMiB} MiB");
+            output.WriteLine(
+                $"resident memory: {before} MiB before, {peak} MiB at most, the bound is {before + maxGrowthMiB} MiB"
+            );
             Array.ForEach(good, client => output.WriteLine($"{client}"));
             Assert.All(good, static client => Assert.Empty(client.Failures));
             Assert.InRange(peak, 0, before + maxGrowthMiB);
@@ -90,7 +102,9 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
     }
 
     private static async Task<string?> UseRedisAsync(Wire wire, string value) =>
-        await wire.SendAsync($"SET redis {value}", "GET redis") is var replies && replies.SequenceEqual(["+OK", value]) ? null : string.Join(' ', replies);
+        await wire.SendAsync($"SET redis {value}", "GET redis") is var replies && replies.SequenceEqual(["+OK", value])
+            ? null
+            : string.Join(' ', replies);
 
     private static async Task<string?> UseHttpAsync(HttpApi http, string value)
     {
@@ -103,15 +117,24 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
         int[] needed = [.. good.Select(static client => client.Requests + RequestsPerStep)];
         return Eventually.TrueAsync(
             () => good.Zip(needed).All(static one => one.First.Requests >= one.Second),
-            () => string.Join('\n', good.Select(static client => $"{client} {client.Running.Exception}")));
+            () => string.Join('\n', good.Select(static client => $"{client} {client.Running.Exception}"))
+        );
     }
 
-    private static long MemoryMiB(SiloProcess node, string field) => long.Parse(
-        File.ReadLines($"/proc/{node.Process.Id}/status").Single(line => line.StartsWith(field, StringComparison.Ordinal))[(field.Length + 1)..^2],
-        CultureInfo.InvariantCulture) / 1024;
+    private static long MemoryMiB(SiloProcess node, string field) =>
+        long.Parse(
+            File.ReadLines($"/proc/{node.Process.Id}/status")
+                .Single(line => line.StartsWith(field, StringComparison.Ordinal))[(field.Length + 1)..^2],
+            CultureInfo.InvariantCulture
+        ) / 1024;
 
     private static string Summarize(IEnumerable<string?> replies) =>
-        string.Join(", ", replies.CountBy(static reply => reply?.Split(' ')[0] ?? "closed").Select(static count => $"{count.Value} times {count.Key}"));
+        string.Join(
+            ", ",
+            replies
+                .CountBy(static reply => reply?.Split(' ')[0] ?? "closed")
+                .Select(static count => $"{count.Value} times {count.Key}")
+        );
 
     // The node may disconnect a client that holds memory and transfers too little.
     private static async Task<bool> TryWriteAsync(Wire wire, string bytes)
@@ -131,7 +154,9 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
     {
         for (int i = 0; i < HalfCommands; i++)
         {
-            await (await ConnectAsync()).WriteAsync(Wire.Encode($"SET half {Kept}").Replace("$1000", $"${MaxValueBytes}", StringComparison.Ordinal));
+            await (await ConnectAsync()).WriteAsync(
+                Wire.Encode($"SET half {Kept}").Replace("$1000", $"${MaxValueBytes}", StringComparison.Ordinal)
+            );
         }
 
         Wire unread = await ConnectAsync();
@@ -139,29 +164,39 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
         await Task.WhenAll(RewriteLongValueAsync(), HoldTransactionsAsync(good), PostAsBrowserAsync());
 
         // Waits until the node takes no more commands from the client that does not read.
-        for (int sent = -1; sent != Volatile.Read(ref _unreadSent);)
+        for (int sent = -1; sent != Volatile.Read(ref _unreadSent); )
         {
             sent = Volatile.Read(ref _unreadSent);
             await WaitForRequestsAsync(good);
         }
 
-        output.WriteLine($"without reading: {_unreadSent} of {UnreadCommands} commands sent, then {(sending.IsCompleted ? "ended" : "blocked")}");
+        output.WriteLine(
+            $"without reading: {_unreadSent} of {UnreadCommands} commands sent, then {(sending.IsCompleted ? "ended" : "blocked")}"
+        );
         unread.Dispose();
         await sending;
     }
 
     // All at once, and each three times. A script that has waited too long for its turn is sent again.
-    private Task RunScriptsAsync() => Task.WhenAll(HostileScripts.All.Select(async (hostile, i) =>
-    {
-        Wire wire = await ConnectAsync();
-        for (int ended = 0, sent = 0; ended < 3; sent++)
-        {
-            string reply = await wire.AskAsync($"EVAL {Wire.Quote(hostile.Script)} 1 script-{i}");
-            bool hasRun = !reply.StartsWith("-LOADING ", StringComparison.Ordinal);
-            Assert.True(hasRun ? reply.Contains(hostile.Reason, StringComparison.Ordinal) : sent < 20, $"{hostile.Script}: {reply}");
-            ended += hasRun ? 1 : 0;
-        }
-    }));
+    private Task RunScriptsAsync() =>
+        Task.WhenAll(
+            HostileScripts.All.Select(
+                async (hostile, i) =>
+                {
+                    Wire wire = await ConnectAsync();
+                    for (int ended = 0, sent = 0; ended < 3; sent++)
+                    {
+                        string reply = await wire.AskAsync($"EVAL {Wire.Quote(hostile.Script)} 1 script-{i}");
+                        bool hasRun = !reply.StartsWith("-LOADING ", StringComparison.Ordinal);
+                        Assert.True(
+                            hasRun ? reply.Contains(hostile.Reason, StringComparison.Ordinal) : sent < 20,
+                            $"{hostile.Script}: {reply}"
+                        );
+                        ended += hasRun ? 1 : 0;
+                    }
+                }
+            )
+        );
 
     // The replies to all commands would take 1 GB.
     private async Task SendWithoutReadingAsync(Wire wire)
@@ -178,7 +213,9 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
     {
         int count = LongRun.Number("DISTSTORE_REDIS_SETRANGES", 50);
         var clock = Stopwatch.StartNew();
-        string[] replies = await (await ConnectAsync()).SendAsync(Enumerable.Repeat($"SETRANGE k {MaxValueBytes - 1} x", count));
+        string[] replies = await (await ConnectAsync()).SendAsync(
+            Enumerable.Repeat($"SETRANGE k {MaxValueBytes - 1} x", count)
+        );
         output.WriteLine($"SETRANGE: {Summarize(replies)} in {clock.Elapsed.TotalSeconds:0.0} s");
         Assert.All(replies, static reply => Assert.Matches($"^(:{MaxValueBytes}$|-LOADING |-UNKNOWN )", reply));
         Assert.Contains($":{MaxValueBytes}", replies);
@@ -190,7 +227,9 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
     {
         int[] lengths =
         [
-            MaxValueBytes, .. Enumerable.Repeat(MaxValueBytes - 4096, Transactions), .. Enumerable.Range(2, 10).Select(static i => MaxValueBytes >> (i / 2)),
+            MaxValueBytes,
+            .. Enumerable.Repeat(MaxValueBytes - 4096, Transactions),
+            .. Enumerable.Range(2, 10).Select(static i => MaxValueBytes >> (i / 2)),
         ];
         var open = new List<Wire>();
         var queued = new List<string?>();
@@ -199,12 +238,19 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
             Wire wire = await ConnectAsync();
             open.Add(wire);
             Assert.Equal("+OK", await wire.AskAsync("MULTI"));
-            queued.Add(await TryWriteAsync(wire, Wire.Encode($"SET long-{open.Count} {new string('v', length)}")) ? await wire.ReadAsync() : null);
+            queued.Add(
+                await TryWriteAsync(wire, Wire.Encode($"SET long-{open.Count} {new string('v', length)}"))
+                    ? await wire.ReadAsync()
+                    : null
+            );
         }
 
         await WaitForRequestsAsync(good);
         string?[] replies = await Task.WhenAll(
-            open.Select(static async wire => await TryWriteAsync(wire, Wire.Encode("EXEC")) ? await wire.ReadAsync() : null));
+            open.Select(static async wire =>
+                await TryWriteAsync(wire, Wire.Encode("EXEC")) ? await wire.ReadAsync() : null
+            )
+        );
         output.WriteLine($"SET in MULTI: {Summarize(queued)}; EXEC: {Summarize(replies)}");
         Assert.Contains("+QUEUED", queued);
         Assert.Contains(queued, static reply => reply?.StartsWith("-LOADING ", StringComparison.Ordinal) is true);
@@ -213,7 +259,9 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
     private async Task PostAsBrowserAsync()
     {
         Wire wire = await ConnectAsync();
-        await wire.WriteAsync($"POST / HTTP/1.1\r\nHost: localhost:{_port}\r\nContent-Type: text/plain\r\nContent-Length: 10\r\n\r\nFLUSHALL\r\n");
+        await wire.WriteAsync(
+            $"POST / HTTP/1.1\r\nHost: localhost:{_port}\r\nContent-Type: text/plain\r\nContent-Length: 10\r\n\r\nFLUSHALL\r\n"
+        );
         while (await wire.ReadAsync() is { } reply)
         {
             Assert.StartsWith("-ERR ", reply, StringComparison.Ordinal);

@@ -11,7 +11,8 @@ namespace Diststore.EndToEnd.Tests;
 /// output must be the same. The scripts are in the folder <c>Redis</c>, and the .NET program is in <c>RedisApp</c>.
 /// </summary>
 [Trait("Category", "long")]
-public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITestOutputHelper log) : IClassFixture<RedisProgramsTests.Servers>
+public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITestOutputHelper log)
+    : IClassFixture<RedisProgramsTests.Servers>
 {
     // Other installations of Python do not find Debian's packages.
     internal const string Python = "/usr/bin/python3";
@@ -31,7 +32,11 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
 
     [SkippableTheory]
     [InlineData("redis-py.py", "redis", "transaction: [True, b'22'] after reading [10, 11]")]
-    [InlineData("redis-py-lock.py", "redis", "extend: True True\nreacquire: True True\nrelease: False True\nnot owned: extend b'other'")]
+    [InlineData(
+        "redis-py-lock.py",
+        "redis",
+        "extend: True True\nreacquire: True True\nrelease: False True\nnot owned: extend b'other'"
+    )]
     [InlineData("flask-caching.py", "redis, flask_caching", "cleared: True False call 5")]
     public async Task A_program_for_Python_prints_the_same(string script, string modules, string expected)
     {
@@ -41,11 +46,16 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
 
     [SkippableTheory]
     [InlineData("sessions.php", "", "old id: 0\nnew id: {\"cart\":[\"tea\",\"milk\"]}\ndestroyed: 0")]
-    [InlineData("session-lock.php", "", "locked: 1\nreleased: [true,{\"cart\":[\"tea\",\"milk\"]}]\nlost: other cart|a:2:")]
+    [InlineData(
+        "session-lock.php",
+        "",
+        "locked: 1\nreleased: [true,{\"cart\":[\"tea\",\"milk\"]}]\nlost: other cart|a:2:"
+    )]
     [InlineData(
         "laravel.php",
         "require 'Illuminate/Cache/autoload.php'; require 'Illuminate/Redis/autoload.php';",
-        "add: [true,false,true]\nincrement: [11,10,\"10\"]\nforget: [true,false]\nlock: [true,false]\nrelease: [false,true,\"ran\",true]")]
+        "add: [true,false,true]\nincrement: [11,10,\"10\"]\nforget: [true,false]\nlock: [true,false]\nrelease: [false,true,\"ran\",true]"
+    )]
     public async Task A_program_for_PHP_prints_the_same(string script, string libraries, string expected)
     {
         await SkipWithoutAsync("php", "-r", $"new Redis(); {libraries}");
@@ -80,7 +90,11 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     public async Task The_command_line_of_Redis_prints_the_same(bool throughGateway)
     {
         await SkipWithoutAsync("redis-cli", "--version");
-        await CompareAsync(["sh", "redis-cli.sh"], throughGateway ? servers.Gateway : servers.Node, "errors: 0, replies: 2000\n2000\n3");
+        await CompareAsync(
+            ["sh", "redis-cli.sh"],
+            throughGateway ? servers.Gateway : servers.Node,
+            "errors: 0, replies: 2000\n2000\n3"
+        );
     }
 
     [SkippableTheory]
@@ -92,8 +106,15 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     {
         await SkipWithoutAsync("redis-server", "--version");
         string theirs = await UseStackExchangeAsync($"{servers.Redis}{options}");
-        Assert.Contains("transaction: False True 51\nlock: True False\nextend: False True True\nrelease: False True True", theirs, StringComparison.Ordinal);
-        Assert.Equal(theirs, await UseStackExchangeAsync($"{(throughGateway ? servers.Gateway : servers.Node)}{options}"));
+        Assert.Contains(
+            "transaction: False True 51\nlock: True False\nextend: False True True\nrelease: False True True",
+            theirs,
+            StringComparison.Ordinal
+        );
+        Assert.Equal(
+            theirs,
+            await UseStackExchangeAsync($"{(throughGateway ? servers.Gateway : servers.Node)}{options}")
+        );
     }
 
     private async Task<string> UseStackExchangeAsync(string configuration)
@@ -103,7 +124,10 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         TimeSpan minutes = TimeSpan.FromMinutes(10);
 
         using var connecting = new StringWriter();
-        await using ConnectionMultiplexer connection = await ConnectionMultiplexer.ConnectAsync(configuration, connecting);
+        await using ConnectionMultiplexer connection = await ConnectionMultiplexer.ConnectAsync(
+            configuration,
+            connecting
+        );
         log.WriteLine(connecting.ToString());
 
         // If a reply of the handshake is missing, the client waits for its timeout and may still connect.
@@ -112,11 +136,23 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         IDatabase db = connection.GetDatabase();
         Show("server", server.Protocol, server.ServerType, server.IsReplica, server.DatabaseCount);
 
-        Show("set", await db.StringSetAsync("net:text", "grüße", minutes), await db.StringSetAsync("net:text", "other", when: When.NotExists));
+        Show(
+            "set",
+            await db.StringSetAsync("net:text", "grüße", minutes),
+            await db.StringSetAsync("net:text", "other", when: When.NotExists)
+        );
         Show("get", string.Join(',', await db.StringGetAsync(["net:text", "net:missing"])));
-        Show("count", (await Task.WhenAll(Enumerable.Range(0, 50).Select(_ => db.StringIncrementAsync("net:count")))).Sum());
+        Show(
+            "count",
+            (await Task.WhenAll(Enumerable.Range(0, 50).Select(_ => db.StringIncrementAsync("net:count")))).Sum()
+        );
         Show("float", await db.StringIncrementAsync("net:float", 1.5));
-        Show("expiry", await db.KeyTimeToLiveAsync("net:text") > minutes / 2, await db.KeyPersistAsync("net:text"), await db.KeyTimeToLiveAsync("net:text"));
+        Show(
+            "expiry",
+            await db.KeyTimeToLiveAsync("net:text") > minutes / 2,
+            await db.KeyPersistAsync("net:text"),
+            await db.KeyTimeToLiveAsync("net:text")
+        );
         Show("short expiry", await db.KeyExpireAsync("net:float", TimeSpan.FromMilliseconds(20)));
         await Eventually.TrueAsync(async () => !await db.KeyExistsAsync("net:float"));
 
@@ -129,18 +165,29 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
             return transaction.ExecuteAsync();
         }
 
-        Show("transaction", await IncrementIfAsync(49), await IncrementIfAsync(50), await db.StringGetAsync("net:count"));
-        Show("lock", await db.LockTakeAsync("net:lock", "ann", minutes), await db.LockTakeAsync("net:lock", "bob", minutes));
+        Show(
+            "transaction",
+            await IncrementIfAsync(49),
+            await IncrementIfAsync(50),
+            await db.StringGetAsync("net:count")
+        );
+        Show(
+            "lock",
+            await db.LockTakeAsync("net:lock", "ann", minutes),
+            await db.LockTakeAsync("net:lock", "bob", minutes)
+        );
         Show(
             "extend",
             await db.LockExtendAsync("net:lock", "bob", 3 * minutes),
             await db.LockExtendAsync("net:lock", "ann", 2 * minutes),
-            await db.KeyTimeToLiveAsync("net:lock") > minutes);
+            await db.KeyTimeToLiveAsync("net:lock") > minutes
+        );
         Show(
             "release",
             await db.LockReleaseAsync("net:lock", "bob"),
             await db.LockReleaseAsync("net:lock", "ann"),
-            await db.LockTakeAsync("net:lock", "bob", minutes));
+            await db.LockTakeAsync("net:lock", "bob", minutes)
+        );
 
         RedisKey[] keys = await server.KeysAsync(pattern: "net:*").Distinct().ToArrayAsync();
         Show("scan", string.Join(' ', keys.Select(static key => key.ToString()).Order(StringComparer.Ordinal)));
@@ -151,7 +198,10 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
     private async Task SkipWithoutAsync(params string[] probe)
     {
         Skip.IfNot(Servers.HasRedis, "redis-server is not installed");
-        Skip.IfNot((await ChildProcess.RunAsync(servers.Scripts, probe)).ExitCode == 0, $"a program or library is not installed: {string.Join(' ', probe)}");
+        Skip.IfNot(
+            (await ChildProcess.RunAsync(servers.Scripts, probe)).ExitCode == 0,
+            $"a program or library is not installed: {string.Join(' ', probe)}"
+        );
     }
 
     // Without the expected text, a script that does nothing would pass.
@@ -164,7 +214,10 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
 
         async Task<string> RunAsync(IPEndPoint server)
         {
-            (int exitCode, string output) = await ChildProcess.RunAsync(servers.Scripts, [.. command, $"{server.Address}", $"{server.Port}"]);
+            (int exitCode, string output) = await ChildProcess.RunAsync(
+                servers.Scripts,
+                [.. command, $"{server.Address}", $"{server.Port}"]
+            );
             Assert.True(exitCode == 0, $"against {(server.Equals(ours) ? "the cluster" : "Redis")}:\n{output}");
             return output;
         }
@@ -206,13 +259,26 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
             }
 
             await Folder.CopyAsync(Path.Combine(Programs.Root(), "tests/EndToEnd/Redis"), Scripts);
-            NodePackages = ChildProcess.RunAsync(Scripts, ["npm", "ci", "--prefer-offline", "--ignore-scripts", "--no-audit", "--no-fund"], InstallDeadline);
+            NodePackages = ChildProcess.RunAsync(
+                Scripts,
+                ["npm", "ci", "--prefer-offline", "--ignore-scripts", "--no-audit", "--no-fund"],
+                InstallDeadline
+            );
             int[] ports = Ports.Free(3, [IPAddress.Any]);
             Redis = new IPEndPoint(IPAddress.Loopback, ports[0]);
-            _redis = ChildProcess.Start(_directory.Path, "redis", ["redis-server", "--bind", "127.0.0.1", "--port", $"{Redis.Port}", "--save", ""]);
-            await Eventually.TrueAsync(() => _redis.Output.Contains("Ready to accept", StringComparison.Ordinal), () => _redis.Tail());
+            _redis = ChildProcess.Start(
+                _directory.Path,
+                "redis",
+                ["redis-server", "--bind", "127.0.0.1", "--port", $"{Redis.Port}", "--save", ""]
+            );
+            await Eventually.TrueAsync(
+                () => _redis.Output.Contains("Ready to accept", StringComparison.Ordinal),
+                () => _redis.Tail()
+            );
 
-            _cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={ports[1]}"] });
+            _cluster = await TestCluster.StartAsync(
+                new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={ports[1]}"] }
+            );
             Gateway = new IPEndPoint(IPAddress.Loopback, ports[2]);
             _gateway = await _cluster.StartGatewayAsync($"Redis:Port={Gateway.Port}");
             await _gateway.Http.PutUntilDoneAsync("first", "1", _cluster.Tails);

@@ -10,7 +10,8 @@ namespace Diststore.EndToEnd.Tests;
 
 /// <summary>Messages and invalidations while nodes are killed and paused. The tests share a cluster, and leave it complete.</summary>
 [Trait("Category", "long")]
-public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutputHelper output) : IClassFixture<RedisProgramsTests.Servers>
+public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutputHelper output)
+    : IClassFixture<RedisProgramsTests.Servers>
 {
     // Each key changes less often than the bound. Otherwise its next change would hide a lost invalidation.
     private const int WritesPerSecond = 5;
@@ -25,13 +26,20 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
     public async Task SignalR_FusionCache_and_data_protection_do_the_same_as_with_Redis_also_after_kills()
     {
         (SiloProcess primary, SiloProcess secondary, SiloProcess third) = await RolesAsync();
-        using RedisPeers theirs = new(servers.Redis, servers.Redis), ours = new(At(third), At(secondary));
+        using RedisPeers theirs = new(servers.Redis, servers.Redis),
+            ours = new(At(third), At(secondary));
         await Task.WhenAll(theirs.StartAsync(), ours.StartAsync());
         async Task CompareAsync(IPEndPoint[] instances)
         {
-            string[] outputs = await Task.WhenAll(theirs.UseAsync([.. instances.Select(_ => servers.Redis)]), ours.UseAsync(instances));
+            string[] outputs = await Task.WhenAll(
+                theirs.UseAsync([.. instances.Select(_ => servers.Redis)]),
+                ours.UseAsync(instances)
+            );
             output.WriteLine(outputs[1]);
-            Assert.Matches(@"^group: hello hello\nclient: joined direct\nresult: PING\ncache: first second nothing\nfactories: 1\n\d+ keys: 1.0", outputs[0]);
+            Assert.Matches(
+                @"^group: hello hello\nclient: joined direct\nresult: PING\ncache: first second nothing\nfactories: 1\n\d+ keys: 1.0",
+                outputs[0]
+            );
             Assert.Equal(outputs[0], outputs[1]);
         }
 
@@ -54,8 +62,7 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
             do
             {
                 await load.WaitForMessagesAsync(Cluster);
-            }
-            while (load.Published < messages / 3.0 * thirds);
+            } while (load.Published < messages / 3.0 * thirds);
         }
 
         foreach (bool kills in new[] { true, false })
@@ -80,22 +87,49 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
     public async Task No_read_from_the_near_cache_of_redis_py_or_node_redis_is_older_than_the_bound()
     {
         (SiloProcess primary, SiloProcess secondary, SiloProcess own) = await RolesAsync();
-        string[] python = ["env", $"PYTHONPATH={Environment.GetEnvironmentVariable("DISTSTORE_REDIS_PY")}", RedisProgramsTests.Python];
-        Skip.IfNot((await ChildProcess.RunAsync(servers.Scripts, [.. python, "-c", "import redis.cache"])).ExitCode == 0, "redis-py 5.1 is not installed");
+        string[] python =
+        [
+            "env",
+            $"PYTHONPATH={Environment.GetEnvironmentVariable("DISTSTORE_REDIS_PY")}",
+            RedisProgramsTests.Python,
+        ];
+        Skip.IfNot(
+            (await ChildProcess.RunAsync(servers.Scripts, [.. python, "-c", "import redis.cache"])).ExitCode == 0,
+            "redis-py 5.1 is not installed"
+        );
         Skip.IfNot((await servers.NodePackages).ExitCode == 0, "node-redis is not installed");
         await AskAsync(secondary, $"MSET {string.Join(' ', Keys.Select(static key => $"{key} 0"))}");
         string backup = Path.Combine(servers.Scripts, "backup");
-        await File.WriteAllBytesAsync(backup, (await HttpApi.SteadyAsync(() => primary.Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup"))).Body);
+        await File.WriteAllBytesAsync(
+            backup,
+            (await HttpApi.SteadyAsync(() => primary.Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup"))).Body
+        );
         await AskAsync(secondary, $"MSET {string.Join(' ', Keys.Select(static key => $"{key} 1"))}");
 
-        string[][] programs = [[.. python, "near-cache.py"], ["node", "near-cache.js"]];
-        ChildProcess[] readers = [.. new[] { At(own), servers.Gateway }.SelectMany(server => programs.Select(program =>
-            ChildProcess.Start(servers.Scripts, $"{program[^1]} at {server.Address}", [.. program, $"{server.Address}", $"{server.Port}", .. Keys])))];
+        string[][] programs =
+        [
+            [.. python, "near-cache.py"],
+            ["node", "near-cache.js"],
+        ];
+        ChildProcess[] readers =
+        [
+            .. new[] { At(own), servers.Gateway }.SelectMany(server =>
+                programs.Select(program =>
+                    ChildProcess.Start(
+                        servers.Scripts,
+                        $"{program[^1]} at {server.Address}",
+                        [.. program, $"{server.Address}", $"{server.Port}", .. Keys]
+                    )
+                )
+            ),
+        ];
         int[] checkedReads = new int[readers.Length];
         var writes = new List<(string Key, int Number, long AcknowledgedAt)>();
 
         long? OutdatedByWrite(NearRead read) =>
-            writes.Where(write => write.Key == read.Key && write.Number > read.Number).Min(static write => (long?)write.AcknowledgedAt);
+            writes
+                .Where(write => write.Key == read.Key && write.Number > read.Number)
+                .Min(static write => (long?)write.AcknowledgedAt);
 
         // Lets each reader read all keys after the bound, and checks its reads since the last check.
         async Task CheckAsync(string what, Func<NearRead, long?> outdatedAt)
@@ -107,14 +141,20 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
                 bool IsLate(NearRead read) => Stopwatch.GetElapsedTime(now, read.BegunAt) > Bound;
                 await Eventually.TrueAsync(
                     () => (reads = NearRead.AllOf(reader)[checkedReads[i]..]).Count(IsLate) > 3 * Keys.Length,
-                    () => $"{reader.Tail()}\n{Cluster.Tails()}");
+                    () => $"{reader.Tail()}\n{Cluster.Tails()}"
+                );
                 checkedReads[i] += reads.Length;
-                TimeSpan AgeOf(NearRead read) => Stopwatch.GetElapsedTime(Math.Min(outdatedAt(read) ?? long.MaxValue, read.BegunAt), read.BegunAt);
+                TimeSpan AgeOf(NearRead read) =>
+                    Stopwatch.GetElapsedTime(Math.Min(outdatedAt(read) ?? long.MaxValue, read.BegunAt), read.BegunAt);
                 (NearRead oldest, int hits) = (reads.MaxBy(AgeOf)!, reads.Count(static read => read.IsHit));
-                string result = $"{what}, {Path.GetFileNameWithoutExtension(reader.LogFile)}: {reads.Length} reads, {hits} hits, "
+                string result =
+                    $"{what}, {Path.GetFileNameWithoutExtension(reader.LogFile)}: {reads.Length} reads, {hits} hits, "
                     + $"the oldest {AgeOf(oldest).TotalMilliseconds:0} ms";
                 output.WriteLine(result);
-                Assert.True(AgeOf(oldest) <= Bound && hits > reads.Count(static read => read.Number >= 0) / 2, $"{result}: {oldest}\n{Cluster.Tails()}");
+                Assert.True(
+                    AgeOf(oldest) <= Bound && hits > reads.Count(static read => read.Number >= 0) / 2,
+                    $"{result}: {oldest}\n{Cluster.Tails()}"
+                );
             }
         }
 
@@ -128,12 +168,22 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
                 async () =>
                 {
                     string key = Keys[writes.Count % Keys.Length];
-                    writes.Add((key, int.Parse((await AskAsync(writer, $"INCR {key}"))[1..], CultureInfo.InvariantCulture), Stopwatch.GetTimestamp()));
+                    writes.Add(
+                        (
+                            key,
+                            int.Parse((await AskAsync(writer, $"INCR {key}"))[1..], CultureInfo.InvariantCulture),
+                            Stopwatch.GetTimestamp()
+                        )
+                    );
                 },
-                stop.Token);
-            Task WaitForWritesAsync(int until) => Eventually.TrueAsync(() => writes.Count >= until || writing.IsCompleted, Cluster.Tails);
+                stop.Token
+            );
+            Task WaitForWritesAsync(int until) =>
+                Eventually.TrueAsync(() => writes.Count >= until || writing.IsCompleted, Cluster.Tails);
             await WaitForWritesAsync(writes.Count + 2);
-            await HarmAsync(victim, kills, () => WaitForWritesAsync(writes.Count + (WritesPerSecond * Bound.Seconds) + 2));
+            await HarmAsync(victim, kills, () =>
+                WaitForWritesAsync(writes.Count + (WritesPerSecond * Bound.Seconds) + 2)
+            );
             await stop.CancelAsync();
             await writing;
             await CheckAsync(what, OutdatedByWrite);
@@ -141,7 +191,10 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
 
         try
         {
-            await Eventually.TrueAsync(() => readers.All(static reader => NearRead.AllOf(reader).Any(static read => read.IsHit)), () => readers[0].Tail());
+            await Eventually.TrueAsync(
+                () => readers.All(static reader => NearRead.AllOf(reader).Any(static read => read.IsHit)),
+                () => readers[0].Tail()
+            );
             await WriteAndHarmAsync("the primary was paused", primary, kills: false);
             await WriteAndHarmAsync("the primary was killed", (await RolesAsync()).Primary, kills: true);
             await RolesAsync();
@@ -177,7 +230,11 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
         Skip.IfNot(RedisProgramsTests.Servers.HasRedis, "redis-server is not installed");
         await RedisPeers.AskAsync(servers.Gateway, "SET first 1");
         ClusterView view = await Cluster.WaitForTwoMastersAsync(Cluster[1], Eventually.Timeout);
-        return (Cluster[view.Primary!], Cluster[view.Secondary!], Cluster.Nodes.Single(node => !view.Masters.Contains(node.Name)));
+        return (
+            Cluster[view.Primary!],
+            Cluster[view.Secondary!],
+            Cluster.Nodes.Single(node => !view.Masters.Contains(node.Name))
+        );
     }
 
     private async Task HarmAsync(SiloProcess node, bool kills, Func<Task> meanwhile)

@@ -15,11 +15,16 @@ public sealed class RepairTests
     [SkippableFact]
     public async Task One_flipped_byte_on_each_master_loses_nothing()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, Settings = [Damage.SmallCache] });
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            new ClusterShape { Nodes = 3, Settings = [Damage.SmallCache] }
+        );
         await ForEachKeyAsync((key, i) => cluster[1].Http.PutUntilDoneAsync(key, ValueOf(i, "first"), cluster.Tails));
-        await ForEachKeyAsync((key, i) => i % 3 == 0
-            ? cluster[1].Http.PutUntilDoneAsync(key, i % 9 == 0 ? null : ValueOf(i, "last"), cluster.Tails)
-            : Task.CompletedTask);
+        await ForEachKeyAsync(
+            (key, i) =>
+                i % 3 == 0
+                    ? cluster[1].Http.PutUntilDoneAsync(key, i % 9 == 0 ? null : ValueOf(i, "last"), cluster.Tails)
+                    : Task.CompletedTask
+        );
         await RestartAsync(cluster, static _ => { }); // the engine moves its log to tables
 
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
@@ -27,29 +32,42 @@ public sealed class RepairTests
         {
             if (view.Masters.Contains(node.Name))
             {
-                string table = Directory.EnumerateFiles(cluster.DataOf(node), "*.sst").MaxBy(static file => new FileInfo(file).Length)!;
+                string table = Directory
+                    .EnumerateFiles(cluster.DataOf(node), "*.sst")
+                    .MaxBy(static file => new FileInfo(file).Length)!;
                 StoreFile.Harm(table, FileDamage.Flipped, node.Name == view.Primary ? 0.3 : 0.7);
             }
         });
 
-        await ForEachKeyAsync((key, i) => Eventually.TrueAsync(
-            async () =>
-            {
-                Answer? answer = await cluster[1 + (i % 3)].Http.ReadStrongAsync(key).OrNothingAsync();
-                string? expected = i % 9 == 0 ? null : ValueOf(i, i % 3 == 0 ? "last" : "first");
-                bool isRight = expected is null ? answer?.Status == 404 : answer?.Status == 200 && answer.Text == expected;
-                Assert.True(isRight || answer is null or { Status: 503 }, $"{key}: {answer}\n{cluster.Tails()}");
-                return isRight ? null : $"{key}: {answer}";
-            },
-            Deadline,
-            cluster.Tails));
+        await ForEachKeyAsync(
+            (key, i) =>
+                Eventually.TrueAsync(
+                    async () =>
+                    {
+                        Answer? answer = await cluster[1 + (i % 3)].Http.ReadStrongAsync(key).OrNothingAsync();
+                        string? expected = i % 9 == 0 ? null : ValueOf(i, i % 3 == 0 ? "last" : "first");
+                        bool isRight = expected is null
+                            ? answer?.Status == 404
+                            : answer?.Status == 200 && answer.Text == expected;
+                        Assert.True(
+                            isRight || answer is null or { Status: 503 },
+                            $"{key}: {answer}\n{cluster.Tails()}"
+                        );
+                        return isRight ? null : $"{key}: {answer}";
+                    },
+                    Deadline,
+                    cluster.Tails
+                )
+        );
         Assert.Contains(cluster.Nodes, static node => node.HasLogged("is repaired, and nothing is missing"));
     }
 
-    private static Task ForEachKeyAsync(Func<string, int, Task> action) => Parallel.ForEachAsync(
-        Enumerable.Range(0, Keys),
-        new ParallelOptions { MaxDegreeOfParallelism = Concurrency },
-        async (i, _) => await action(string.Create(CultureInfo.InvariantCulture, $"key-{i:0000}"), i));
+    private static Task ForEachKeyAsync(Func<string, int, Task> action) =>
+        Parallel.ForEachAsync(
+            Enumerable.Range(0, Keys),
+            new ParallelOptions { MaxDegreeOfParallelism = Concurrency },
+            async (i, _) => await action(string.Create(CultureInfo.InvariantCulture, $"key-{i:0000}"), i)
+        );
 
     // From 20 bytes to 20 KiB, so that some values have rows of their own.
     private static string ValueOf(int i, string round)

@@ -31,11 +31,16 @@ public sealed partial class RestartTests
             {
                 refused = await third.Http.PostAsync("nobody", "3");
                 Assert.Equal(503, refused.Status);
-                return refused.Text.Contains("nothing was done", StringComparison.Ordinal) ? null : $"its outcome is unknown: {refused}";
+                return refused.Text.Contains("nothing was done", StringComparison.Ordinal)
+                    ? null
+                    : $"its outcome is unknown: {refused}";
             },
             Eventually.Timeout,
-            cluster.Tails);
-        Assert.All([view.Primary!, view.Secondary!], name => Assert.Contains(name, refused.Text, StringComparison.Ordinal));
+            cluster.Tails
+        );
+        Assert.All([view.Primary!, view.Secondary!], name =>
+            Assert.Contains(name, refused.Text, StringComparison.Ordinal)
+        );
 
         await cluster.StartAgainAsync();
         await third.Http.PostUntilDoneAsync("after", "1", cluster.Tails);
@@ -92,8 +97,13 @@ public sealed partial class RestartTests
         using var http = new HttpApi(IPAddress.Loopback, port);
         string[] command =
         [
-            .. Programs.Silo, "--nodes", $"{nodes}", $"--Diststore:Http:Port={port}", $"--Diststore:Silo:Port={port + nodes}",
-            $"--Diststore:Silo:GatewayPort={port + (2 * nodes)}", $"--Diststore:Multicast:Port={port + (3 * nodes)}",
+            .. Programs.Silo,
+            "--nodes",
+            $"{nodes}",
+            $"--Diststore:Http:Port={port}",
+            $"--Diststore:Silo:Port={port + nodes}",
+            $"--Diststore:Silo:GatewayPort={port + (2 * nodes)}",
+            $"--Diststore:Multicast:Port={port + (3 * nodes)}",
         ];
         long epoch = 0;
         var keys = new List<string>();

@@ -20,7 +20,15 @@ public sealed class RestoreTests
         int[] ports = Ports.Free(3, [IPAddress.Loopback]);
         string[] settings = [$"Silo:Port={ports[1]}", $"Silo:GatewayPort={ports[2]}", "Multicast:Enabled=false"];
         SiloProcess Node(string folder) =>
-            new("lone", IPAddress.Loopback, ports[0], directory.Path, [.. settings, $"Data:Path={folder}"], network: null, []);
+            new(
+                "lone",
+                IPAddress.Loopback,
+                ports[0],
+                directory.Path,
+                [.. settings, $"Data:Path={folder}"],
+                network: null,
+                []
+            );
         string file = Path.Combine(directory.Path, "backup");
         using (SiloProcess node = Node(Path.Combine(directory.Path, "original")))
         {
@@ -34,7 +42,10 @@ public sealed class RestoreTests
                 Assert.Equal(201, (await node.Http.SendAsync(HttpMethod.Put, $"/v1/kv/long-{number}", body)).Status);
             }
 
-            await File.WriteAllBytesAsync(file, (await node.Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup")).Body);
+            await File.WriteAllBytesAsync(
+                file,
+                (await node.Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup")).Body
+            );
             node.Process.Terminate();
             Assert.Equal(0, await node.Process.WaitForExitAsync(Timeout));
         }
@@ -43,8 +54,13 @@ public sealed class RestoreTests
         using SiloProcess restored = Node(folder);
         (int exit, string output) = await restored.RunAsync(Timeout, "--restore", file);
         Assert.True(exit == 1, $"exit code {exit}: {output}");
-        Assert.True(output.Split('\n').Length == 1 && output.Contains("was not restored", StringComparison.Ordinal), output);
-        long left = Directory.EnumerateFiles(folder, "*", SearchOption.AllDirectories).Sum(static path => new FileInfo(path).Length);
+        Assert.True(
+            output.Split('\n').Length == 1 && output.Contains("was not restored", StringComparison.Ordinal),
+            output
+        );
+        long left = Directory
+            .EnumerateFiles(folder, "*", SearchOption.AllDirectories)
+            .Sum(static path => new FileInfo(path).Length);
         Assert.True(left < 1 << 16, $"{left} bytes were left behind");
 
         disk.Resize("200m");

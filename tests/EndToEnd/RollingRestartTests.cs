@@ -39,10 +39,15 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
         await load.WaitForProgressAsync();
         await stop.CancelAsync();
         await clients;
-        Assert.True(load.Failed == 0, $"{load.Failed} of {load.Answered} requests failed\n{load}\n{gateway.Process.Tail()}\n{cluster.Tails()}");
+        Assert.True(
+            load.Failed == 0,
+            $"{load.Failed} of {load.Answered} requests failed\n{load}\n{gateway.Process.Tail()}\n{cluster.Tails()}"
+        );
 
         // The gateway would also hide a failover.
-        Assert.Contains(cluster.Nodes, static node => node.Process.Output.Contains("Received the primary role from", StringComparison.Ordinal));
+        Assert.Contains(cluster.Nodes, static node =>
+            node.Process.Output.Contains("Received the primary role from", StringComparison.Ordinal)
+        );
     }
 
     [SkippableFact, Trait("Category", "nightly")]
@@ -63,7 +68,10 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
         {
             if (masters.Contains(node.Name))
             {
-                Answer maintenance = await gateway.Http.SendAsync(HttpMethod.Post, $"/v1/cluster/maintenance?node={node.Name}&for=600");
+                Answer maintenance = await gateway.Http.SendAsync(
+                    HttpMethod.Post,
+                    $"/v1/cluster/maintenance?node={node.Name}&for=600"
+                );
                 Assert.True(maintenance.Status == 200, $"{maintenance}\n{cluster.Tails()}");
             }
 
@@ -75,11 +83,22 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
         await stop.CancelAsync();
         await clients;
         ClusterView after = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
-        (long everything, long changes) = (await SyncedAsync(cluster, "full") - full, await SyncedAsync(cluster, "changes"));
-        output.WriteLine($"{megabytes} MB; {load.Answered} requests answered, {load.Failed} failed; synced: {everything} entries fully, {changes} as changes");
-        Assert.True(load.Failed == 0, $"{load.Failed} of {load.Answered} requests failed\n{load}\n{gateway.Process.Tail()}\n{cluster.Tails()}");
+        (long everything, long changes) = (
+            await SyncedAsync(cluster, "full") - full,
+            await SyncedAsync(cluster, "changes")
+        );
+        output.WriteLine(
+            $"{megabytes} MB; {load.Answered} requests answered, {load.Failed} failed; synced: {everything} entries fully, {changes} as changes"
+        );
+        Assert.True(
+            load.Failed == 0,
+            $"{load.Failed} of {load.Answered} requests failed\n{load}\n{gateway.Process.Tail()}\n{cluster.Tails()}"
+        );
         Assert.Equal(0, everything);
-        Assert.Equal(masters.Order(StringComparer.Ordinal), new[] { after.Primary!, after.Secondary! }.Order(StringComparer.Ordinal));
+        Assert.Equal(
+            masters.Order(StringComparer.Ordinal),
+            new[] { after.Primary!, after.Secondary! }.Order(StringComparer.Ordinal)
+        );
     }
 
     private static async Task FillAsync(HttpApi gateway, int megabytes)
@@ -96,7 +115,11 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
 
     private static async Task<long> SyncedAsync(TestCluster cluster, string kind)
     {
-        long[] each = await Task.WhenAll(cluster.Nodes.Select(node => Metrics.SumAsync(node.Http, "diststore_sync_entries_total", $"kind=\"{kind}\"")));
+        long[] each = await Task.WhenAll(
+            cluster.Nodes.Select(node =>
+                Metrics.SumAsync(node.Http, "diststore_sync_entries_total", $"kind=\"{kind}\"")
+            )
+        );
         return each.Sum();
     }
 

@@ -13,8 +13,17 @@ public sealed partial class RunbookTests
     // In the order of the run. The last pages leave fewer nodes.
     private static readonly string[] Pages =
     [
-        "first-cluster", "grow", "replace-a-dead-machine", "rotate-secrets", "back-up-and-restore", "lost-writes", "upgrade", "change-an-address",
-        "remove-a-node", "lost-voters", "lost-masters",
+        "first-cluster",
+        "grow",
+        "replace-a-dead-machine",
+        "rotate-secrets",
+        "back-up-and-restore",
+        "lost-writes",
+        "upgrade",
+        "change-an-address",
+        "remove-a-node",
+        "lost-voters",
+        "lost-masters",
     ];
 
     // The index has no commands, and the alerts refer to the other pages.
@@ -23,7 +32,8 @@ public sealed partial class RunbookTests
     // Options that confirm what an operator types.
     private static readonly (string Command, string Confirmed)[] Questions =
     [
-        ("diststore restore ", "diststore restore --yes "), ("diststore force-election ", "diststore force-election --accept-data-loss "),
+        ("diststore restore ", "diststore restore --yes "),
+        ("diststore force-election ", "diststore force-election --accept-data-loss "),
         ("diststore voters new", "diststore voters new --yes"),
     ];
 
@@ -32,7 +42,9 @@ public sealed partial class RunbookTests
     [Fact]
     public void Every_page_is_run_or_has_no_commands()
     {
-        IEnumerable<string> pages = Directory.EnumerateFiles(Folder, "*.md").Select(static file => Path.GetFileNameWithoutExtension(file));
+        IEnumerable<string> pages = Directory
+            .EnumerateFiles(Folder, "*.md")
+            .Select(static file => Path.GetFileNameWithoutExtension(file));
         Assert.Equal(Pages.Order(StringComparer.Ordinal), pages.Except(WithoutCommands).Order(StringComparer.Ordinal));
         Assert.All(Pages, static page => Assert.NotEmpty(Block.Of(page)));
     }
@@ -45,24 +57,47 @@ public sealed partial class RunbookTests
         using var directory = new TempDirectory();
         string steps = Directory.CreateDirectory(Path.Combine(directory.Path, "steps")).FullName;
         var shown = new List<(string Step, Block Block)>();
-        foreach ((string page, Block block, string machine) in Pages.SelectMany(static page => Block.Of(page).SelectMany(
-            block => block.Machines.Select(machine => (page, block, machine)))))
+        foreach (
+            (string page, Block block, string machine) in Pages.SelectMany(static page =>
+                Block.Of(page).SelectMany(block => block.Machines.Select(machine => (page, block, machine)))
+            )
+        )
         {
             string step = Path.Combine(steps, $"{shown.Count:000}.{page}.{machine}");
-            await File.WriteAllTextAsync(step, Questions.Aggregate(
-                block.Commands, static (text, question) => text.Replace(question.Command, question.Confirmed, StringComparison.Ordinal)));
+            await File.WriteAllTextAsync(
+                step,
+                Questions.Aggregate(block.Commands, static (text, question) =>
+                    text.Replace(question.Command, question.Confirmed, StringComparison.Ordinal)
+                )
+            );
             shown.Add((step, block));
         }
 
         string script = Path.Combine(Programs.Root(), "tests/EndToEnd/Runbooks/run.sh");
         using ChildProcess run = ChildProcess.Start(
-            directory.Path, "runbooks",
-            ["unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", script, Programs.Configuration, steps]);
+            directory.Path,
+            "runbooks",
+            [
+                "unshare",
+                "--mount",
+                "--pid",
+                "--fork",
+                "--kill-child",
+                "--mount-proc",
+                "bash",
+                script,
+                Programs.Configuration,
+                steps,
+            ]
+        );
         Assert.True(await run.WaitForExitAsync(TimeSpan.FromMinutes(20)) == 0, run.Tail(60));
 
-        var wrong = shown.Select(static step => (step.Block, Output: File.ReadAllText($"{step.Step}.out")))
+        var wrong = shown
+            .Select(static step => (step.Block, Output: File.ReadAllText($"{step.Step}.out")))
             .Where(static step => !step.Block.Shows(step.Output))
-            .Select(static step => $"{step.Block.Place} shows\n{step.Block.Output}\nbut the commands print\n{step.Output}");
+            .Select(static step =>
+                $"{step.Block.Place} shows\n{step.Block.Output}\nbut the commands print\n{step.Output}"
+            );
         Assert.True(!wrong.Any(), string.Join('\n', wrong));
     }
 
@@ -76,15 +111,25 @@ public sealed partial class RunbookTests
         public static Block[] Of(string page)
         {
             string text = File.ReadAllText(Path.Combine(Folder, $"{page}.md"));
-            var blocks = Fences().Matches(text).Select(match =>
-            {
-                string indent = match.Groups["indent"].Value;
-                string place = $"docs/runbooks/{page}.md:{text.AsSpan(0, match.Index).Count('\n') + 1}";
-                string commands = match.Groups["commands"].Value.Replace($"\n{indent}", "\n", StringComparison.Ordinal)[indent.Length..];
-                Match machines = FirstLine().Match(commands);
-                Assert.True(machines.Success, $"{place} does not begin with '# on' and the names of machines");
-                return new Block(place, Between().Split(machines.Groups[1].Value), commands, match.Groups["output"].Value);
-            }).ToArray();
+            var blocks = Fences()
+                .Matches(text)
+                .Select(match =>
+                {
+                    string indent = match.Groups["indent"].Value;
+                    string place = $"docs/runbooks/{page}.md:{text.AsSpan(0, match.Index).Count('\n') + 1}";
+                    string commands = match
+                        .Groups["commands"]
+                        .Value.Replace($"\n{indent}", "\n", StringComparison.Ordinal)[indent.Length..];
+                    Match machines = FirstLine().Match(commands);
+                    Assert.True(machines.Success, $"{place} does not begin with '# on' and the names of machines");
+                    return new Block(
+                        place,
+                        Between().Split(machines.Groups[1].Value),
+                        commands,
+                        match.Groups["output"].Value
+                    );
+                })
+                .ToArray();
 
             // Otherwise a block with a misspelled language would never run.
             Assert.Equal(text.Split("```").Length - 1, blocks.Sum(static block => block.Output.Length > 0 ? 4 : 2));
@@ -94,13 +139,18 @@ public sealed partial class RunbookTests
         /// <summary>Returns whether the output ends as shown, except for numbers, the width of columns, and <c>...</c>.</summary>
         public bool Shows(string output)
         {
-            IEnumerable<string> words = Output.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries)
-                .Select(static word => Digits().Replace(Regex.Escape(word).Replace(@"\.\.\.", ".*?", StringComparison.Ordinal), @"\d+"));
+            IEnumerable<string> words = Output
+                .Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries)
+                .Select(static word =>
+                    Digits().Replace(Regex.Escape(word).Replace(@"\.\.\.", ".*?", StringComparison.Ordinal), @"\d+")
+                );
             return Regex.IsMatch(output, $@"(^|\n)\s*{string.Join(@"\s+", words)}\s*$");
         }
 
         [GeneratedRegex(
-            @"^(?<indent> *)```sh\n(?<commands>.*?)^ *```\n(\s*```text\n(?<output>.*?)^ *```\n)?", RegexOptions.Multiline | RegexOptions.Singleline)]
+            @"^(?<indent> *)```sh\n(?<commands>.*?)^ *```\n(\s*```text\n(?<output>.*?)^ *```\n)?",
+            RegexOptions.Multiline | RegexOptions.Singleline
+        )]
         private static partial Regex Fences();
 
         [GeneratedRegex("^# on (.*)\n")]

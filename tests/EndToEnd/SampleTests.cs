@@ -49,14 +49,18 @@ public sealed partial class SampleTests
         return (blocks[0].Split('\n'), blocks[1]);
     }
 
-    private static Task UntilPrintedAsync(ChildProcess program, string text) => Eventually.TrueAsync(
-        () =>
-        {
-            Assert.False(program.HasExited, $"the sample has ended; output:\n{program.Output}");
-            return Task.FromResult(program.Output.Contains(text, StringComparison.Ordinal) ? null : $"\"{text}\" was not printed");
-        },
-        Eventually.Timeout,
-        () => program.Output);
+    private static Task UntilPrintedAsync(ChildProcess program, string text) =>
+        Eventually.TrueAsync(
+            () =>
+            {
+                Assert.False(program.HasExited, $"the sample has ended; output:\n{program.Output}");
+                return Task.FromResult(
+                    program.Output.Contains(text, StringComparison.Ordinal) ? null : $"\"{text}\" was not printed"
+                );
+            },
+            Eventually.Timeout,
+            () => program.Output
+        );
 
     [GeneratedRegex(@"^```\n(.*?)\n```$", RegexOptions.Singleline | RegexOptions.Multiline)]
     private static partial Regex Block();

@@ -21,23 +21,33 @@ public sealed class ServiceTests
         int[] ports = Ports.Free(4, [IPAddress.Loopback]);
         using var ofGateway = new ServiceManagerSocket(directory.Path, "gateway.notify");
         using var ofNode = new ServiceManagerSocket(directory.Path, "node.notify");
-        using ChildProcess gateway = ChildProcess.Start(directory.Path, "gateway",
-        [
-            .. ofGateway.Prefix(Watchdog), .. Programs.Gateway, $"--Diststore:Http:Port={ports[3]}", $"--Diststore:Cluster:Join=127.0.0.1:{ports[2]}",
-        ]);
+        using ChildProcess gateway = ChildProcess.Start(
+            directory.Path,
+            "gateway",
+            [
+                .. ofGateway.Prefix(Watchdog),
+                .. Programs.Gateway,
+                $"--Diststore:Http:Port={ports[3]}",
+                $"--Diststore:Cluster:Join=127.0.0.1:{ports[2]}",
+            ]
+        );
         using var gatewayHttp = new HttpApi(IPAddress.Loopback, ports[3]);
 
         // Without a cluster, the gateway reports that it is not ready and asks for more time.
-        await ofGateway.ReceiveUntilAsync("EXTEND_TIMEOUT_USEC=30000000\nSTATUS=Not ready: the gateway has not yet found");
+        await ofGateway.ReceiveUntilAsync(
+            "EXTEND_TIMEOUT_USEC=30000000\nSTATUS=Not ready: the gateway has not yet found"
+        );
         Assert.Equal(503, (await gatewayHttp.FetchAsync("/health/ready")).Status);
 
         using var node = new SiloProcess(
-            "lone", IPAddress.Loopback, ports[0], directory.Path,
-            [
-                $"Silo:Port={ports[1]}", $"Silo:GatewayPort={ports[2]}", "Multicast:Enabled=false",
-            ],
+            "lone",
+            IPAddress.Loopback,
+            ports[0],
+            directory.Path,
+            [$"Silo:Port={ports[1]}", $"Silo:GatewayPort={ports[2]}", "Multicast:Enabled=false"],
             network: null,
-            ofNode.Prefix(Watchdog));
+            ofNode.Prefix(Watchdog)
+        );
         node.Start();
         await ofNode.ReceiveUntilAsync(Ready);
         Assert.Equal(200, (await node.Http.FetchAsync("/health/ready")).Status);
@@ -68,8 +78,14 @@ public sealed class ServiceTests
         using var directory = new TempDirectory();
         int[] ports = Ports.Free(3, [IPAddress.Loopback]);
         using var node = new SiloProcess(
-            "lone", IPAddress.Loopback, ports[0], directory.Path,
-            [$"Silo:Port={ports[1]}", $"Silo:GatewayPort={ports[2]}", "Multicast:Enabled=false", "Cluster:Id=shop"], network: null, []);
+            "lone",
+            IPAddress.Loopback,
+            ports[0],
+            directory.Path,
+            [$"Silo:Port={ports[1]}", $"Silo:GatewayPort={ports[2]}", "Multicast:Enabled=false", "Cluster:Id=shop"],
+            network: null,
+            []
+        );
         node.Start();
         await node.WaitUntilReadyAsync();
         await node.Http.PostUntilDoneAsync("a", "1");
@@ -83,13 +99,21 @@ public sealed class ServiceTests
         JsonElement found = JsonDocument.Parse(output).RootElement;
         Assert.Equal(
             ("shop", 2, backup.Length, 2),
-            (found.GetProperty("cluster").GetString(), found.GetProperty("entries").GetInt32(), found.GetProperty("bytes").GetInt32(),
-                found.GetProperty("sequence").GetInt32()));
+            (
+                found.GetProperty("cluster").GetString(),
+                found.GetProperty("entries").GetInt32(),
+                found.GetProperty("bytes").GetInt32(),
+                found.GetProperty("sequence").GetInt32()
+            )
+        );
 
         backup[^40] ^= 1;
         await File.WriteAllBytesAsync(file, backup);
         (exit, output) = await node.RunAsync(Eventually.Timeout, "--verify", file);
-        Assert.True(exit == 1 && output.StartsWith($"{file} is not a complete backup: it ", StringComparison.Ordinal), output);
+        Assert.True(
+            exit == 1 && output.StartsWith($"{file} is not a complete backup: it ", StringComparison.Ordinal),
+            output
+        );
         Assert.DoesNotContain('\n', output);
     }
 
@@ -99,15 +123,33 @@ public sealed class ServiceTests
         using var directory = new TempDirectory();
         int[] ports = Ports.Free(3, [IPAddress.Loopback]);
         using var node = new SiloProcess(
-            "lone", IPAddress.Loopback, ports[0], directory.Path,
-            [$"Silo:Port={ports[1]}", $"Silo:GatewayPort={ports[2]}", "Multicast:Enabled=false"], network: null, []);
+            "lone",
+            IPAddress.Loopback,
+            ports[0],
+            directory.Path,
+            [$"Silo:Port={ports[1]}", $"Silo:GatewayPort={ports[2]}", "Multicast:Enabled=false"],
+            network: null,
+            []
+        );
         node.Start();
         await node.WaitUntilReadyAsync();
-        string version = JsonDocument.Parse((await node.Http.FetchAsync("/v1/cluster")).Text)
-            .RootElement.GetProperty("nodes")[0].GetProperty("version").GetString()!;
-        Assert.Matches($"(?m)^diststore_build_info\\{{.*version=\"{version}\".*\\}} 1", (await node.Http.FetchAsync("/metrics")).Text);
+        string version = JsonDocument
+            .Parse((await node.Http.FetchAsync("/v1/cluster")).Text)
+            .RootElement.GetProperty("nodes")[0]
+            .GetProperty("version")
+            .GetString()!;
+        Assert.Matches(
+            $"(?m)^diststore_build_info\\{{.*version=\"{version}\".*\\}} 1",
+            (await node.Http.FetchAsync("/metrics")).Text
+        );
         await node.WaitForLogAsync($"Diststore {version}: this is a node of cluster 'diststore'");
-        foreach ((string name, IReadOnlyList<string> program) in new[] { ("diststored", Programs.Silo), ("diststore-gateway", Programs.Gateway) })
+        foreach (
+            (string name, IReadOnlyList<string> program) in new[]
+            {
+                ("diststored", Programs.Silo),
+                ("diststore-gateway", Programs.Gateway),
+            }
+        )
         {
             using ChildProcess process = ChildProcess.Start(directory.Path, name, [.. program, "--version"]);
             Assert.Equal(0, await process.WaitForExitAsync(Eventually.Timeout));

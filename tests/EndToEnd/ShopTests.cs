@@ -25,11 +25,16 @@ public sealed partial class ShopTests(ITestOutputHelper output)
     {
         Skip.IfNot(Browser.Missing is null, Browser.Missing);
         int redisPort = Ports.Free(1, [IPAddress.Any])[0];
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={redisPort}"] });
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            new ClusterShape { Nodes = 3, Settings = [$"Redis:Port={redisPort}"] }
+        );
         await cluster[1].Http.PostUntilDoneAsync("shop/settings/Banner", "Free delivery", cluster.Tails);
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
         using var folder = new TempDirectory();
-        Uri[] shops = [.. Ports.Free(2, [IPAddress.Loopback]).Select(static port => new Uri($"http://127.0.0.1:{port}"))];
+        Uri[] shops =
+        [
+            .. Ports.Free(2, [IPAddress.Loopback]).Select(static port => new Uri($"http://127.0.0.1:{port}")),
+        ];
 
         // The first instance names the primary first, so it loses its connection too.
         SiloProcess primary = cluster[view.Primary!];
@@ -41,10 +46,14 @@ public sealed partial class ShopTests(ITestOutputHelper output)
         foreach (Uri shop in shops)
         {
             await Eventually.TrueAsync(
-                async () => await NumberedKey.TryAsync(async () => await http.GetStringAsync(new Uri(shop, "/health"))) is "Healthy"
-                    ? null : $"{shop} is not healthy",
+                async () =>
+                    await NumberedKey.TryAsync(async () => await http.GetStringAsync(new Uri(shop, "/health")))
+                        is "Healthy"
+                        ? null
+                        : $"{shop} is not healthy",
                 Eventually.Timeout,
-                Tails);
+                Tails
+            );
         }
 
         await using Browser browser = await Browser.StartAsync();
@@ -77,9 +86,10 @@ public sealed partial class ShopTests(ITestOutputHelper output)
         await Task.WhenAll(shopping);
         output.WriteLine(
             $"requests succeeded again within {shoppers.Max(static shopper => shopper.LongestGap).TotalMilliseconds:0} ms "
-            + $"({shoppers[0].LongestGap.TotalMilliseconds:0} ms in the browser); "
-            + $"{shoppers.Sum(static shopper => shopper.Added)} pieces added, none lost, "
-            + $"{shoppers.Sum(static shopper => shopper.Failed)} requests failed visibly");
+                + $"({shoppers[0].LongestGap.TotalMilliseconds:0} ms in the browser); "
+                + $"{shoppers.Sum(static shopper => shopper.Added)} pieces added, none lost, "
+                + $"{shoppers.Sum(static shopper => shopper.Failed)} requests failed visibly"
+        );
 
         // The limit counts the orders of both instances, before and after the failover.
         await OrderAsync(http, shops, 1, HttpStatusCode.Redirect);
@@ -88,34 +98,55 @@ public sealed partial class ShopTests(ITestOutputHelper output)
 
         // The other instance takes over the job when the lease has expired.
         ChildProcess holder = await Eventually.GetAsync<ChildProcess>(
-            () => Task.FromResult(tokens.LastOrDefault() is { } token
-                && Array.Find([first, second], shop => shop.Output.Contains($"fencing token {token}\n", StringComparison.Ordinal)) is { } found
-                    ? (found, (string?)null) : (null, "no instance has logged that it has the job")),
+            () =>
+                Task.FromResult(
+                    tokens.LastOrDefault() is { } token
+                    && Array.Find([first, second], shop =>
+                        shop.Output.Contains($"fencing token {token}\n", StringComparison.Ordinal)
+                    )
+                        is { } found
+                        ? (found, (string?)null)
+                        : (null, "no instance has logged that it has the job")
+                ),
             Eventually.Timeout,
-            Tails);
+            Tails
+        );
         int holders = tokens.Count;
         holder.Kill();
         await Eventually.TrueAsync(
-            () => Task.FromResult(tokens.Count > holders || offers.IsCompleted ? null : "no other instance has the job"), Eventually.Timeout, Tails);
+            () =>
+                Task.FromResult(tokens.Count > holders || offers.IsCompleted ? null : "no other instance has the job"),
+            Eventually.Timeout,
+            Tails
+        );
         await watching.CancelAsync();
         await offers;
     }
 
-    private static ChildProcess Start(TempDirectory folder, SiloProcess[] nodes, int redisPort, Uri address) => ChildProcess.Start(
-        folder.Path,
-        $"shop-{address.Port}",
-        [
-            "dotnet", Programs.Built("samples/Shop", "Shop"), "--urls", address.ToString(),
-            "--contentRoot", Path.Combine(Programs.Root(), "samples", "Shop"),
-            .. nodes.Select(static (node, i) => $"--Diststore:Addresses:{i}={node.Http.Url}"),
-            $"--ConnectionStrings:Redis={string.Join(',', nodes.Select(node => $"{node.Address}:{redisPort}"))}",
-        ]);
+    private static ChildProcess Start(TempDirectory folder, SiloProcess[] nodes, int redisPort, Uri address) =>
+        ChildProcess.Start(
+            folder.Path,
+            $"shop-{address.Port}",
+            [
+                "dotnet",
+                Programs.Built("samples/Shop", "Shop"),
+                "--urls",
+                address.ToString(),
+                "--contentRoot",
+                Path.Combine(Programs.Root(), "samples", "Shop"),
+                .. nodes.Select(static (node, i) => $"--Diststore:Addresses:{i}={node.Http.Url}"),
+                $"--ConnectionStrings:Redis={string.Join(',', nodes.Select(node => $"{node.Address}:{redisPort}"))}",
+            ]
+        );
 
     // The second instance has cached the old price for minutes, so only the backplane can make it show the new one.
     private static async Task ChangePriceAsync(HttpClient http, Uri[] shops, string price, Func<string> tails)
     {
         await http.GetStringAsync(shops[1]);
-        using HttpResponseMessage changed = await http.PostAsync(new Uri(shops[0], $"/products/cup?price={price}"), null);
+        using HttpResponseMessage changed = await http.PostAsync(
+            new Uri(shops[0], $"/products/cup?price={price}"),
+            null
+        );
         Assert.Equal(HttpStatusCode.NoContent, changed.StatusCode);
         await Eventually.TrueAsync(
             async () =>
@@ -124,14 +155,18 @@ public sealed partial class ShopTests(ITestOutputHelper output)
                 return page.Contains(price, StringComparison.Ordinal) ? null : $"the price {price} is not shown";
             },
             Eventually.Timeout,
-            tails);
+            tails
+        );
     }
 
     private static async Task OrderAsync(HttpClient http, Uri[] shops, int orders, HttpStatusCode expected)
     {
         for (int i = 0; i < orders; i++)
         {
-            using HttpResponseMessage response = await http.PostAsync(new Uri(shops[i % shops.Length], "/orders"), null);
+            using HttpResponseMessage response = await http.PostAsync(
+                new Uri(shops[i % shops.Length], "/orders"),
+                null
+            );
             Assert.Equal(expected, response.StatusCode);
         }
     }
@@ -146,7 +181,11 @@ public sealed partial class ShopTests(ITestOutputHelper output)
     }
 
     // Each offer has the fencing token of the instance that chose it. Two instances at a time would mix their tokens.
-    private static async Task CheckOffersAsync(DiststoreClient client, ConcurrentQueue<string> tokens, CancellationToken stop)
+    private static async Task CheckOffersAsync(
+        DiststoreClient client,
+        ConcurrentQueue<string> tokens,
+        CancellationToken stop
+    )
     {
         try
         {
@@ -155,7 +194,10 @@ public sealed partial class ShopTests(ITestOutputHelper output)
                 string token = change.Entry!.GetText().Split(' ')[1];
                 if (tokens.LastOrDefault() != token)
                 {
-                    Assert.True(string.CompareOrdinal(tokens.LastOrDefault(), token) < 0, $"{token} follows {tokens.LastOrDefault()}");
+                    Assert.True(
+                        string.CompareOrdinal(tokens.LastOrDefault(), token) < 0,
+                        $"{token} follows {tokens.LastOrDefault()}"
+                    );
                     tokens.Enqueue(token);
                 }
             }
@@ -245,7 +287,8 @@ public sealed partial class ShopTests(ITestOutputHelper output)
         {
             IResponse response = await page.RunAndWaitForResponseAsync(
                 () => page.ClickAsync($"form[action='/cart/{Product}'] button"),
-                static response => response.Request.Method == "POST");
+                static response => response.Request.Method == "POST"
+            );
             await page.WaitForLoadStateAsync();
             return response.Status == (int)HttpStatusCode.Redirect;
         }

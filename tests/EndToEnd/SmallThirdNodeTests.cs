@@ -10,11 +10,13 @@ public sealed class SmallThirdNodeTests
     [Fact]
     public async Task Either_master_can_be_killed_and_the_third_node_never_takes_its_place()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape
-        {
-            Nodes = 3,
-            SettingsOf = static name => name == "node-01" ? ["Masters:Eligible=false"] : [],
-        });
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            new ClusterShape
+            {
+                Nodes = 3,
+                SettingsOf = static name => name == "node-01" ? ["Masters:Eligible=false"] : [],
+            }
+        );
         SiloProcess small = cluster[1]; // would win the first election: it has the lowest name, and gets the first write
         var keys = new KnownKeys();
         await keys.WriteAsync(small.Http, KnownKeys.Numbered("key", 0, 20), "first", cluster.Tails);

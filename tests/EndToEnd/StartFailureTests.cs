@@ -13,10 +13,12 @@ public sealed class StartFailureTests
 
     // The tests of the settings have all other ones.
     [Fact]
-    public Task A_node_names_the_setting_that_is_wrong() => FailsWithOneLineAsync(Programs.Silo, ["--Diststore:Node:Nmae=a"], "Node:Nmae");
+    public Task A_node_names_the_setting_that_is_wrong() =>
+        FailsWithOneLineAsync(Programs.Silo, ["--Diststore:Node:Nmae=a"], "Node:Nmae");
 
     [Fact]
-    public Task A_gateway_names_the_setting_that_is_wrong() => FailsWithOneLineAsync(Programs.Gateway, ["--Diststore:Cluster:Join=,"], "Cluster:Join");
+    public Task A_gateway_names_the_setting_that_is_wrong() =>
+        FailsWithOneLineAsync(Programs.Gateway, ["--Diststore:Cluster:Join=,"], "Cluster:Join");
 
     [Theory]
     [InlineData("Http:Port")]
@@ -52,9 +54,13 @@ public sealed class StartFailureTests
             ? Start(Programs.Gateway, directory, "--Diststore:Cluster:Join=127.0.0.1:1")
             : Start(Programs.Silo, directory);
         await Eventually.TrueAsync(
-            () => Task.FromResult(process.Output.Contains("Ctrl-C stops", StringComparison.Ordinal) ? null : "it has not started yet"),
+            () =>
+                Task.FromResult(
+                    process.Output.Contains("Ctrl-C stops", StringComparison.Ordinal) ? null : "it has not started yet"
+                ),
             Eventually.Timeout,
-            () => process.Tail());
+            () => process.Tail()
+        );
 
         process.HangUp();
 
@@ -68,27 +74,41 @@ public sealed class StartFailureTests
     public async Task Help_is_given_and_nothing_started(bool isGateway)
     {
         using var directory = new TempDirectory();
-        using ChildProcess process = ChildProcess.Start(directory.Path, "help", [.. isGateway ? Programs.Gateway : Programs.Silo, "-h"]);
+        using ChildProcess process = ChildProcess.Start(
+            directory.Path,
+            "help",
+            [.. isGateway ? Programs.Gateway : Programs.Silo, "-h"]
+        );
         Assert.Equal(0, await process.WaitForExitAsync(Deadline));
         Assert.Contains("--http-port ", process.Output, StringComparison.Ordinal);
     }
 
     // Starts a program on free ports.
-    private static ChildProcess Start(IReadOnlyList<string> program, TempDirectory directory, params string[] settings) =>
-        ChildProcess.Start(directory.Path, "started", [.. program, .. FreePorts(program), .. settings]);
+    private static ChildProcess Start(
+        IReadOnlyList<string> program,
+        TempDirectory directory,
+        params string[] settings
+    ) => ChildProcess.Start(directory.Path, "started", [.. program, .. FreePorts(program), .. settings]);
 
     private static string[] FreePorts(IReadOnlyList<string> program)
     {
         int[] ports = Ports.Free(4, [IPAddress.Loopback]);
         return program == Programs.Gateway
             ? [$"--Diststore:Http:Port={ports[0]}"]
-            : [
-                $"--Diststore:Http:Port={ports[0]}", $"--Diststore:Silo:Port={ports[1]}",
-                $"--Diststore:Silo:GatewayPort={ports[2]}", $"--Diststore:Multicast:Port={ports[3]}",
+            :
+            [
+                $"--Diststore:Http:Port={ports[0]}",
+                $"--Diststore:Silo:Port={ports[1]}",
+                $"--Diststore:Silo:GatewayPort={ports[2]}",
+                $"--Diststore:Multicast:Port={ports[3]}",
             ];
     }
 
-    private static async Task<string> FailsWithOneLineAsync(IReadOnlyList<string> program, IReadOnlyList<string> arguments, string named)
+    private static async Task<string> FailsWithOneLineAsync(
+        IReadOnlyList<string> program,
+        IReadOnlyList<string> arguments,
+        string named
+    )
     {
         using var directory = new TempDirectory();
 

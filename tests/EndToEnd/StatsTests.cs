@@ -26,7 +26,10 @@ public sealed class StatsTests
 
         await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
         HttpApi[] servers = [.. cluster.Nodes.Select(static node => node.Http), gateway.Http];
-        int[] reads = [.. Enumerable.Range(1, Keys).SelectMany(static rank => Enumerable.Repeat(rank, ReadsOfFirstKey / rank))];
+        int[] reads =
+        [
+            .. Enumerable.Range(1, Keys).SelectMany(static rank => Enumerable.Repeat(rank, ReadsOfFirstKey / rank)),
+        ];
         new Random(1).Shuffle(reads);
         for (int i = 0; i < reads.Length; i++)
         {
@@ -38,9 +41,16 @@ public sealed class StatsTests
         {
             // The hottest keys are read at all nodes all the time. Their copies expire only after minutes.
             JsonElement hot = await WaitForAsync(
-                server, "/v1/hot", found => found.GetProperty("keys")[0].GetProperty("nodes").GetArrayLength() == cluster.Nodes.Count, cluster);
+                server,
+                "/v1/hot",
+                found => found.GetProperty("keys")[0].GetProperty("nodes").GetArrayLength() == cluster.Nodes.Count,
+                cluster
+            );
             JsonElement[] keys = [.. hot.GetProperty("keys").EnumerateArray()];
-            Assert.Equal([Key(1), Key(2), Key(3)], keys.Take(3).Select(static key => key.GetProperty("key").GetString()));
+            Assert.Equal(
+                [Key(1), Key(2), Key(3)],
+                keys.Take(3).Select(static key => key.GetProperty("key").GetString())
+            );
             Assert.InRange(Reads(keys[0]) / Reads(keys[1]), 1.5, 2.7);
             JsonElement[] ranks = [.. hot.GetProperty("ranks").EnumerateArray()];
             Assert.Equal(4, ranks[0].GetProperty("nodes").GetDouble());
@@ -51,9 +61,14 @@ public sealed class StatsTests
         await WaitForAsync(
             cluster[2].Http,
             "/v1/activity",
-            found => found.GetProperty("processes").EnumerateArray()
-                .Select(static process => process.GetProperty("name").GetString()!).SequenceEqual(processes),
-            cluster);
+            found =>
+                found
+                    .GetProperty("processes")
+                    .EnumerateArray()
+                    .Select(static process => process.GetProperty("name").GetString()!)
+                    .SequenceEqual(processes),
+            cluster
+        );
     }
 
     private static string Key(int rank) => $"key-{rank:000}";
@@ -61,7 +76,12 @@ public sealed class StatsTests
     private static double Reads(JsonElement key) => key.GetProperty("readsPerSecond").GetDouble();
 
     // A node that answers late is missing in the response, and a gateway reports every two seconds.
-    private static async Task<JsonElement> WaitForAsync(HttpApi server, string target, Func<JsonElement, bool> isGood, TestCluster cluster)
+    private static async Task<JsonElement> WaitForAsync(
+        HttpApi server,
+        string target,
+        Func<JsonElement, bool> isGood,
+        TestCluster cluster
+    )
     {
         JsonDocument good = await Eventually.GetAsync<JsonDocument>(
             async () =>
@@ -69,10 +89,13 @@ public sealed class StatsTests
                 Answer answer = await server.FetchAsync(target);
                 Assert.True(answer.Status is 200 or 503, $"{target} at {server.Url}: {answer}");
                 JsonDocument found = JsonDocument.Parse(answer.Body);
-                return answer.Status == 200 && isGood(found.RootElement) ? (found, null) : (null, $"{target} at {server.Url}: {answer.Text}");
+                return answer.Status == 200 && isGood(found.RootElement)
+                    ? (found, null)
+                    : (null, $"{target} at {server.Url}: {answer.Text}");
             },
             Eventually.Timeout,
-            cluster.Tails);
+            cluster.Tails
+        );
         return good.RootElement;
     }
 }

@@ -28,7 +28,10 @@ public sealed class TransferTests(ITestOutputHelper output)
     private static readonly TimeSpan ShortTimeout = TimeSpan.FromSeconds(30);
 
     private readonly CancellationTokenSource _stop = new();
-    private readonly string[] _counters = [.. Enumerable.Range(0, Counters).Select(static number => $"counter/{number}")];
+    private readonly string[] _counters =
+    [
+        .. Enumerable.Range(0, Counters).Select(static number => $"counter/{number}"),
+    ];
     private readonly long[] _counted = new long[Counters];
     private long _moved;
     private long _replayed;
@@ -64,12 +67,16 @@ public sealed class TransferTests(ITestOutputHelper output)
                 return moved > 100 && sums > 10 ? null : $"{moved} moves, {sums} sums";
             },
             Recovery,
-            cluster.Tails);
+            cluster.Tails
+        );
         await _stop.CancelAsync();
         await Task.WhenAll(working);
         for (int number = 0; number < Counters; number++)
         {
-            DiststoreEntry? counter = await client.GetAsync(_counters[number], new ReadOptions { Consistency = Consistency.Strong });
+            DiststoreEntry? counter = await client.GetAsync(
+                _counters[number],
+                new ReadOptions { Consistency = Consistency.Strong }
+            );
             Assert.Equal(_counted[number], long.Parse(counter?.GetText() ?? "0", CultureInfo.InvariantCulture));
         }
 
@@ -86,16 +93,20 @@ public sealed class TransferTests(ITestOutputHelper output)
             {
                 lock (watched)
                 {
-                    string? differs = held.Keys.Union(watched.Keys).FirstOrDefault(key => held.GetValueOrDefault(key) != watched.GetValueOrDefault(key));
+                    string? differs = held
+                        .Keys.Union(watched.Keys)
+                        .FirstOrDefault(key => held.GetValueOrDefault(key) != watched.GetValueOrDefault(key));
                     return Task.FromResult(differs is null ? null : $"the watcher ends with another {differs}");
                 }
             },
             Recovery,
-            cluster.Tails);
+            cluster.Tails
+        );
         Assert.False(watching.IsCompleted, "the watch has ended");
         output.WriteLine(
             $"{rounds} rounds, seed {seed}: {_moved} moves and {_counted.Sum()} additions, each done once; {_replayed} were confirmed "
-            + $"by a retry; the sum was right in {_sums} strong reads");
+                + $"by a retry; the sum was right in {_sums} strong reads"
+        );
     }
 
     private static DiststoreClient ClientOf(TestCluster cluster)
@@ -119,7 +130,8 @@ public sealed class TransferTests(ITestOutputHelper output)
             int to = (from + 1 + random.Next(Accounts - 1)) % Accounts;
             long amount = random.Next(1, 100);
             TransactionResult result = await client.TransactAsync(
-                new DiststoreTransaction().Increment(Account(from), -amount).Increment(Account(to), amount));
+                new DiststoreTransaction().Increment(Account(from), -amount).Increment(Account(to), amount)
+            );
             Assert.Equal(TransactionStatus.Committed, result.Status);
             Interlocked.Increment(ref _moved);
             Interlocked.Add(ref _replayed, result.IsReplayed ? 1 : 0);
@@ -157,8 +169,12 @@ public sealed class TransferTests(ITestOutputHelper output)
 
     private static async Task<long> SumAsync(DiststoreClient client)
     {
-        IReadOnlyList<DiststoreEntry?> accounts = await client.GetSnapshotAsync([.. Enumerable.Range(0, Accounts).Select(Account)]);
-        return accounts.Sum(static account => account is null ? 0 : long.Parse(account.GetText(), CultureInfo.InvariantCulture));
+        IReadOnlyList<DiststoreEntry?> accounts = await client.GetSnapshotAsync([
+            .. Enumerable.Range(0, Accounts).Select(Account),
+        ]);
+        return accounts.Sum(static account =>
+            account is null ? 0 : long.Parse(account.GetText(), CultureInfo.InvariantCulture)
+        );
     }
 
     // Collects the values by key. Ids must ascend, even after a resume.
@@ -207,7 +223,8 @@ public sealed class TransferTests(ITestOutputHelper output)
                 return Interlocked.Read(ref _moved) > before + Movers ? null : $"seed {seed}: nothing is moved";
             },
             Recovery,
-            cluster.Tails);
+            cluster.Tails
+        );
         await cluster.WaitForTwoMastersAsync(cluster[1], Recovery);
     }
 }

@@ -13,7 +13,12 @@ public sealed class VerbTests
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
         using GatewayProcess gateway = await cluster.StartGatewayAsync();
-        foreach (Uri server in cluster.Nodes.Select(static node => node.Http.Url).Append(gateway.Http.Url).Select(static url => new Uri(url)))
+        foreach (
+            Uri server in cluster
+                .Nodes.Select(static node => node.Http.Url)
+                .Append(gateway.Http.Url)
+                .Select(static url => new Uri(url))
+        )
         {
             foreach (string verb in VerbScenarios.Names)
             {

@@ -16,14 +16,16 @@ public sealed class VoterOutageTests
     [SkippableFact]
     public async Task Without_voters_the_pair_goes_on_and_afterwards_a_lost_master_is_replaced()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 3, HasSeparateVoter = true });
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            new ClusterShape { Nodes = 3, HasSeparateVoter = true }
+        );
         ClusterView before = await RestartTests.FillAsync(cluster, 20);
         using var stop = new CancellationTokenSource();
         var load = new SteadyLoad([.. cluster.Nodes.Select(static node => node.Http)]);
         Task writing = Task.WhenAll(Enumerable.Range(0, Writers).Select(number => load.RunAsync(number, stop.Token)));
 
         cluster.Voter.Stop();
-        for (var down = Stopwatch.StartNew(); down.Elapsed < Outage;)
+        for (var down = Stopwatch.StartNew(); down.Elapsed < Outage; )
         {
             await load.WaitForProgressAsync();
         }
@@ -37,7 +39,9 @@ public sealed class VoterOutageTests
         // The view and the processes are the same: no node was declared dead.
         ClusterView after = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
         Assert.True(before.Epoch == after.Epoch, $"{before} then {after}\n{cluster.Tails()}");
-        Assert.All(cluster.Nodes, static node => Assert.DoesNotContain("starts again", node.Output, StringComparison.Ordinal));
+        Assert.All(cluster.Nodes, static node =>
+            Assert.DoesNotContain("starts again", node.Output, StringComparison.Ordinal)
+        );
 
         cluster[before.Primary!].Kill();
         SiloProcess third = cluster.Running.First(node => !before.Masters.Contains(node.Name));

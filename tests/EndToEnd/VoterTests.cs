@@ -25,8 +25,19 @@ public sealed class VoterTests
         SiloProcess next = cluster.Another("next", "127.1.2.9");
         next.Start();
         await next.WaitUntilReadyAsync();
-        (int code, string output) = await primary.RunAsync(Timeout, "--voters", $"replace {lost.Address} {next.Address}");
-        Assert.True(code == 0 && output.Contains($"\"address\":\"{cluster.VoterOf(next)}\",\"role\":\"voter\"", StringComparison.Ordinal), output);
+        (int code, string output) = await primary.RunAsync(
+            Timeout,
+            "--voters",
+            $"replace {lost.Address} {next.Address}"
+        );
+        Assert.True(
+            code == 0
+                && output.Contains(
+                    $"\"address\":\"{cluster.VoterOf(next)}\",\"role\":\"voter\"",
+                    StringComparison.Ordinal
+                ),
+            output
+        );
         await stop.CancelAsync();
         Assert.True(await writing > Keys);
 

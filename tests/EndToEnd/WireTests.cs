@@ -12,16 +12,36 @@ public sealed class WireTests
     /// <summary>Targets that stand for different keys.</summary>
     private static readonly string[] Targets =
     [
-        "a%2Fb", "a%252Fb", "x/../y", "y", "a//b", "a/b/", "%2E%2E/up", "with%20space",
-        "plus+sign", "%C3%BCml%C3%A4ut", "semi;colon", "q%3Fmark", "hash%23", "%F0%9F%98%80", "per%25cent",
+        "a%2Fb",
+        "a%252Fb",
+        "x/../y",
+        "y",
+        "a//b",
+        "a/b/",
+        "%2E%2E/up",
+        "with%20space",
+        "plus+sign",
+        "%C3%BCml%C3%A4ut",
+        "semi;colon",
+        "q%3Fmark",
+        "hash%23",
+        "%F0%9F%98%80",
+        "per%25cent",
     ];
 
     /// <summary>Invalid requests and their status codes.</summary>
     private static readonly (string Method, string Target, int Status)[] Wrong =
     [
-        ("GET", "/v1/kv/%00", 400), ("GET", "/v1/kv/a%zz", 400), ("GET", "/v1/kv/a%2", 400), ("GET", "/v1/kv/%C3%28", 400), ("GET", "/get/", 400),
-        ("GET", "/v1/kv/" + new string('k', 1025), 400), ("LINK", "/v1/kv/a", 405),
-        ("GET", "/getlocal/a?node=nobody", 404), ("GET", "/no/such/route", 404), ("POST", "/health", 404),
+        ("GET", "/v1/kv/%00", 400),
+        ("GET", "/v1/kv/a%zz", 400),
+        ("GET", "/v1/kv/a%2", 400),
+        ("GET", "/v1/kv/%C3%28", 400),
+        ("GET", "/get/", 400),
+        ("GET", "/v1/kv/" + new string('k', 1025), 400),
+        ("LINK", "/v1/kv/a", 405),
+        ("GET", "/getlocal/a?node=nobody", 404),
+        ("GET", "/no/such/route", 404),
+        ("POST", "/health", 404),
     ];
 
     [SkippableFact]
@@ -59,7 +79,8 @@ public sealed class WireTests
                     return got.Text == $"value of {target} by {writer.Url}" ? null : $"{target} at {reader.Url}: {got}";
                 },
                 Eventually.Timeout,
-                cluster.Tails);
+                cluster.Tails
+            );
         }
     }
 
@@ -83,7 +104,8 @@ public sealed class WireTests
                 Assert.Equal(413, answer.Status);
                 return null;
             },
-            Eventually.Timeout);
+            Eventually.Timeout
+        );
         Assert.Equal(404, (await http.FetchAsync("/v1/kv/large")).Status);
     }
 }

@@ -32,7 +32,9 @@ public sealed class WriteTests
             TimeSpan alone = await TimeAsync(cluster, "alone", 1);
             TimeSpan together = await TimeAsync(cluster, "together", Writers);
             isFast = together < alone * 1.5;
-            rounds.Add($"{Writes} writes take {alone.TotalMilliseconds:0} ms by one, {together.TotalMilliseconds:0} ms by {Writers}");
+            rounds.Add(
+                $"{Writes} writes take {alone.TotalMilliseconds:0} ms by one, {together.TotalMilliseconds:0} ms by {Writers}"
+            );
         }
 
         Assert.True(isFast, string.Join('\n', rounds));
@@ -41,11 +43,15 @@ public sealed class WriteTests
     private static async Task<TimeSpan> TimeAsync(TestCluster cluster, string prefix, int writers)
     {
         long start = Stopwatch.GetTimestamp();
-        await Parallel.ForEachAsync(Enumerable.Range(0, Writes), new ParallelOptions { MaxDegreeOfParallelism = writers }, async (number, _) =>
-        {
-            Answer answer = await cluster[1].Http.PostAsync($"{prefix} {number}", "x");
-            Assert.True(answer.Status == 200, $"{answer}\n{cluster.Tails()}");
-        });
+        await Parallel.ForEachAsync(
+            Enumerable.Range(0, Writes),
+            new ParallelOptions { MaxDegreeOfParallelism = writers },
+            async (number, _) =>
+            {
+                Answer answer = await cluster[1].Http.PostAsync($"{prefix} {number}", "x");
+                Assert.True(answer.Status == 200, $"{answer}\n{cluster.Tails()}");
+            }
+        );
         return Stopwatch.GetElapsedTime(start);
     }
 }

@@ -36,7 +36,12 @@ internal static class ClientTargets
 
     private static void CheckExport(FileEntry entry)
     {
-        var info = new EntryInfo { Key = entry.Key, ContentType = entry.ContentType ?? "", ExpiresAt = entry.ExpiresAt };
+        var info = new EntryInfo
+        {
+            Key = entry.Key,
+            ContentType = entry.ContentType ?? "",
+            ExpiresAt = entry.ExpiresAt,
+        };
         var exported = new ArrayBufferWriter<byte>();
         using Utf8JsonWriter json = EntryJson.Writer(exported);
         FileEntry.Write(json, exported, new DiststoreEntry(info, entry.Value));

@@ -24,10 +24,16 @@ internal static class ClusterTargets
     private static readonly byte[] DatagramKey = Encoding.UTF8.GetBytes(Key);
     private static readonly byte[] Context = Handshake.Context("diststore", []);
     private static readonly PipeOptions Inline = new(
-        readerScheduler: PipeScheduler.Inline, writerScheduler: PipeScheduler.Inline, pauseWriterThreshold: 0, useSynchronizationContext: false);
+        readerScheduler: PipeScheduler.Inline,
+        writerScheduler: PipeScheduler.Inline,
+        pauseWriterThreshold: 0,
+        useSynchronizationContext: false
+    );
 
-    private static readonly Serializer Serializer =
-        new ServiceCollection().AddSerializer().BuildServiceProvider().GetRequiredService<Serializer>();
+    private static readonly Serializer Serializer = new ServiceCollection()
+        .AddSerializer()
+        .BuildServiceProvider()
+        .GetRequiredService<Serializer>();
 
     /// <summary>A datagram without its HMAC. A valid one is exactly what a node writes, and with a key it needs the HMAC.</summary>
     public static bool ParseDatagram(byte[] input)
@@ -40,7 +46,10 @@ internal static class ClusterTargets
 
         Assert.False(DatagramCodec.TryRead(input, DatagramKey, out _), "a datagram was accepted without an HMAC");
         byte[] signed = [.. input, .. HMACSHA256.HashData(DatagramKey, input).AsSpan(0, MacBytes)];
-        Assert.Equal(isRead && signed.Length <= DatagramCodec.MaxBytes, DatagramCodec.TryRead(signed, DatagramKey, out _));
+        Assert.Equal(
+            isRead && signed.Length <= DatagramCodec.MaxBytes,
+            DatagramCodec.TryRead(signed, DatagramKey, out _)
+        );
         return isRead;
     }
 
@@ -69,7 +78,10 @@ internal static class ClusterTargets
         byte[] hello = [.. "DSC1"u8, .. length, .. input];
         byte[] key = ClusterKey.Derive(Key, role, isComplete ? Encoding.UTF8.GetString(input.AsSpan(3, input[2])) : "");
         byte[] signed = [.. hello, .. HMACSHA256.HashData(key, (byte[])[.. "hello"u8, .. hello]), .. input];
-        Assert.Equal(isValid ? ReplyBytes : 0, Accept(signed, port == ClusterPort.Silo ? ClusterPort.Silo : ClusterPort.Gateway));
+        Assert.Equal(
+            isValid ? ReplyBytes : 0,
+            Accept(signed, port == ClusterPort.Silo ? ClusterPort.Silo : ClusterPort.Gateway)
+        );
         return isValid;
     }
 
@@ -89,7 +101,10 @@ internal static class ClusterTargets
         }
 
         Assert.NotNull(entry);
-        Assert.True(entry.Equals(Serializer.Deserialize<Entry>(Serializer.SerializeToArray(entry))), "the entry has changed");
+        Assert.True(
+            entry.Equals(Serializer.Deserialize<Entry>(Serializer.SerializeToArray(entry))),
+            "the entry has changed"
+        );
         return true;
     }
 
@@ -99,8 +114,23 @@ internal static class ClusterTargets
         (ulong sender, ulong id) = (datagram.Sender, datagram.RequestId);
         int length = datagram.Type switch
         {
-            DatagramType.WhoHas => DatagramCodec.WriteWhoHas(to, [], sender, id, datagram.Key!, datagram.IncludingLocalOnly, datagram.AsksEveryNode),
-            DatagramType.Invalidation => DatagramCodec.WriteInvalidation(to, [], sender, id, datagram.Changes.AsSpan(), out _),
+            DatagramType.WhoHas => DatagramCodec.WriteWhoHas(
+                to,
+                [],
+                sender,
+                id,
+                datagram.Key!,
+                datagram.IncludingLocalOnly,
+                datagram.AsksEveryNode
+            ),
+            DatagramType.Invalidation => DatagramCodec.WriteInvalidation(
+                to,
+                [],
+                sender,
+                id,
+                datagram.Changes.AsSpan(),
+                out _
+            ),
             _ => DatagramCodec.WriteResponse(to, [], sender, id, datagram.Type),
         };
         return to[..length];

@@ -33,8 +33,11 @@ public sealed class CorpusTests
     }
 
     [Fact]
-    public void Each_folder_of_inputs_has_a_target() => Assert.Equal(
-        FuzzTarget.All.Select(static target => target.Name).Order(), Directory.EnumerateDirectories(Corpus).Select(Path.GetFileName).Order());
+    public void Each_folder_of_inputs_has_a_target() =>
+        Assert.Equal(
+            FuzzTarget.All.Select(static target => target.Name).Order(),
+            Directory.EnumerateDirectories(Corpus).Select(Path.GetFileName).Order()
+        );
 
     [Fact]
     public void Memory_beyond_the_length_of_the_input_breaks_a_property()

@@ -20,7 +20,17 @@ internal static class HttpTargets
     private const int MaxValueBytes = 4096;
     private const int MaxHeaders = 64;
 
-    private static readonly string[] Parameters = ["consistency", "prefix", "after", "limit", "since", "ttl", "expiresAt", "node"];
+    private static readonly string[] Parameters =
+    [
+        "consistency",
+        "prefix",
+        "after",
+        "limit",
+        "since",
+        "ttl",
+        "expiresAt",
+        "node",
+    ];
     private static readonly byte[] Value = new byte[100];
     private static readonly Entry Stored = new("k", Value, null, new LogPosition(1, 2));
     private static readonly HostCheck Hosts = new([ServerOptions.Localhost, "a.example"]);
@@ -45,7 +55,9 @@ internal static class HttpTargets
         if (isKey)
         {
             Assert.Null(KeyRules.FindError(key));
-            Assert.True((Parse($"/{Uri.EscapeDataString(key)}") with { KeyStart = 1 }).TryGetKey(out string same, out _));
+            Assert.True(
+                (Parse($"/{Uri.EscapeDataString(key)}") with { KeyStart = 1 }).TryGetKey(out string same, out _)
+            );
             Assert.Equal(key, same);
         }
 
@@ -55,7 +67,8 @@ internal static class HttpTargets
         if (isQuery)
         {
             string?[] same = new string?[Parameters.Length];
-            IEnumerable<string> query = Parameters.Zip(values)
+            IEnumerable<string> query = Parameters
+                .Zip(values)
                 .Where(static parameter => parameter.Second is not null)
                 .Select(static parameter => $"{parameter.First}={Uri.EscapeDataString(parameter.Second!)}");
             Assert.True(Parse($"/?{string.Join('&', query)}").TryGetParameters(Parameters, same, out _));
@@ -89,16 +102,32 @@ internal static class HttpTargets
             Assert.DoesNotContain(LogPosition.Zero, match.Versions);
         }
 
-        bool isConsistency = ConsistencyHeaders.TryRead(headers, consistency: null, ReadScope.Replicated, out ReadOptions options, out problem);
+        bool isConsistency = ConsistencyHeaders.TryRead(
+            headers,
+            consistency: null,
+            ReadScope.Replicated,
+            out ReadOptions options,
+            out problem
+        );
         Assert.Equal(isConsistency, problem is null);
-        Assert.True(options is { MaxAge: null or { Ticks: >= 0 }, MaxStale.Ticks: >= 0, MinSequence: >= 0 }, $"{options}");
+        Assert.True(
+            options is { MaxAge: null or { Ticks: >= 0 }, MaxStale.Ticks: >= 0, MinSequence: >= 0 },
+            $"{options}"
+        );
 
         bool isIdempotencyKey = IdempotencyKeys.TryRead(headers, out string? key, out problem);
         Assert.Equal(isIdempotencyKey, problem is null);
         if (isIdempotencyKey && key is not null)
         {
-            string quoted = key.Replace("\\", "\\\\", StringComparison.Ordinal).Replace("\"", "\\\"", StringComparison.Ordinal);
-            Assert.True(IdempotencyKeys.TryRead(new HeaderDictionary { [KnownHeaders.IdempotencyKey] = $"\"{quoted}\"" }, out string? same, out _));
+            string quoted = key.Replace("\\", "\\\\", StringComparison.Ordinal)
+                .Replace("\"", "\\\"", StringComparison.Ordinal);
+            Assert.True(
+                IdempotencyKeys.TryRead(
+                    new HeaderDictionary { [KnownHeaders.IdempotencyKey] = $"\"{quoted}\"" },
+                    out string? same,
+                    out _
+                )
+            );
             Assert.Equal(key, same);
         }
 
@@ -114,7 +143,10 @@ internal static class HttpTargets
     public static bool ParseForm(byte[] input)
     {
         int end = Math.Max(0, input.AsSpan().IndexOf((byte)'\n'));
-        if (ReadForm(Encoding.Latin1.GetString(input.AsSpan(0, end)), input[Math.Min(end + 1, input.Length)..]) is not { } form)
+        if (
+            ReadForm(Encoding.Latin1.GetString(input.AsSpan(0, end)), input[Math.Min(end + 1, input.Length)..])
+            is not { } form
+        )
         {
             return false;
         }
@@ -125,7 +157,8 @@ internal static class HttpTargets
         if (Utf8.IsValid(form.Value))
         {
             string timeToLive = form.TimeToLive is { } time ? $"&ttl={Seconds(time)}" : "";
-            string fields = $"key={Uri.EscapeDataString(form.Key)}&value={Uri.EscapeDataString(Encoding.UTF8.GetString(form.Value))}{timeToLive}";
+            string fields =
+                $"key={Uri.EscapeDataString(form.Key)}&value={Uri.EscapeDataString(Encoding.UTF8.GetString(form.Value))}{timeToLive}";
             PostedForm? same = ReadForm("application/x-www-form-urlencoded", Encoding.ASCII.GetBytes(fields));
             Assert.Equal((form.Key, form.TimeToLive), (same?.Key, same?.TimeToLive));
             Assert.Equal(form.Value, same!.Value);
@@ -139,7 +172,11 @@ internal static class HttpTargets
         HttpRequest request = new DefaultHttpContext().Request;
         (request.ContentType, request.ContentLength, request.Body) = (contentType, body.Length, new MemoryStream(body));
         using MemoryLease lease = Memory.OpenForBody(body.Length);
-        (PostedForm? form, ApiProblem? error) = PostedForm.ReadAsync(request, Options, lease).AsTask().GetAwaiter().GetResult();
+        (PostedForm? form, ApiProblem? error) = PostedForm
+            .ReadAsync(request, Options, lease)
+            .AsTask()
+            .GetAwaiter()
+            .GetResult();
         Assert.True(form is null != error is null, "a form is either read or refused");
         Assert.InRange(error?.Status ?? StatusCodes.Status400BadRequest, 400, 499);
         return form;
@@ -151,7 +188,8 @@ internal static class HttpTargets
         return target;
     }
 
-    private static string Seconds(TimeSpan time) => ((decimal)time.Ticks / TimeSpan.TicksPerSecond).ToString(CultureInfo.InvariantCulture);
+    private static string Seconds(TimeSpan time) =>
+        ((decimal)time.Ticks / TimeSpan.TicksPerSecond).ToString(CultureInfo.InvariantCulture);
 
     private static void CheckPosition(string? since)
     {

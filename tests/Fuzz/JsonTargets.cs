@@ -51,7 +51,8 @@ internal static class JsonTargets
         var written = new Client.DiststoreTransaction();
         foreach ((string key, Condition condition, byte[]? value) in transaction.Conditions)
         {
-            _ = value is not null ? written.IfValue(key, value)
+            _ =
+                value is not null ? written.IfValue(key, value)
                 : condition == Condition.Exists ? written.IfExists(key)
                 : condition == Condition.Absent ? written.IfAbsent(key)
                 : written.IfVersion(key, Client.EntryVersion.Parse($"{condition.IfMatch!.Versions.Single()}"));
@@ -59,10 +60,12 @@ internal static class JsonTargets
 
         foreach (Write write in transaction.Operations)
         {
-            Client.Expiry expiry = write.TimeToLive is { } timeToLive ? Client.Expiry.After(timeToLive)
+            Client.Expiry expiry =
+                write.TimeToLive is { } timeToLive ? Client.Expiry.After(timeToLive)
                 : write.ExpiresAt is { } at ? Client.Expiry.At(at)
                 : Client.Expiry.Never;
-            _ = write.Kind == WriteKind.Touch ? written.Touch(write.Key, expiry)
+            _ =
+                write.Kind == WriteKind.Touch ? written.Touch(write.Key, expiry)
                 : write.Kind == WriteKind.Add ? written.Increment(write.Key, write.Increment, write.TimeToLive)
                 : write.Value is null ? written.Delete(write.Key)
                 : written.Put(write.Key, write.Value, write.ContentType, expiry);
@@ -73,7 +76,8 @@ internal static class JsonTargets
 
     private static string Describe(KeyCondition condition) =>
         $"{condition.Key} {condition.Condition.IfMatch?.Any} {condition.Condition.IfNoneMatch?.Any} "
-        + string.Join(' ', condition.Condition.IfMatch?.Versions ?? []) + (condition.Value is null ? "" : Convert.ToHexString(condition.Value) + ".");
+        + string.Join(' ', condition.Condition.IfMatch?.Versions ?? [])
+        + (condition.Value is null ? "" : Convert.ToHexString(condition.Value) + ".");
 
     // The client writes times in milliseconds.
     private static string Describe(Write write) =>

@@ -24,7 +24,9 @@ internal static class Program
 
         if (FuzzTarget.All.FirstOrDefault(target => target.Name == args.FirstOrDefault()) is not { } target)
         {
-            Console.Error.WriteLine("usage: --list, --instrument FOLDER, or a target and optionally files. Without files, the input is standard input.");
+            Console.Error.WriteLine(
+                "usage: --list, --instrument FOLDER, or a target and optionally files. Without files, the input is standard input."
+            );
             return 2;
         }
 
@@ -52,7 +54,10 @@ internal static class Program
         foreach (string file in Directory.GetFiles(folder, "*.dll"))
         {
             string name = Path.GetFileNameWithoutExtension(file);
-            if (name.StartsWith("diststore", StringComparison.OrdinalIgnoreCase) && name != typeof(Program).Assembly.GetName().Name)
+            if (
+                name.StartsWith("diststore", StringComparison.OrdinalIgnoreCase)
+                && name != typeof(Program).Assembly.GetName().Name
+            )
             {
                 Fuzzer.Instrument(file, static _ => true, Options.Value);
             }
@@ -64,6 +69,9 @@ internal static class Program
         TimeSpan before = Environment.CpuUsage.TotalTime;
         target.Run(input);
         TimeSpan used = Environment.CpuUsage.TotalTime - before;
-        Assert.True(used < MaxProcessorTime, $"{input.Length} bytes of input took {used.TotalSeconds:F1} s of processor time");
+        Assert.True(
+            used < MaxProcessorTime,
+            $"{input.Length} bytes of input took {used.TotalSeconds:F1} s of processor time"
+        );
     }
 }

@@ -13,17 +13,29 @@ internal static class RedisTargets
     /// <summary>The bytes of a connection. They give the same commands however they are split, and no command throws.</summary>
     public static bool ParseCommands(byte[] input)
     {
-        List<RespRequest> whole = Read([input]), pieces = Read(input.Chunk(3));
+        List<RespRequest> whole = Read([input]),
+            pieces = Read(input.Chunk(3));
         Assert.Equal(whole.Select(Describe), pieces.Select(Describe));
         var states = new Dictionary<string, KeyState>();
         var space = new KeySpace(states, DateTimeOffset.UnixEpoch.AddYears(50), MaxValueBytes);
-        foreach (byte[][] arguments in whole.Where(static request => request.Error is null).Select(static request => request.Arguments))
+        foreach (
+            byte[][] arguments in whole
+                .Where(static request => request.Error is null)
+                .Select(static request => request.Arguments)
+        )
         {
             if (CommandTable.Find(arguments[0]) is { Evaluate: not null } info && info.Takes(arguments.Length))
             {
-                string[] keys = [.. Enumerable.Range(0, info.CountKeys(arguments)).Select(i => Store(arguments[info.PositionOfKey(i)]))];
+                string[] keys =
+                [
+                    .. Enumerable
+                        .Range(0, info.CountKeys(arguments))
+                        .Select(i => Store(arguments[info.PositionOfKey(i)])),
+                ];
                 byte[] reply = CommandEvaluator.Instance.Evaluate(new Command(arguments, keys), space);
-                Assert.False(Encoding.Latin1.GetString(reply).StartsWith("-ERR internal error", StringComparison.Ordinal));
+                Assert.False(
+                    Encoding.Latin1.GetString(reply).StartsWith("-ERR internal error", StringComparison.Ordinal)
+                );
             }
         }
 
@@ -32,14 +44,19 @@ internal static class RedisTargets
         string Store(byte[] key)
         {
             string? stored = Databases.ToStored(0, key);
-            Assert.True(stored is null || (KeyRules.FindError(stored) is null && Databases.FromStored(0, stored).SequenceEqual(key)), stored);
+            Assert.True(
+                stored is null
+                    || (KeyRules.FindError(stored) is null && Databases.FromStored(0, stored).SequenceEqual(key)),
+                stored
+            );
             _ = Glob.Matches(key.AsSpan(0, Math.Min(key.Length, Glob.MaxBytes)), "a[b]c"u8);
             states.TryAdd(stored ?? "", default);
             return stored ?? "";
         }
     }
 
-    private static string Describe(RespRequest request) => request.Error ?? string.Join(' ', request.Arguments.Select(Convert.ToHexString));
+    private static string Describe(RespRequest request) =>
+        request.Error ?? string.Join(' ', request.Arguments.Select(Convert.ToHexString));
 
     private static List<RespRequest> Read(IEnumerable<byte[]> pieces)
     {
@@ -47,7 +64,7 @@ internal static class RedisTargets
         var requests = new List<RespRequest>();
         foreach (byte[] piece in pieces)
         {
-            for (ReadOnlySpan<byte> rest = piece; reader.Read(ref rest) is { } request;)
+            for (ReadOnlySpan<byte> rest = piece; reader.Read(ref rest) is { } request; )
             {
                 requests.Add(request);
                 if (request is { Error: not null, ErrorCloses: true })

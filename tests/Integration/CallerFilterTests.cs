@@ -40,7 +40,10 @@ public sealed class CallerFilterTests
 
         // Internal rows have keys with NUL.
         INodeGrain node = nodes.Client.GetGrain<INodeGrain>(name);
-        Write[] tooMany = [.. Enumerable.Range(0, Transaction.MaxOperations + 1).Select(static i => new Write($"k{i}", [1]))];
+        Write[] tooMany =
+        [
+            .. Enumerable.Range(0, Transaction.MaxOperations + 1).Select(static i => new Write($"k{i}", [1])),
+        ];
         Func<Task>[] invalid =
         [
             () => node.GetAsync(InternalKeys.IdempotencyExpiredThrough, default),
@@ -49,17 +52,30 @@ public sealed class CallerFilterTests
             () => node.WriteAsync(new Transaction(tooMany, [])),
             () => node.WriteAsync(Transaction.Of(new Write("key", [1]), new IdempotencyToken("other", []))),
             () => node.PutLocalAsync("\0", [1], null),
-
             // These would end the primary if it evaluated them.
             () => node.WriteAsync(new Transaction([], [], IsSingleKey: true)),
             () => node.WriteAsync(Transaction.Of(new Write("key", [1], TimeToLive: TimeSpan.MaxValue))),
             () => node.WriteAsync(new Transaction([], [new KeyCondition("key", null!)])),
-            () => node.WriteAsync(Transaction.Of(new Write("key", [1], Condition: new Condition(new VersionMatch(false, null!), null)))),
-            () => node.WriteAsync(Transaction.Of(new Write("key", [1]), new IdempotencyToken(InternalKeys.IdempotencyRecord(new byte[32]), null!))),
-
-            () => node.WriteAsync(Transaction.Of(
-                new Write("key", [1]), new IdempotencyToken("\0" + new string('x', 64), new byte[32], TimeSpan.FromSeconds(1)))),
-
+            () =>
+                node.WriteAsync(
+                    Transaction.Of(
+                        new Write("key", [1], Condition: new Condition(new VersionMatch(false, null!), null))
+                    )
+                ),
+            () =>
+                node.WriteAsync(
+                    Transaction.Of(
+                        new Write("key", [1]),
+                        new IdempotencyToken(InternalKeys.IdempotencyRecord(new byte[32]), null!)
+                    )
+                ),
+            () =>
+                node.WriteAsync(
+                    Transaction.Of(
+                        new Write("key", [1]),
+                        new IdempotencyToken("\0" + new string('x', 64), new byte[32], TimeSpan.FromSeconds(1))
+                    )
+                ),
             () => node.WriteAsync(new Transaction([new Write("key", [1]), new Write("key", [2])], [])),
             () => node.WriteAsync(Transaction.Of(new Write("key", [1], "text/plain\r\nx: y"))),
             () => node.WriteAsync(Transaction.Of(new Write("key", new byte[(4 << 20) + 1]))),
@@ -74,7 +90,9 @@ public sealed class CallerFilterTests
         // The same calls work between silos, but only the registry announces views.
         IGrainFactory silo = nodes.Silos[0].SiloHost.Services.GetRequiredService<IGrainFactory>();
         Assert.Equal(name, (await silo.GetGrain<IPeerGrain>(name).PingAsync(write: false)).Id.Name);
-        await Assert.ThrowsAsync<UnauthorizedAccessException>(() => silo.GetGrain<IPeerGrain>(name).AnnounceAsync(view));
+        await Assert.ThrowsAsync<UnauthorizedAccessException>(() =>
+            silo.GetGrain<IPeerGrain>(name).AnnounceAsync(view)
+        );
         Assert.Equal(view.History, (await silo.GetGrain<IMasterRegistryGrain>(0).ReadAsync())!.History);
 
         // A relay passes calls on, and says if it has sent nothing.

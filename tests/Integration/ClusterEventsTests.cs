@@ -22,7 +22,10 @@ public sealed class ClusterEventsTests
         (string former, string next) = (view.Primary.Name, view.Other!.Name);
         Assert.Equal(RoleOutcome.Done, (await nodes.Named(next).StepDownAsync(former)).Outcome);
         ClusterEvent change = await EventAsync(nodes.Silos[0], "handed-over");
-        Assert.Equal(($"{former} handed the primary role to {next}", next, EventLevel.Info), (change.Text, change.Node, change.Level));
+        Assert.Equal(
+            ($"{former} handed the primary role to {next}", next, EventLevel.Info),
+            (change.Text, change.Node, change.Level)
+        );
         foreach (InProcessSiloHandle silo in nodes.Silos)
         {
             Assert.Equal(change, await EventAsync(silo, "handed-over"));
@@ -32,7 +35,9 @@ public sealed class ClusterEventsTests
         {
             // The new node asks for the events by itself.
             EventLog log = (await nodes.AddAsync()).SiloHost.Services.GetRequiredService<EventLog>();
-            await Eventually.TrueAsync("the new node has the event", () => Task.FromResult(log.Latest(int.MaxValue).Contains(change)));
+            await Eventually.TrueAsync("the new node has the event", () =>
+                Task.FromResult(log.Latest(int.MaxValue).Contains(change))
+            );
             await nodes.TwoMastersAsync();
             await nodes.StopAsync(name);
         }
@@ -50,12 +55,15 @@ public sealed class ClusterEventsTests
     {
         await using TestNodes nodes = await TestNodes.StartAsync(2);
         INodeGrain node = nodes.Client.GetGrain<INodeGrain>(nodes.Nodes[0].Name);
-        await Assert.ThrowsAsync<OperatorRefusedException>(() => node.ReportAsync(new OperatorRequest(OperatorAction.Backup, "x", "ann")));
+        await Assert.ThrowsAsync<OperatorRefusedException>(() =>
+            node.ReportAsync(new OperatorRequest(OperatorAction.Backup, "x", "ann"))
+        );
         Assert.Equal(nodes.Nodes[0].Name, (await node.GetEventsAsync(10)).Node);
         Assert.Single((await node.GetEventsAsync(0)).Events);
         Assert.DoesNotContain((await node.GetEventsAsync(1000)).Events, static one => one.Kind == "backup");
-        await Assert.ThrowsAsync<UnauthorizedAccessException>(
-            () => nodes.Client.GetGrain<IPeerGrain>(nodes.Nodes[0].Name).ReadEventsAsync(Guid.Empty, 0));
+        await Assert.ThrowsAsync<UnauthorizedAccessException>(() =>
+            nodes.Client.GetGrain<IPeerGrain>(nodes.Nodes[0].Name).ReadEventsAsync(Guid.Empty, 0)
+        );
     }
 
     private static async Task<ClusterEvent> EventAsync(InProcessSiloHandle silo, string kind, string? node = null)
@@ -63,9 +71,13 @@ public sealed class ClusterEventsTests
         ClusterEvent? found = null;
         await Eventually.TrueAsync($"{silo.Name} shows the event {kind}", async () =>
         {
-            EventList list = await silo.SiloHost.Services.GetRequiredService<IClusterEvents>().GetEventsAsync(IClusterEvents.MaxEvents);
+            EventList list = await silo
+                .SiloHost.Services.GetRequiredService<IClusterEvents>()
+                .GetEventsAsync(IClusterEvents.MaxEvents);
             found = list.Events.SingleOrDefault(one => one.Kind == kind && (node is null || one.Node == node));
-            return found is not null ? true : throw new InvalidOperationException($"it shows\n{string.Join('\n', list.Events.AsEnumerable())}");
+            return found is not null
+                ? true
+                : throw new InvalidOperationException($"it shows\n{string.Join('\n', list.Events.AsEnumerable())}");
         });
         return found!;
     }

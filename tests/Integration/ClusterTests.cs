@@ -23,7 +23,10 @@ public sealed class ClusterTests
         foreach (Node node in nodes.Nodes)
         {
             Assert.Equal("value", await GetAsync(node, "key"));
-            Assert.Equal(ReadOutcome.NotFound, (await node.GetAsync("nope", new ReadOptions(ReadScope.IncludingLocalOnly))).Outcome);
+            Assert.Equal(
+                ReadOutcome.NotFound,
+                (await node.GetAsync("nope", new ReadOptions(ReadScope.IncludingLocalOnly))).Outcome
+            );
         }
     }
 
@@ -36,7 +39,10 @@ public sealed class ClusterTests
         await PutAsync(nodes.Nodes[0], "other", "value"); // elects masters, which lack the key
         foreach (Node node in nodes.Nodes)
         {
-            Assert.Equal(ReadOutcome.Found, (await node.GetAsync("mine", new ReadOptions(ReadScope.IncludingLocalOnly))).Outcome);
+            Assert.Equal(
+                ReadOutcome.Found,
+                (await node.GetAsync("mine", new ReadOptions(ReadScope.IncludingLocalOnly))).Outcome
+            );
         }
 
         Assert.Equal(WriteOutcome.Deleted, (await nodes.Nodes[0].DeleteLocalAsync(holder.Name, "mine")).Outcome);
@@ -44,7 +50,10 @@ public sealed class ClusterTests
         Assert.Equal(WriteOutcome.UnknownNode, (await nodes.Nodes[0].DeleteLocalAsync("nobody", "mine")).Outcome);
         foreach (Node node in nodes.Nodes)
         {
-            Assert.Equal(ReadOutcome.NotFound, (await node.GetAsync("mine", new ReadOptions(ReadScope.IncludingLocalOnly))).Outcome);
+            Assert.Equal(
+                ReadOutcome.NotFound,
+                (await node.GetAsync("mine", new ReadOptions(ReadScope.IncludingLocalOnly))).Outcome
+            );
         }
     }
 
@@ -71,16 +80,18 @@ public sealed class ClusterTests
     public async Task The_cancellation_of_a_write_goes_from_a_gateway_through_a_node_to_the_primary()
     {
         var arrived = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        await using TestNodes nodes = await TestNodes.StartAsync(2, configure: silo => silo.AddIncomingGrainCallFilter(async call =>
-        {
-            if (call.MethodName == nameof(IPeer.WriteOnPrimaryAsync))
-            {
-                arrived.TrySetResult();
-                await Eventually.TrueAsync(() => call.Request.GetCancellationToken().IsCancellationRequested);
-            }
+        await using TestNodes nodes = await TestNodes.StartAsync(2, configure: silo => silo.AddIncomingGrainCallFilter(
+                async call =>
+                {
+                    if (call.MethodName == nameof(IPeer.WriteOnPrimaryAsync))
+                    {
+                        arrived.TrySetResult();
+                        await Eventually.TrueAsync(() => call.Request.GetCancellationToken().IsCancellationRequested);
+                    }
 
-            await call.Invoke();
-        }));
+                    await call.Invoke();
+                }
+            ));
         await nodes.Nodes[0].WriteAsync(new Write("first", [1])); // makes it the primary
         await nodes.TwoMastersAsync();
         using var clientGone = new CancellationTokenSource();
@@ -102,16 +113,28 @@ public sealed class ClusterTests
         foreach (Node node in nodes.Nodes)
         {
             var token = new IdempotencyToken(
-                InternalKeys.IdempotencyRecord(SHA256.HashData(Encoding.UTF8.GetBytes(node.Name))), new byte[32], TimeSpan.FromSeconds(30));
+                InternalKeys.IdempotencyRecord(SHA256.HashData(Encoding.UTF8.GetBytes(node.Name))),
+                new byte[32],
+                TimeSpan.FromSeconds(30)
+            );
             INodeGrain grain = nodes.Client.GetGrain<INodeGrain>(node.Name); // gateways make the same call
             Transaction write = Transaction.Of(new Write(node.Name, [1]), token);
             write = write.WithPosition((await grain.WriteAsync(write)).Committed);
-            Assert.Equal((WriteOutcome.Created, false), await grain.WriteAsync(write) is var first ? (first.Outcome, first.IsReplay) : default);
-            Assert.Equal((WriteOutcome.Created, true), await grain.WriteAsync(write) is var again ? (again.Outcome, again.IsReplay) : default);
+            Assert.Equal(
+                (WriteOutcome.Created, false),
+                await grain.WriteAsync(write) is var first ? (first.Outcome, first.IsReplay) : default
+            );
+            Assert.Equal(
+                (WriteOutcome.Created, true),
+                await grain.WriteAsync(write) is var again ? (again.Outcome, again.IsReplay) : default
+            );
         }
 
         string primary = nodes.Nodes[0].KnownView!.Primary.Name;
-        StoreState state = nodes.Silos.Single(silo => silo.Name == primary).SiloHost.Services.GetRequiredService<IStore>().State;
+        StoreState state = nodes
+            .Silos.Single(silo => silo.Name == primary)
+            .SiloHost.Services.GetRequiredService<IStore>()
+            .State;
         Assert.Equal((0L, 2L), (state.Idempotency.Count, state.ShortIdempotency.Count));
     }
 
@@ -121,8 +144,13 @@ public sealed class ClusterTests
         await using TestNodes nodes = await TestNodes.StartAsync();
         await PutAsync(nodes.Nodes[0], "key", "first");
         MasterView view = await nodes.TwoMastersAsync();
-        WriteResult[] results = await Task.WhenAll(Enumerable.Range(0, 60).Select(i =>
-            nodes.Nodes[i % 3].WriteAsync(new Write("key", Encoding.UTF8.GetBytes($"value-{i}"))).AsTask()));
+        WriteResult[] results = await Task.WhenAll(
+            Enumerable
+                .Range(0, 60)
+                .Select(i =>
+                    nodes.Nodes[i % 3].WriteAsync(new Write("key", Encoding.UTF8.GetBytes($"value-{i}"))).AsTask()
+                )
+        );
         Assert.All(results, result => Assert.Equal(WriteOutcome.Replaced, result.Outcome));
         LogPosition last = results.Max(result => result.Version);
         string expected = $"value-{Array.FindIndex(results, result => result.Version == last)}";
@@ -155,15 +183,20 @@ public sealed class ClusterTests
     }
 
     // On a busy machine, the registry can answer too late for a write.
-    private static Task PutAsync(Node node, string key, string value) => Eventually.TrueAsync(
-        $"{key} is written",
-        async () =>
-        {
-            WriteResult result = await node.WriteAsync(new Write(key, Encoding.UTF8.GetBytes(value), "text/plain"));
-            Assert.True(result.Outcome is WriteOutcome.Created or WriteOutcome.Replaced, $"{result.Outcome}: {result.Detail}");
-            return true;
-        },
-        TimeSpan.FromSeconds(20));
+    private static Task PutAsync(Node node, string key, string value) =>
+        Eventually.TrueAsync(
+            $"{key} is written",
+            async () =>
+            {
+                WriteResult result = await node.WriteAsync(new Write(key, Encoding.UTF8.GetBytes(value), "text/plain"));
+                Assert.True(
+                    result.Outcome is WriteOutcome.Created or WriteOutcome.Replaced,
+                    $"{result.Outcome}: {result.Detail}"
+                );
+                return true;
+            },
+            TimeSpan.FromSeconds(20)
+        );
 
     private static async Task<string?> GetAsync(Node node, string key)
     {
@@ -176,5 +209,7 @@ public sealed class ClusterTests
     private static Task HoldsAsync(Node node, string key, string value, LogPosition? version = null) =>
         Eventually.TrueAsync($"{node.Name} holds {key} = {value}", async () =>
             await node.GetLocalAsync(null, key) is { Entry: { } entry }
-            && Encoding.UTF8.GetString(entry.Value!) == value && (version is null || entry.Version == version));
+            && Encoding.UTF8.GetString(entry.Value!) == value
+            && (version is null || entry.Version == version)
+        );
 }

@@ -45,7 +45,9 @@ public sealed class MasterConnectionTests : IDisposable
         {
             var request = new ConfirmRequest(view, view.Other!);
             MasterReply[] replies = await Task.WhenAll(
-                Enumerable.Range(0, MasterConnection.MaxCalls).Select(_ => ConfirmAsync(master, request))).WaitAsync(Deadline);
+                    Enumerable.Range(0, MasterConnection.MaxCalls).Select(_ => ConfirmAsync(master, request))
+                )
+                .WaitAsync(Deadline);
             Assert.All(replies, static reply => Assert.True(reply.Granted));
             Assert.Null(master.WaitingSince);
         }
@@ -60,7 +62,10 @@ public sealed class MasterConnectionTests : IDisposable
         (PipeConnection near, PipeConnection far) = PipeConnection.Pair();
         MasterConnection master = Open(near);
         Task reading = master.ReadRepliesAsync();
-        Task<MasterReply>[] calls = [.. Enumerable.Range(0, MasterConnection.MaxCalls).Select(_ => ConfirmAsync(master))];
+        Task<MasterReply>[] calls =
+        [
+            .. Enumerable.Range(0, MasterConnection.MaxCalls).Select(_ => ConfirmAsync(master)),
+        ];
         await Assert.ThrowsAsync<IOException>(() => ConfirmAsync(master).WaitAsync(Deadline));
         Assert.True(master.IsOpen);
         Assert.All(calls, static call => Assert.False(call.IsCompleted));
@@ -95,15 +100,16 @@ public sealed class MasterConnectionTests : IDisposable
         Assert.False(master.IsOpen);
     }
 
-    public static TheoryData<string, byte[]> Hostile => new()
-    {
-        { "a huge length", [0xff, 0xff, 0xff, 0x7f, 0, 0, 0, 0, 1] },
-        { "a length above the limit", Header(MasterConnection.MaxMessageBytes, 1, 1) },
-        { "a negative length", [0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0, 1] },
-        { "no room for a header", Header(4, 1, 1) },
-        { "an unknown call", Message(1, 77, []) },
-        { "content that is no request", Message(1, 1, [0xff, 0xff, 0xff, 0xff, 0xff]) },
-    };
+    public static TheoryData<string, byte[]> Hostile =>
+        new()
+        {
+            { "a huge length", [0xff, 0xff, 0xff, 0x7f, 0, 0, 0, 0, 1] },
+            { "a length above the limit", Header(MasterConnection.MaxMessageBytes, 1, 1) },
+            { "a negative length", [0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0, 1] },
+            { "no room for a header", Header(4, 1, 1) },
+            { "an unknown call", Message(1, 77, []) },
+            { "content that is no request", Message(1, 1, [0xff, 0xff, 0xff, 0xff, 0xff]) },
+        };
 
     [Theory]
     [MemberData(nameof(Hostile))]
@@ -120,7 +126,8 @@ public sealed class MasterConnectionTests : IDisposable
     public async Task Half_a_message_is_not_served()
     {
         (PipeConnection near, PipeConnection far) = PipeConnection.Pair();
-        Task serving = Open(far).ServeAsync(() => throw new InvalidOperationException("half a message reached the node"));
+        Task serving = Open(far)
+            .ServeAsync(() => throw new InvalidOperationException("half a message reached the node"));
         await near.Transport.Output.WriteAsync(Header(100, 1, 1));
         Assert.False(serving.IsCompleted);
         await near.Transport.Output.CompleteAsync();
@@ -172,11 +179,19 @@ public sealed class MasterConnectionTests : IDisposable
             ValueTask<ConnectionContext?> accepting = listener.AcceptAsync();
             ConnectionContext near = await provider.GetRequiredService<InlineSockets>().ConnectAsync(address);
             ConnectionContext far = (await accepting)!;
-            foreach (Socket socket in new[] { near, far }.Select(static connection => connection.Features.Get<IConnectionSocketFeature>()!.Socket))
+            foreach (
+                Socket socket in new[] { near, far }.Select(static connection =>
+                    connection.Features.Get<IConnectionSocketFeature>()!.Socket
+                )
+            )
             {
                 Assert.True(socket.NoDelay);
                 Assert.Equal(1, socket.GetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive));
-                Assert.InRange((int)socket.GetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime)!, 1, 120);
+                Assert.InRange(
+                    (int)socket.GetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime)!,
+                    1,
+                    120
+                );
             }
 
             await far.DisposeAsync(); // closes first, so that its end of the address stays reserved for a while
@@ -190,10 +205,13 @@ public sealed class MasterConnectionTests : IDisposable
     {
         const int Bytes = 64 << 20;
         await using ServiceProvider provider = AddSockets();
-        await using IConnectionListener listener =
-            await provider.GetRequiredKeyedService<IConnectionListenerFactory>("silo").BindAsync(new IPEndPoint(IPAddress.Loopback, 0));
+        await using IConnectionListener listener = await provider
+            .GetRequiredKeyedService<IConnectionListenerFactory>("silo")
+            .BindAsync(new IPEndPoint(IPAddress.Loopback, 0));
         ValueTask<ConnectionContext?> accepting = listener.AcceptAsync();
-        await using ConnectionContext near = await provider.GetRequiredService<InlineSockets>().ConnectAsync(listener.EndPoint);
+        await using ConnectionContext near = await provider
+            .GetRequiredService<InlineSockets>()
+            .ConnectAsync(listener.EndPoint);
         await using ConnectionContext far = (await accepting)!;
         byte[] message = new byte[Bytes];
         await Task.WhenAll(SendAsync(near), SendAsync(far)).WaitAsync(Deadline); // neither waits until the other end reads
@@ -219,7 +237,9 @@ public sealed class MasterConnectionTests : IDisposable
     {
         var services = new ServiceCollection();
         services.AddLogging();
-        services.AddKeyedSingleton<IConnectionListenerFactory>("silo", static (_, _) => throw new InvalidOperationException("Orleans' own sockets"));
+        services.AddKeyedSingleton<IConnectionListenerFactory>("silo", static (_, _) =>
+            throw new InvalidOperationException("Orleans' own sockets")
+        );
         InlineSockets.AddTo(services);
         return services.BuildServiceProvider();
     }
@@ -227,7 +247,8 @@ public sealed class MasterConnectionTests : IDisposable
     private static Task<MasterReply> ConfirmAsync(MasterConnection master, ConfirmRequest? request = null) =>
         master.CallAsync<ConfirmRequest, MasterReply>(MasterCall.Confirm, request ?? Confirm);
 
-    private static byte[] Message(int number, byte kind, byte[] content) => [.. Header(5 + content.Length, number, kind), .. content];
+    private static byte[] Message(int number, byte kind, byte[] content) =>
+        [.. Header(5 + content.Length, number, kind), .. content];
 
     private static byte[] Header(int length, int number, byte kind)
     {
@@ -254,15 +275,23 @@ public sealed class MasterConnectionTests : IDisposable
 
         public override IDuplexPipe Transport { get; set; } = transport;
 
-        public override CancellationToken ConnectionClosed { get => _closed.Token; set => throw new NotSupportedException(); }
+        public override CancellationToken ConnectionClosed
+        {
+            get => _closed.Token;
+            set => throw new NotSupportedException();
+        }
 
         public bool IsAborted { get; private set; }
 
         public static (PipeConnection Near, PipeConnection Far) Pair(bool reportsEnd = true)
         {
             var options = new PipeOptions(readerScheduler: PipeScheduler.Inline, writerScheduler: PipeScheduler.Inline);
-            Pipe there = new(options), back = new(options);
-            return (new(new Duplex(back.Reader, there.Writer), reportsEnd), new(new Duplex(there.Reader, back.Writer), reportsEnd));
+            Pipe there = new(options),
+                back = new(options);
+            return (
+                new(new Duplex(back.Reader, there.Writer), reportsEnd),
+                new(new Duplex(there.Reader, back.Writer), reportsEnd)
+            );
         }
 
         public override void Abort(ConnectionAbortedException abortReason)

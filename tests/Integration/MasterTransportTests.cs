@@ -30,12 +30,18 @@ public sealed class MasterTransportTests
     [Fact, Trait("Category", "long")]
     public async Task Writes_take_the_connection_and_the_secondary_stays_in_sync_when_it_breaks()
     {
-        await using TestNodes nodes = await TestNodes.StartAsync(2, new NodeSettings { Name = "", ReplyTimeout = _replyTimeout }, Configure);
+        await using TestNodes nodes = await TestNodes.StartAsync(
+            2,
+            new NodeSettings { Name = "", ReplyTimeout = _replyTimeout },
+            Configure
+        );
         await WriteAsync(nodes);
         MasterView view = await nodes.TwoMastersAsync();
         for (int round = 0; round < 3; round++)
         {
-            await Eventually.TrueAsync("a write takes the connection", async () => await GrainCallsOfWriteAsync(nodes) == 0);
+            await Eventually.TrueAsync("a write takes the connection", async () =>
+                await GrainCallsOfWriteAsync(nodes) == 0
+            );
             Assert.Equal(round + 1, _accepted.Count);
             Assert.True(_accepted.TryPeek(out ConnectionContext? connection));
             Task writing = Task.WhenAll(Enumerable.Range(0, 20).Select(_ => WriteAsync(nodes)));
@@ -50,10 +56,16 @@ public sealed class MasterTransportTests
     public async Task The_secondary_stays_in_sync_when_only_the_connection_goes_silent()
     {
         _replyTimeout = TimeSpan.FromSeconds(6);
-        await using TestNodes nodes = await TestNodes.StartAsync(2, new NodeSettings { Name = "", ReplyTimeout = _replyTimeout }, Configure);
+        await using TestNodes nodes = await TestNodes.StartAsync(
+            2,
+            new NodeSettings { Name = "", ReplyTimeout = _replyTimeout },
+            Configure
+        );
         await WriteAsync(nodes);
         MasterView view = await nodes.TwoMastersAsync();
-        await Eventually.TrueAsync("a write takes the connection", async () => await GrainCallsOfWriteAsync(nodes) == 0);
+        await Eventually.TrueAsync("a write takes the connection", async () =>
+            await GrainCallsOfWriteAsync(nodes) == 0
+        );
 
         Assert.True(_accepted.TryPeek(out ConnectionContext? connection));
         connection.Features.Get<Silencer>()!.IsSilent = true;
@@ -80,7 +92,13 @@ public sealed class MasterTransportTests
     private void Configure(ISiloBuilder silo)
     {
         silo.Services.AddSingleton<InlineSockets>();
-        silo.Services.Replace(ServiceDescriptor.Singleton<ITransport>(services => new MasterTransport(services, identity: null, _replyTimeout)));
+        silo.Services.Replace(
+            ServiceDescriptor.Singleton<ITransport>(services => new MasterTransport(
+                services,
+                identity: null,
+                _replyTimeout
+            ))
+        );
         silo.Services.AddHostedService(services => new SiloPort(services, _accepted));
         silo.AddIncomingGrainCallFilter(context =>
         {
@@ -108,27 +126,36 @@ public sealed class MasterTransportTests
 
         public override Span<byte> GetSpan(int sizeHint = 0) => inner.Output.GetSpan(sizeHint);
 
-        public override ValueTask<FlushResult> FlushAsync(CancellationToken cancellationToken = default) => inner.Output.FlushAsync(cancellationToken);
+        public override ValueTask<FlushResult> FlushAsync(CancellationToken cancellationToken = default) =>
+            inner.Output.FlushAsync(cancellationToken);
 
         public override void CancelPendingFlush() => inner.Output.CancelPendingFlush();
 
         public override void Complete(Exception? exception = null) => inner.Output.Complete(exception);
     }
 
-    private sealed class SiloPort(IServiceProvider services, ConcurrentStack<ConnectionContext> accepted) : IHostedService
+    private sealed class SiloPort(IServiceProvider services, ConcurrentStack<ConnectionContext> accepted)
+        : IHostedService
     {
         private IConnectionListener? _listener;
 
         public async Task StartAsync(CancellationToken cancellationToken)
         {
-            var sockets = new SocketTransportFactory(Options.Create(new SocketTransportOptions()), services.GetRequiredService<ILoggerFactory>());
-            _listener = await sockets.BindAsync(services.GetRequiredService<ILocalSiloDetails>().SiloAddress.Endpoint, cancellationToken);
+            var sockets = new SocketTransportFactory(
+                Options.Create(new SocketTransportOptions()),
+                services.GetRequiredService<ILoggerFactory>()
+            );
+            _listener = await sockets.BindAsync(
+                services.GetRequiredService<ILocalSiloDetails>().SiloAddress.Endpoint,
+                cancellationToken
+            );
             var builder = new ConnectionBuilder(services);
             MasterTransport.Accept(builder, services);
             _ = AcceptAsync(_listener, builder.Build());
         }
 
-        public async Task StopAsync(CancellationToken cancellationToken) => await _listener!.UnbindAsync(cancellationToken);
+        public async Task StopAsync(CancellationToken cancellationToken) =>
+            await _listener!.UnbindAsync(cancellationToken);
 
         private async Task AcceptAsync(IConnectionListener listener, ConnectionDelegate serve)
         {

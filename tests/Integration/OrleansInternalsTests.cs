@@ -29,15 +29,16 @@ public sealed class OrleansInternalsTests
     {
         var callers = new ConcurrentQueue<GrainId>();
         await using TestNodes nodes = await TestNodes.StartAsync(1, configure: silo => silo.AddIncomingGrainCallFilter(
-            context =>
-            {
-                if (context.MethodName == nameof(IMembersGrain.GetMembersAsync))
+                context =>
                 {
-                    callers.Enqueue(context.SourceId!.Value);
-                }
+                    if (context.MethodName == nameof(IMembersGrain.GetMembersAsync))
+                    {
+                        callers.Enqueue(context.SourceId!.Value);
+                    }
 
-                return context.Invoke();
-            }));
+                    return context.Invoke();
+                }
+            ));
         IGrainFactory hosted = nodes.Silos[0].SiloHost.Services.GetRequiredService<IGrainFactory>();
 
         await hosted.GetGrain<IMembersGrain>(0).GetMembersAsync();
@@ -46,7 +47,8 @@ public sealed class OrleansInternalsTests
         Assert.All(callers, static caller => Assert.True(caller.IsClient()));
         Assert.Equal(
             [true, false],
-            callers.Select(static caller => caller.Key.AsSpan().StartsWith(OrleansInternals.HostedClientPrefix)));
+            callers.Select(static caller => caller.Key.AsSpan().StartsWith(OrleansInternals.HostedClientPrefix))
+        );
     }
 
     [Fact]

@@ -35,7 +35,10 @@ public sealed class PlacementTests
         IGrainContext kept = Activation(nodes, names[0]);
         await nodes.KillAsync(names[2]);
         await Eventually.TrueAsync("the dead node is no member", async () =>
-            !(await nodes.Client.GetGrain<INodeGrain>(names[0]).WaitForMembersAsync(0, TimeSpan.Zero)).Members.Any(member => member.Name == names[2]));
+            !(await nodes.Client.GetGrain<INodeGrain>(names[0]).WaitForMembersAsync(0, TimeSpan.Zero)).Members.Any(
+                member => member.Name == names[2]
+            )
+        );
         Assert.Same(kept, Activation(nodes, names[0]));
         Assert.False(kept.Deactivated.IsCompleted);
     }
@@ -66,8 +69,9 @@ public sealed class PlacementTests
             await Eventually.TrueAsync("a call fails at once", async () => // unless the machine is busy
             {
                 long start = Stopwatch.GetTimestamp();
-                NodeNotFoundException exception = await Assert.ThrowsAsync<NodeNotFoundException>(
-                    () => caller.GetGrain<INodeGrain>("nobody").GetKeysAsync(null));
+                NodeNotFoundException exception = await Assert.ThrowsAsync<NodeNotFoundException>(() =>
+                    caller.GetGrain<INodeGrain>("nobody").GetKeysAsync(null)
+                );
                 Assert.Contains("nobody", exception.Message, StringComparison.Ordinal);
                 return Stopwatch.GetElapsedTime(start) < TimeSpan.FromSeconds(1);
             });
@@ -87,7 +91,9 @@ public sealed class PlacementTests
         INodeGrain grain = nodes.Client.GetGrain<INodeGrain>(node.Name);
         ReadResult?[] results = await grain.TryGetManyAsync(["k0", "k1", "nope"]);
         Assert.Equal([true, false, false], results.Select(result => result is not null));
-        await Assert.ThrowsAnyAsync<ArgumentException>(() => grain.TryGetManyAsync(new string[BatchLimits.MaxRequests + 1]));
+        await Assert.ThrowsAnyAsync<ArgumentException>(() =>
+            grain.TryGetManyAsync(new string[BatchLimits.MaxRequests + 1])
+        );
     }
 
     [Fact]
@@ -97,16 +103,23 @@ public sealed class PlacementTests
         string[] keys = [.. Enumerable.Range(0, 5).Select(static i => $"k{i}"), "none"];
         for (int i = 0; i < 5; i++)
         {
-            await nodes.Nodes[0].WriteAsync(new Write(keys[i], new byte[700_000 + i], "text/plain", TimeSpan.FromHours(1)));
+            await nodes
+                .Nodes[0]
+                .WriteAsync(new Write(keys[i], new byte[700_000 + i], "text/plain", TimeSpan.FromHours(1)));
         }
 
         foreach (Node node in nodes.Nodes)
         {
             foreach (bool isStrong in new[] { true, false, false })
             {
-                MultiGetResult result = await node.ReadManyAsync(new MultiGetRequest(keys, new ReadOptions(IsStrong: isStrong)));
+                MultiGetResult result = await node.ReadManyAsync(
+                    new MultiGetRequest(keys, new ReadOptions(IsStrong: isStrong))
+                );
                 Assert.Equal((ReadOutcome.Found, null), (result.Read.Outcome, result.Next));
-                Assert.Equal([700_000, 700_001, 700_002, 700_003, 700_004, null], result.Entries.Select(static entry => entry?.Value!.Length));
+                Assert.Equal(
+                    [700_000, 700_001, 700_002, 700_003, 700_004, null],
+                    result.Entries.Select(static entry => entry?.Value!.Length)
+                );
                 Assert.All(result.Entries.OfType<Entry>(), static entry => Assert.NotNull(entry.ExpiresAt));
             }
 
@@ -115,21 +128,24 @@ public sealed class PlacementTests
             {
                 SnapshotReply first = await grain.BeginSnapshotAsync(new MultiGetRequest(keys));
                 Assert.Equal((SnapshotStatus.Read, 6, 1), (first.Status, first.Count, first.Entries.Length));
-                SnapshotPart part = await nodes.Client.GetGrain<INodeGrain>(first.Node).ReadSnapshotRestAsync(first.ContinuationId, 1);
+                SnapshotPart part = await nodes
+                    .Client.GetGrain<INodeGrain>(first.Node)
+                    .ReadSnapshotRestAsync(first.ContinuationId, 1);
                 return Assert.Single(part.Entries)!.Value!.Length == 700_001;
             });
             ReadResult[] some = await grain.GetManyAsync(new MultiGetRequest(["none", .. keys]));
             Assert.Equal([ReadOutcome.NotFound, ReadOutcome.Found], some.Select(static result => result.Outcome));
             Assert.InRange(some[1].RemainingTimeToLive!.Value, TimeSpan.FromMinutes(50), TimeSpan.FromHours(1));
-            await Assert.ThrowsAnyAsync<ArgumentException>(() => grain.GetManyAsync(new MultiGetRequest(new string[BatchLimits.MaxRequests + 1])));
+            await Assert.ThrowsAnyAsync<ArgumentException>(() =>
+                grain.GetManyAsync(new MultiGetRequest(new string[BatchLimits.MaxRequests + 1]))
+            );
             var tooMany = new MultiGetRequest(new string[MultiGetRequest.MaxKeys + 1]);
             await Assert.ThrowsAnyAsync<ArgumentException>(() => grain.BeginSnapshotAsync(tooMany));
         }
     }
 
-    private static Task WaitForRegistryApartAsync(TestNodes nodes) => Eventually.TrueAsync(
-        "the registry runs on neither master",
-        async () =>
+    private static Task WaitForRegistryApartAsync(TestNodes nodes) =>
+        Eventually.TrueAsync("the registry runs on neither master", async () =>
         {
             MasterView view = await nodes.TwoMastersAsync();
             SiloAddress? place = nodes.ActivationOf(MasterRegistryGrain.Id)?.Address.SiloAddress;

@@ -31,7 +31,10 @@ public sealed class StatsTests
         // The rank-th key has 1/rank of the reads of the first one. All nodes see the same distribution.
         foreach (Node node in nodes.Nodes)
         {
-            nodes.Requests[node.Name].Keys = [.. Enumerable.Range(0, 100).Select(static i => new KeyStats(Key(i), 1000.0 / (i + 1)))];
+            nodes.Requests[node.Name].Keys =
+            [
+                .. Enumerable.Range(0, 100).Select(static i => new KeyStats(Key(i), 1000.0 / (i + 1))),
+            ];
         }
 
         HotKeys? hot = null;
@@ -47,7 +50,10 @@ public sealed class StatsTests
         });
         Assert.Equal(Enumerable.Range(0, 100).Select(Key), hot!.Keys.Select(static key => key.Key));
         Assert.Equal(4000, hot.Keys[0].ReadsPerSecond, precision: 3);
-        Assert.Equal([(1, 1), (2, 3), (4, 7), (8, 15), (16, 31), (32, 63), (64, 100), (101, Keys)], hot.Ranks.Select(static rank => (rank.From, rank.To)));
+        Assert.Equal(
+            [(1, 1), (2, 3), (4, 7), (8, 15), (16, 31), (32, 63), (64, 100), (101, Keys)],
+            hot.Ranks.Select(static rank => (rank.From, rank.To))
+        );
         Assert.Equal([4, 4, 4, 2.25, 2, 2, 2, 2], hot.Ranks.Select(static rank => rank.Nodes));
     }
 
@@ -72,7 +78,10 @@ public sealed class StatsTests
         string silent = nodes.Nodes[1].Name;
         nodes.Requests[silent].Failure = new InvalidOperationException("of this test");
         ClusterStats activity = await nodes.MonitorOf(nodes.Nodes[0].Name).GetStatsAsync();
-        Assert.Equal([silent], activity.Members.Where(static member => !member.IsReachable).Select(static member => member.Activity.Name));
+        Assert.Equal(
+            [silent],
+            activity.Members.Where(static member => !member.IsReachable).Select(static member => member.Activity.Name)
+        );
         Assert.Equal(2, activity.Members.Length);
     }
 
@@ -89,7 +98,10 @@ public sealed class StatsTests
                 await ReportAsync(nodes.Nodes[0], reads: 5);
                 await ReportAsync(nodes.Nodes[1], reads: 7);
                 ClusterStats activity = await nodes.MonitorOf(node.Name).GetStatsAsync();
-                return activity.Members.Where(static member => member.IsGateway).Select(static member => member.Activity).ToArray()
+                return activity
+                    .Members.Where(static member => member.IsGateway)
+                    .Select(static member => member.Activity)
+                    .ToArray()
                     is [{ Name: "web", Rates.Reads: 7, Keys.Length: 0 }];
             });
         }
@@ -97,17 +109,23 @@ public sealed class StatsTests
         KeyStats[] tooMany = [.. Enumerable.Repeat(new KeyStats("a", 1), ProcessStats.MaxKeys + 1)];
         ProcessStats tooLarge = ProcessStats.None("web") with { Keys = tooMany };
         await Assert.ThrowsAnyAsync<ArgumentException>(() =>
-            nodes.Client.GetGrain<INodeGrain>(nodes.Nodes[0].Name).ReportStatsAsync(gateway, tooLarge));
+            nodes.Client.GetGrain<INodeGrain>(nodes.Nodes[0].Name).ReportStatsAsync(gateway, tooLarge)
+        );
         await Assert.ThrowsAsync<UnauthorizedAccessException>(() =>
-            nodes.Client.GetGrain<IStatsGrain>(nodes.Nodes[0].Name).ReadStatsAsync(withKeys: false));
+            nodes.Client.GetGrain<IStatsGrain>(nodes.Nodes[0].Name).ReadStatsAsync(withKeys: false)
+        );
 
-        Task ReportAsync(Node node, int reads) => nodes.Client.GetGrain<INodeGrain>(node.Name).ReportStatsAsync(
-            gateway,
-            ProcessStats.None("web") with
-            {
-                Rates = new RequestCounts(reads, 0, 0, 0, 0),
-                Keys = [new KeyStats("a", reads)],
-            });
+        Task ReportAsync(Node node, int reads) =>
+            nodes
+                .Client.GetGrain<INodeGrain>(node.Name)
+                .ReportStatsAsync(
+                    gateway,
+                    ProcessStats.None("web") with
+                    {
+                        Rates = new RequestCounts(reads, 0, 0, 0, 0),
+                        Keys = [new KeyStats("a", reads)],
+                    }
+                );
     }
 
     private static string Key(int rank) => $"key-{rank:000}";

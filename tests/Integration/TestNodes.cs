@@ -23,26 +23,36 @@ namespace Diststore.Integration.Tests;
 internal sealed class TestNodes : IAsyncDisposable
 {
     private readonly DatagramBus _bus = new();
-    private readonly MetadataViewStorage _views = new(new LoneVoter(NullLoggerFactory.Instance).Register, TimeProvider.System);
+    private readonly MetadataViewStorage _views = new(
+        new LoneVoter(NullLoggerFactory.Instance).Register,
+        TimeProvider.System
+    );
     private readonly InProcessTestCluster _cluster;
 
     private TestNodes(short count, NodeSettings settings, Action<ISiloBuilder>? configure)
     {
         var builder = new InProcessTestClusterBuilder(count);
         builder.Options.UseRealEnvironmentStatistics = true;
-        builder.ConfigureSilo((options, silo) =>
-        {
-            string name = options.SiloName;
-            silo.Services.AddSingleton<IStore>(new MemoryStore(Guid.NewGuid(), TimeProvider.System));
-            silo.Services.AddSingleton<IDatagrams>(_bus.For(name));
-            silo.Services.AddSingleton<IRequestStats>(Requests.GetOrAdd(name, static name => new FakeRequests(name)));
-            silo.Services.AddSingleton<IViewStorage>(_views);
-            silo.AddDiststoreGrains(settings with { Name = name }, maxValueBytes: 4 << 20);
-            silo.Services.AddHostedService(services => new BusNode(services.GetRequiredService<Node>(), _bus));
-            configure?.Invoke(silo);
-        });
-        builder.ConfigureClient(static client => client.Configure<ClientMessagingOptions>(
-            static messaging => messaging.WaitForCancellationAcknowledgement = true)); // as a gateway
+        builder.ConfigureSilo(
+            (options, silo) =>
+            {
+                string name = options.SiloName;
+                silo.Services.AddSingleton<IStore>(new MemoryStore(Guid.NewGuid(), TimeProvider.System));
+                silo.Services.AddSingleton<IDatagrams>(_bus.For(name));
+                silo.Services.AddSingleton<IRequestStats>(
+                    Requests.GetOrAdd(name, static name => new FakeRequests(name))
+                );
+                silo.Services.AddSingleton<IViewStorage>(_views);
+                silo.AddDiststoreGrains(settings with { Name = name }, maxValueBytes: 4 << 20);
+                silo.Services.AddHostedService(services => new BusNode(services.GetRequiredService<Node>(), _bus));
+                configure?.Invoke(silo);
+            }
+        );
+        builder.ConfigureClient(static client =>
+            client.Configure<ClientMessagingOptions>(static messaging =>
+                messaging.WaitForCancellationAcknowledgement = true
+            )
+        ); // as a gateway
         _cluster = builder.Build();
     }
 
@@ -56,7 +66,11 @@ internal sealed class TestNodes : IAsyncDisposable
     public ConcurrentDictionary<string, FakeRequests> Requests { get; } = new();
 
     /// <summary>Starts nodes. <paramref name="configure"/> is called for each silo.</summary>
-    public static async Task<TestNodes> StartAsync(short count = 3, NodeSettings? settings = null, Action<ISiloBuilder>? configure = null)
+    public static async Task<TestNodes> StartAsync(
+        short count = 3,
+        NodeSettings? settings = null,
+        Action<ISiloBuilder>? configure = null
+    )
     {
         var nodes = new TestNodes(count, settings ?? new NodeSettings { Name = "" }, configure);
         await nodes._cluster.DeployAsync();
@@ -66,7 +80,8 @@ internal sealed class TestNodes : IAsyncDisposable
     public static Node NodeOf(InProcessSiloHandle silo) => silo.SiloHost.Services.GetRequiredService<Node>();
 
     /// <summary>Returns the activation of a grain in any silo, or <see langword="null"/>.</summary>
-    public IGrainContext? ActivationOf(GrainId grain) => _cluster.TryGetGrainContext(grain, out IGrainContext? context) ? context : null;
+    public IGrainContext? ActivationOf(GrainId grain) =>
+        _cluster.TryGetGrainContext(grain, out IGrainContext? context) ? context : null;
 
     public IClusterStats MonitorOf(string name) =>
         _cluster.Silos.Single(silo => silo.Name == name).SiloHost.Services.GetRequiredService<IClusterStats>();
@@ -92,7 +107,8 @@ internal sealed class TestNodes : IAsyncDisposable
         await Eventually.TrueAsync("there are two in-sync masters, both alive", async () =>
         {
             view = (await Nodes[0].GetStatusAsync()).Masters?.View;
-            return view is { OtherInSync: true } && Nodes.Count(node => node.Name == view.Primary.Name || node.Name == view.Other!.Name) == 2;
+            return view is { OtherInSync: true }
+                && Nodes.Count(node => node.Name == view.Primary.Name || node.Name == view.Other!.Name) == 2;
         });
         return view!;
     }
@@ -132,7 +148,11 @@ internal sealed class FakeRequests(string name) : IRequestStats
     {
         Interlocked.Increment(ref _reads);
         return Failure is null
-            ? ProcessStats.None(name) with { Keys = Keys, KeyReads = Keys.Sum(static key => key.Reads) }
+            ? ProcessStats.None(name) with
+            {
+                Keys = Keys,
+                KeyReads = Keys.Sum(static key => key.Reads),
+            }
             : throw Failure;
     }
 }

@@ -31,7 +31,9 @@ public sealed partial class ArchitectureTests
     public void The_kind_of_a_project_is_on_its_tests()
     {
         CustomAttributeData trait = Assert.Single(
-            Assembly.GetExecutingAssembly().GetCustomAttributesData(), static data => data.AttributeType == typeof(AssemblyTraitAttribute));
+            Assembly.GetExecutingAssembly().GetCustomAttributesData(),
+            static data => data.AttributeType == typeof(AssemblyTraitAttribute)
+        );
         Assert.Equal(["Category", "unit"], trait.ConstructorArguments.Select(static argument => argument.Value));
     }
 
@@ -39,11 +41,21 @@ public sealed partial class ArchitectureTests
     public void Where_tests_may_be_skipped_the_output_says_why()
     {
         // Of a test that was skipped the console says why from verbosity normal on: Directory.Build.targets.
-        None(Files("*.csproj", "tests")
-            .Where(project => Includes(project, "PackageReference").Contains("Xunit.SkippableFact"))
-            .Where(project => !XDocument.Load(project).Descendants().Any(
-                element => element is { Name.LocalName: "TestCategory", Value: not "unit" } or { Name.LocalName: "VSTestVerbosity", Value: "normal" }))
-            .Select(project => $"{Short(project)}: VSTestVerbosity normal"));
+        None(
+            Files("*.csproj", "tests")
+                .Where(project => Includes(project, "PackageReference").Contains("Xunit.SkippableFact"))
+                .Where(project =>
+                    !XDocument
+                        .Load(project)
+                        .Descendants()
+                        .Any(element =>
+                            element
+                                is { Name.LocalName: "TestCategory", Value: not "unit" }
+                                    or { Name.LocalName: "VSTestVerbosity", Value: "normal" }
+                        )
+                )
+                .Select(project => $"{Short(project)}: VSTestVerbosity normal")
+        );
     }
 
     // A trait that is spelled differently would be filtered by nobody.

@@ -29,13 +29,21 @@ public sealed partial class ArchitectureTests
     // Attributes and generated code for serialization, logging's interface, hashes, and analyzers; nothing that does I/O.
     private static readonly string[] CorePackages =
     [
-        "Microsoft.Orleans.Serialization", "Microsoft.Orleans.CodeGenerator",
-        "Microsoft.Extensions.Logging.Abstractions", "System.IO.Hashing", "Microsoft.CodeAnalysis.BannedApiAnalyzers",
+        "Microsoft.Orleans.Serialization",
+        "Microsoft.Orleans.CodeGenerator",
+        "Microsoft.Extensions.Logging.Abstractions",
+        "System.IO.Hashing",
+        "Microsoft.CodeAnalysis.BannedApiAnalyzers",
     ];
 
     private static readonly string[] NotInCore =
     [
-        "Orleans.Runtime", "Orleans.Core", "Microsoft.AspNetCore", "System.Net.Sockets", "System.Net.Http", "RocksDb",
+        "Orleans.Runtime",
+        "Orleans.Core",
+        "Microsoft.AspNetCore",
+        "System.Net.Sockets",
+        "System.Net.Http",
+        "RocksDb",
     ];
 
     private static readonly string Root = FindRoot();
@@ -53,10 +61,12 @@ public sealed partial class ArchitectureTests
                 continue;
             }
 
-            problems.AddRange(Includes(project, "ProjectReference")
-                .Select(path => Path.GetFileName(Path.GetDirectoryName(path.Replace('\\', '/')))!)
-                .Except(allowed)
-                .Select(other => $"{name} -> {other}"));
+            problems.AddRange(
+                Includes(project, "ProjectReference")
+                    .Select(path => Path.GetFileName(Path.GetDirectoryName(path.Replace('\\', '/')))!)
+                    .Except(allowed)
+                    .Select(other => $"{name} -> {other}")
+            );
         }
 
         None(problems);
@@ -64,9 +74,11 @@ public sealed partial class ArchitectureTests
 
     [Fact]
     public void A_project_compiles_only_its_own_sources() =>
-        None(Files("*.csproj", "src", "tests", "bench", "samples")
-            .Where(static project => !project.EndsWith("Diststore.Simulation.csproj", StringComparison.Ordinal)) // mutates its own Core
-            .SelectMany(project => Includes(project, "Compile").Select(path => $"{Short(project)}: {path}")));
+        None(
+            Files("*.csproj", "src", "tests", "bench", "samples")
+                .Where(static project => !project.EndsWith("Diststore.Simulation.csproj", StringComparison.Ordinal)) // mutates its own Core
+                .SelectMany(project => Includes(project, "Compile").Select(path => $"{Short(project)}: {path}"))
+        );
 
     [Fact]
     public void Core_references_only_the_packages_that_it_is_allowed()
@@ -84,26 +96,37 @@ public sealed partial class ArchitectureTests
         string[] references = [.. typeof(Entry).Assembly.GetReferencedAssemblies().Select(assembly => assembly.Name!)];
 
         Assert.Contains("Orleans.Serialization.Abstractions", references);
-        Assert.DoesNotContain(references, name => NotInCore.Any(banned => name.StartsWith(banned, StringComparison.OrdinalIgnoreCase)));
+        Assert.DoesNotContain(references, name =>
+            NotInCore.Any(banned => name.StartsWith(banned, StringComparison.OrdinalIgnoreCase))
+        );
     }
 
     [Fact]
     public void Files_and_lines_are_short()
     {
         string[] page = [.. Files("*.js", "src/Server/Http/Dashboard"), .. Files("*.css", "src/Server/Http/Dashboard")];
-        string[] sources = [.. Sources("src", "tests", "samples"), .. page.Where(static path => !path.Contains("vendor", StringComparison.Ordinal))];
+        string[] sources =
+        [
+            .. Sources("src", "tests", "samples"),
+            .. page.Where(static path => !path.Contains("vendor", StringComparison.Ordinal)),
+        ];
         IEnumerable<string> tall = sources
             .Select(path => (path, Lines: File.ReadLines(path).Count()))
             .Where(file => file.Lines > MaxLinesPerFile)
             .Select(file => $"{Short(file.path)}: {file.Lines} lines");
-        IEnumerable<string> wide = sources.SelectMany(path => File.ReadLines(path)
-            .Select((line, index) => (line, index)).Where(static row => row.line.Length > MaxColumns).Select(row => $"{Short(path)}:{row.index + 1}"));
+        IEnumerable<string> wide = sources.SelectMany(path =>
+            File.ReadLines(path)
+                .Select((line, index) => (line, index))
+                .Where(static row => row.line.Length > MaxColumns)
+                .Select(row => $"{Short(path)}:{row.index + 1}")
+        );
 
         None(tall.Concat(wide));
     }
 
     [Fact]
-    public void Nothing_is_left_for_later() => None(Find(line => LeftForLater().IsMatch(line), "src", "tests", "samples"));
+    public void Nothing_is_left_for_later() =>
+        None(Find(line => LeftForLater().IsMatch(line), "src", "tests", "samples"));
 
     [Fact]
     public void Tests_do_not_sleep() => None(Find(IsSleep, "tests"));
@@ -125,11 +148,24 @@ public sealed partial class ArchitectureTests
     public void Public_types_are_not_left_open_for_inheritance()
     {
         // By text, so that it holds for projects that are not referenced here; records and classes inside others too.
-        None(Find(line => PublicType().Match(line) is { Success: true } type && !Closed().IsMatch(type.Groups["modifiers"].Value), "src"));
-        None(typeof(Entry).Assembly.GetExportedTypes()
-            .Where(type => type is { IsClass: true, IsSealed: false, IsAbstract: false } && !type.IsDefined(typeof(CompilerGeneratedAttribute)))
-            .Where(type => type.Namespace?.StartsWith("Diststore", StringComparison.Ordinal) is true)
-            .Select(type => type.FullName!));
+        None(
+            Find(
+                line =>
+                    PublicType().Match(line) is { Success: true } type
+                    && !Closed().IsMatch(type.Groups["modifiers"].Value),
+                "src"
+            )
+        );
+        None(
+            typeof(Entry)
+                .Assembly.GetExportedTypes()
+                .Where(type =>
+                    type is { IsClass: true, IsSealed: false, IsAbstract: false }
+                    && !type.IsDefined(typeof(CompilerGeneratedAttribute))
+                )
+                .Where(type => type.Namespace?.StartsWith("Diststore", StringComparison.Ordinal) is true)
+                .Select(type => type.FullName!)
+        );
     }
 
     [Theory]
@@ -155,20 +191,30 @@ public sealed partial class ArchitectureTests
 
     // Given a clock, a wait ends when a test says so; the name of what is given has to show it.
     private static bool IsSleep(string line) =>
-        Sleep().IsMatch(line) && !line.Contains("// polls:", StringComparison.Ordinal) && !DelayWithClock().IsMatch(line);
+        Sleep().IsMatch(line)
+        && !line.Contains("// polls:", StringComparison.Ordinal)
+        && !DelayWithClock().IsMatch(line);
 
     private static string[] Find(Func<string, bool> isWrong, params string[] folders) =>
-        [.. Sources(folders).SelectMany(path => File.ReadLines(path)
-            .Select((line, i) => (line, i))
-            .Where(at => isWrong(at.line))
-            .Select(at => $"{Short(path)}:{at.i + 1}: {at.line.Trim()}"))];
+        [
+            .. Sources(folders)
+                .SelectMany(path =>
+                    File.ReadLines(path)
+                        .Select((line, i) => (line, i))
+                        .Where(at => isWrong(at.line))
+                        .Select(at => $"{Short(path)}:{at.i + 1}: {at.line.Trim()}")
+                ),
+        ];
 
     private static IEnumerable<string> Sources(params string[] folders) => Files("*.cs", folders);
 
     private static IEnumerable<string> Projects() => Files("*.csproj", "src");
 
     private static IEnumerable<string> Files(string pattern, params string[] folders) =>
-        folders.SelectMany(folder => Directory.EnumerateFiles(Path.Combine(Root, folder), pattern, SearchOption.AllDirectories))
+        folders
+            .SelectMany(folder =>
+                Directory.EnumerateFiles(Path.Combine(Root, folder), pattern, SearchOption.AllDirectories)
+            )
             .Where(path => !Short(path).Split('/').Any(part => part is "bin" or "obj"))
             .Order(StringComparer.Ordinal);
 
@@ -180,7 +226,9 @@ public sealed partial class ArchitectureTests
     private static string FindRoot([CallerFilePath] string thisFile = "")
     {
         // Deterministic builds on a build server map source paths away; then the output's own folder shows the way.
-        string? start = File.Exists(thisFile) ? Path.GetDirectoryName(thisFile) : Path.GetDirectoryName(Assembly.GetExecutingAssembly().Location);
+        string? start = File.Exists(thisFile)
+            ? Path.GetDirectoryName(thisFile)
+            : Path.GetDirectoryName(Assembly.GetExecutingAssembly().Location);
         for (string? folder = start; folder is not null; folder = Path.GetDirectoryName(folder))
         {
             if (File.Exists(Path.Combine(folder, "Diststore.Orleans.sln")))

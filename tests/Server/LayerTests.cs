@@ -60,7 +60,8 @@ public sealed class LayerTests
 
         Assert.Contains(
             "Diststore.Core.Nodes.Node uses Diststore.Core.Replication.NodeContext",
-            FindViolations("Diststore.Core", upsideDown));
+            FindViolations("Diststore.Core", upsideDown)
+        );
     }
 
     private static void AssertLayers(string root, string[][] layers)

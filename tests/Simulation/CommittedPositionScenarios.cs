@@ -22,8 +22,10 @@ internal static class CommittedPositionScenarios
         {
             MasterView view = Settle(cluster);
             SimNode primary = cluster.GetNode(view.Primary.Name);
-            (cluster.Network.SlowHost, cluster.Network.SlowdownMilliseconds) =
-                (cluster.Nodes.First(node => view.RoleOf(node.Node!.Id) == NodeRole.Copies).Name, (0, 450));
+            (cluster.Network.SlowHost, cluster.Network.SlowdownMilliseconds) = (
+                cluster.Nodes.First(node => view.RoleOf(node.Node!.Id) == NodeRole.Copies).Name,
+                (0, 450)
+            );
             cluster.Network.Separate(primary.Name, SimCluster.RegistryNames);
             var writer = new SimScheduler(primary.Pump, "writer", 301);
             for (int writes = 0; writes < 3000 && cluster.Storage.View == view; writes++)
@@ -48,11 +50,17 @@ internal static class CommittedPositionScenarios
         MasterView view = Settle(cluster);
         SimNode primary = cluster.GetNode(view.Primary.Name);
         cluster.Network.Separate(primary.Name, [view.Other!.Name]);
-        new SimScheduler(primary.Pump, "writer", 301).Post(() => primary.Node!.WriteAsync(new Write(Key, [2])).AsTask());
+        new SimScheduler(primary.Pump, "writer", 301).Post(() =>
+            primary.Node!.WriteAsync(new Write(Key, [2])).AsTask()
+        );
 
         // Longer than the time between two pings, but too short for the primary to continue alone.
         cluster.RunFor(TimeSpan.FromMilliseconds(800));
-        Require(cluster, cluster.Storage.View == view && primary.Disk.State.Last > primary.Disk.State.Applied, "no write is pending");
+        Require(
+            cluster,
+            cluster.Storage.View == view && primary.Disk.State.Last > primary.Disk.State.Applied,
+            "no write is pending"
+        );
         cluster.Kill(primary, TimeSpan.FromHours(1));
         cluster.Network.HealLinks();
         cluster.RunFor(Settling);
@@ -68,12 +76,19 @@ internal static class CommittedPositionScenarios
         // A third node would take the place of the former primary.
         SimCluster cluster = Start(seed, nodes: 2);
         MasterView view = Settle(cluster);
-        SimNode former = cluster.GetNode(view.Primary.Name), next = cluster.GetNode(view.Other!.Name);
+        SimNode former = cluster.GetNode(view.Primary.Name),
+            next = cluster.GetNode(view.Other!.Name);
         cluster.Network.Separate(former.Name, [next.Name, .. SimCluster.RegistryNames]);
         Write[] writes = [.. Enumerable.Range(0, 9).Select(static i => new Write($"other-{i}", [1]))];
-        new SimScheduler(former.Pump, "writer", 301).Post(() => former.Node!.WriteAsync(new Transaction(writes, [])).AsTask());
+        new SimScheduler(former.Pump, "writer", 301).Post(() =>
+            former.Node!.WriteAsync(new Transaction(writes, [])).AsTask()
+        );
         cluster.RunFor(Settling);
-        Require(cluster, cluster.Call(next, static node => node.WriteAsync(new Write(Key, [2]))).IsAcknowledged, "no write after the failover");
+        Require(
+            cluster,
+            cluster.Call(next, static node => node.WriteAsync(new Write(Key, [2]))).IsAcknowledged,
+            "no write after the failover"
+        );
         cluster.Network.HealLinks();
         cluster.RunFor(Settling + Settling);
         Require(cluster, cluster.Storage.View!.OtherInSync, $"{former.Name} is not in sync again");
@@ -86,7 +101,10 @@ internal static class CommittedPositionScenarios
         cluster.StartIfDown(former);
         cluster.RunFor(Settling + Settling);
         Require(
-            cluster, former.Node!.Availability.Refusal == WriteRefusal.StoreIsOlder, $"{former.Name} ends at {end} and lacks {known}, but is accepted");
+            cluster,
+            former.Node!.Availability.Refusal == WriteRefusal.StoreIsOlder,
+            $"{former.Name} ends at {end} and lacks {known}, but is accepted"
+        );
         cluster.StartIfDown(next);
         cluster.RunFor(Settling);
         ReadResult read = cluster.Call(former, static node => node.GetAsync(Key, new ReadOptions(IsStrong: true)));
@@ -101,9 +119,14 @@ internal static class CommittedPositionScenarios
     {
         SimCluster cluster = Start(seed);
         MasterView view = Settle(cluster);
-        SimNode damaged = cluster.GetNode(view.Primary.Name), older = cluster.GetNode(view.Other!.Name);
+        SimNode damaged = cluster.GetNode(view.Primary.Name),
+            older = cluster.GetNode(view.Other!.Name);
         int length = older.DiskLength;
-        Require(cluster, cluster.Call(damaged, static node => node.WriteAsync(new Write("newer", [2]))).IsAcknowledged, "no write");
+        Require(
+            cluster,
+            cluster.Call(damaged, static node => node.WriteAsync(new Write("newer", [2]))).IsAcknowledged,
+            "no write"
+        );
         cluster.RunFor(Settling);
         StopAll(cluster);
         older.RollBackDisk(length);
@@ -113,7 +136,11 @@ internal static class CommittedPositionScenarios
         foreach ((string key, byte value) in new[] { (Key, (byte)1), ("newer", (byte)2) })
         {
             ReadResult read = cluster.Call(older, node => node.GetAsync(key, new ReadOptions(IsStrong: true)));
-            Require(cluster, read.Entry?.Value is [var found] && found == value, $"{key} is lost: {read}; {older.Node!.Availability}");
+            Require(
+                cluster,
+                read.Entry?.Value is [var found] && found == value,
+                $"{key} is lost: {read}; {older.Node!.Availability}"
+            );
         }
     }
 

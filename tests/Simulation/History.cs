@@ -7,7 +7,15 @@ namespace Diststore.Simulation;
 /// A read with a staleness bound, which is zero for a strong read. <c>Shown</c> is null if the key was not found. The
 /// result must be at least as new as <c>AtLeast</c>, whatever the bound is.
 /// </summary>
-internal sealed record BoundedRead(string Key, string Node, long Arrived, long Ended, TimeSpan Bound, LogPosition? Shown, LogPosition AtLeast);
+internal sealed record BoundedRead(
+    string Key,
+    string Node,
+    long Arrived,
+    long Ended,
+    TimeSpan Bound,
+    LogPosition? Shown,
+    LogPosition AtLeast
+);
 
 /// <summary>An acknowledged write.</summary>
 internal sealed record AcknowledgedWrite(Entry Entry, long At);
@@ -56,7 +64,10 @@ internal sealed class History
         LogPosition newest = LogPosition.Zero;
         foreach (AcknowledgedWrite write in Writes.GetValueOrDefault(key) ?? [])
         {
-            newest = write.At < before && era.Contains(write.Entry.Version) && write.Entry.Version > newest ? write.Entry.Version : newest;
+            newest =
+                write.At < before && era.Contains(write.Entry.Version) && write.Entry.Version > newest
+                    ? write.Entry.Version
+                    : newest;
         }
 
         return newest;

@@ -38,7 +38,19 @@ public sealed class LinearizabilityCheckerTests
         Operation second = new(OperationKind.Swap, 3, 1, OperationOutcome.Existed, 3, 7);
         Assert.False(Holds(Put(1, 0, 1), first, second));
         Assert.True(Holds(Put(1, 0, 1), first, second with { Outcome = OperationOutcome.Refused }));
-        Assert.False(Holds(Put(1, 0, 1), first with { Outcome = OperationOutcome.Refused }, second with { Outcome = OperationOutcome.Refused }));
+        Assert.False(
+            Holds(
+                Put(1, 0, 1),
+                first with
+                {
+                    Outcome = OperationOutcome.Refused,
+                },
+                second with
+                {
+                    Outcome = OperationOutcome.Refused,
+                }
+            )
+        );
     }
 
     [Fact]
@@ -52,39 +64,56 @@ public sealed class LinearizabilityCheckerTests
             Operation[] operations = [.. Enumerable.Range(0, random.Next(1, 7)).Select(n => Arbitrary(random, n + 1))];
             bool expected = AnyOrder([.. operations], 0);
             valid += expected ? 1 : 0;
-            Assert.True(expected == Holds(operations), $"history {i}: expected {expected}\n{string.Join('\n', (object[])operations)}");
+            Assert.True(
+                expected == Holds(operations),
+                $"history {i}: expected {expected}\n{string.Join('\n', (object[])operations)}"
+            );
         }
 
         // Both valid and invalid histories must be common. Otherwise the test would cover only one case.
         Assert.InRange(valid, histories / 10, histories * 9 / 10);
     }
 
-    private static bool Holds(params Operation[] operations) => LinearizabilityChecker.FindViolation(operations) is null;
+    private static bool Holds(params Operation[] operations) =>
+        LinearizabilityChecker.FindViolation(operations) is null;
 
-    private static Operation Put(int value, long began, long ended) => new(OperationKind.Put, value, 0, OperationOutcome.Absent, began, ended);
+    private static Operation Put(int value, long began, long ended) =>
+        new(OperationKind.Put, value, 0, OperationOutcome.Absent, began, ended);
 
-    private static Operation Delete(long began, long ended) => new(OperationKind.Delete, 0, 0, OperationOutcome.Existed, began, ended);
+    private static Operation Delete(long began, long ended) =>
+        new(OperationKind.Delete, 0, 0, OperationOutcome.Existed, began, ended);
 
     private static Operation Read(int value, long began, long ended) =>
-        new(OperationKind.Read, value, 0, value == 0 ? OperationOutcome.Absent : OperationOutcome.Existed, began, ended);
+        new(
+            OperationKind.Read,
+            value,
+            0,
+            value == 0 ? OperationOutcome.Absent : OperationOutcome.Existed,
+            began,
+            ended
+        );
 
     private static Operation Arbitrary(Random random, int value)
     {
         var kind = (OperationKind)random.Next(4);
         long began = random.Next(12);
         bool isUnknown = kind != OperationKind.Read && random.Next(4) == 0;
-        OperationOutcome outcome = isUnknown ? OperationOutcome.Unknown
+        OperationOutcome outcome =
+            isUnknown ? OperationOutcome.Unknown
             : kind == OperationKind.Swap && random.Next(2) == 0 ? OperationOutcome.Refused
             : kind != OperationKind.Swap && random.Next(2) == 0 ? OperationOutcome.Absent
             : OperationOutcome.Existed;
         int other = random.Next(1, 7);
         return new Operation(
             kind,
-            kind == OperationKind.Read ? (outcome == OperationOutcome.Absent ? 0 : other) : kind == OperationKind.Delete ? 0 : value,
+            kind == OperationKind.Read ? (outcome == OperationOutcome.Absent ? 0 : other)
+                : kind == OperationKind.Delete ? 0
+                : value,
             kind == OperationKind.Swap ? other : 0,
             outcome,
             began,
-            isUnknown ? Never : began + 1 + random.Next(8));
+            isUnknown ? Never : began + 1 + random.Next(8)
+        );
     }
 
     // Tries every operation that may come next, until only operations without a reply are left.
@@ -96,8 +125,11 @@ public sealed class LinearizabilityCheckerTests
         }
 
         long end = left.Min(static operation => operation.Ended);
-        return left.Where(operation => operation.Began <= end).Any(operation =>
-            After(operation, value) is { } next && AnyOrder([.. left.Where(other => !ReferenceEquals(other, operation))], next));
+        return left.Where(operation => operation.Began <= end)
+            .Any(operation =>
+                After(operation, value) is { } next
+                && AnyOrder([.. left.Where(other => !ReferenceEquals(other, operation))], next)
+            );
     }
 
     private static long? After(Operation operation, long value)
@@ -115,6 +147,8 @@ public sealed class LinearizabilityCheckerTests
             },
         };
         bool keeps = operation.Kind == OperationKind.Read || operation.Outcome == OperationOutcome.Refused;
-        return !fits ? null : keeps ? value : operation.Value;
+        return !fits ? null
+            : keeps ? value
+            : operation.Value;
     }
 }

@@ -58,7 +58,11 @@ public sealed class LocalOnlyTests
         foreach (SimNode node in _cluster.Nodes)
         {
             // A read may wait for the masters' datagrams, but for no other node.
-            Assert.InRange(Time(() => Assert.Equal(ReadOutcome.NotFound, Get(node, "local").Outcome)), TimeSpan.Zero, 2 * Step);
+            Assert.InRange(
+                Time(() => Assert.Equal(ReadOutcome.NotFound, Get(node, "local").Outcome)),
+                TimeSpan.Zero,
+                2 * Step
+            );
         }
 
         Put(holder, "local");
@@ -103,18 +107,23 @@ public sealed class LocalOnlyTests
     {
         SimNode holder = _cluster.Nodes[0];
         Put(holder, "full", new byte[SimCluster.LocalMaxBytes - 4]);
-        WriteResult refused = _cluster.Call(holder, static node => new ValueTask<WriteResult>(node.PutLocalAsync("b", [], null)));
+        WriteResult refused = _cluster.Call(holder, static node => new ValueTask<WriteResult>(
+            node.PutLocalAsync("b", [], null)
+        ));
         Assert.Equal(WriteOutcome.OverQuota, refused.Outcome);
         Assert.Equal(ReadOutcome.NotFound, Get(holder, "b").Outcome);
         Delete(holder, "full");
         Put(holder, "b");
     }
 
-    private TimeSpan Put(SimNode holder, string key, byte[]? value = null) => Time(() =>
-    {
-        WriteResult put = _cluster.Call(holder, node => new ValueTask<WriteResult>(node.PutLocalAsync(key, value ?? [1], null)));
-        Assert.Equal(WriteOutcome.Created, put.Outcome);
-    });
+    private TimeSpan Put(SimNode holder, string key, byte[]? value = null) =>
+        Time(() =>
+        {
+            WriteResult put = _cluster.Call(holder, node => new ValueTask<WriteResult>(
+                node.PutLocalAsync(key, value ?? [1], null)
+            ));
+            Assert.Equal(WriteOutcome.Created, put.Outcome);
+        });
 
     private void Delete(SimNode holder, string key) => Assert.Equal(WriteOutcome.Deleted, TryDelete(holder, key));
 

@@ -21,21 +21,26 @@ public sealed class MetadataTests(ITestOutputHelper output)
         (from, to) = (from * RunsPerSeed, to * RunsPerSeed);
         var runs = new ConcurrentBag<SimMetadata>();
         var failures = new ConcurrentBag<string>();
-        Parallel.ForEach(Partitioner.Create(Enumerable.Range(from, to - from), EnumerablePartitionerOptions.NoBuffering), seed =>
-        {
-            var register = new SimMetadata(seed);
-            try
+        Parallel.ForEach(
+            Partitioner.Create(Enumerable.Range(from, to - from), EnumerablePartitionerOptions.NoBuffering),
+            seed =>
             {
-                register.Run(FaultDuration);
-                runs.Add(register);
+                var register = new SimMetadata(seed);
+                try
+                {
+                    register.Run(FaultDuration);
+                    runs.Add(register);
+                }
+                catch (SimulationException exception)
+                {
+                    failures.Add(exception.Message);
+                }
             }
-            catch (SimulationException exception)
-            {
-                failures.Add(exception.Message);
-            }
-        });
-        output.WriteLine($"{runs.Sum(static run => run.Done)} appends, {runs.Sum(static run => run.VoterChanges)} changes of the voters, "
-            + $"{runs.Sum(static run => run.LostDisks)} lost and {runs.Sum(static run => run.RestoredDisks)} restored disks");
+        );
+        output.WriteLine(
+            $"{runs.Sum(static run => run.Done)} appends, {runs.Sum(static run => run.VoterChanges)} changes of the voters, "
+                + $"{runs.Sum(static run => run.LostDisks)} lost and {runs.Sum(static run => run.RestoredDisks)} restored disks"
+        );
         Assert.True(failures.IsEmpty, string.Join('\n', failures.Take(10)) + $"\n{failures.Count} in all");
         Assert.True(runs.Sum(static run => run.VoterChanges) > to - from);
         Assert.True(runs.Sum(static run => run.LostDisks) > (to - from) / 10);
@@ -89,7 +94,12 @@ public sealed class MetadataTests(ITestOutputHelper output)
             try
             {
                 MetadataDocument read = (await register.GetAsync()).Membership;
-                var change = new DocumentChange(RandomIds.Create(pump.Random), DocumentKind.Membership, read.Tag, [.. read.Content, 1]);
+                var change = new DocumentChange(
+                    RandomIds.Create(pump.Random),
+                    DocumentKind.Membership,
+                    read.Tag,
+                    [.. read.Content, 1]
+                );
                 return (await register.ChangeAsync(change)).Outcome == ChangeOutcome.Done;
             }
             catch (MetadataUnavailableException)

@@ -24,19 +24,22 @@ internal static class Mutation
         (int Seed, string Message)? found = FindFailure(name, knownSeed);
         if (found is null)
         {
-            Parallel.ForEach(Partitioner.Create(Enumerable.Range(0, seeds), EnumerablePartitionerOptions.NoBuffering), (seed, loop) =>
-            {
-                if (FindFailure(name, seed) is { } failure)
+            Parallel.ForEach(
+                Partitioner.Create(Enumerable.Range(0, seeds), EnumerablePartitionerOptions.NoBuffering),
+                (seed, loop) =>
                 {
-                    found = failure;
-                    loop.Stop();
-                }
+                    if (FindFailure(name, seed) is { } failure)
+                    {
+                        found = failure;
+                        loop.Stop();
+                    }
 
-                if (Stopwatch.GetElapsedTime(began) > timeLimit)
-                {
-                    loop.Stop();
+                    if (Stopwatch.GetElapsedTime(began) > timeLimit)
+                    {
+                        loop.Stop();
+                    }
                 }
-            });
+            );
         }
 
         _name = null;
@@ -64,7 +67,8 @@ internal static class Mutation
         Action scenario = name switch
         {
             "FirstMissesCount" => () => new SimCluster(seed).RunRestartingRegistries(times: 10),
-            "ShareRunningVerification" or "StrongWithoutConfirmation" => () => new SimCluster(seed).RunReplacingSlowPrimary(),
+            "ShareRunningVerification" or "StrongWithoutConfirmation" => () =>
+                new SimCluster(seed).RunReplacingSlowPrimary(),
             "IgnoreEpochOnReplicate" => () => new SimCluster(seed).RunReturningFormerPrimary(),
             "CommittedReadAfterLog" => () => CommittedPositionScenarios.ElectDuringWrites(seed),
             "CommittedFromLogEnds" => () => CommittedPositionScenarios.ElectWithoutPendingWrite(seed),
@@ -76,8 +80,10 @@ internal static class Mutation
             "LateAttemptDoneAgain" => () => new SimCluster(seed).RunLongPauses(TimeSpan.FromSeconds(20)),
             "RepairAlwaysComplete" => () => new SimCluster(seed).RunDamagingSameKeys(),
             "RepairTakesAnyVersion" => () => new SimCluster(seed).RunDamagingDisks(),
-            _ when name.StartsWith("Commands", StringComparison.Ordinal) => () => new SimCluster(seed).RunCommands(TimeSpan.FromSeconds(20)),
-            _ when name.StartsWith("Voters", StringComparison.Ordinal) => () => new SimMetadata(seed).Run(TimeSpan.FromSeconds(20)),
+            _ when name.StartsWith("Commands", StringComparison.Ordinal) => () =>
+                new SimCluster(seed).RunCommands(TimeSpan.FromSeconds(20)),
+            _ when name.StartsWith("Voters", StringComparison.Ordinal) => () =>
+                new SimMetadata(seed).Run(TimeSpan.FromSeconds(20)),
             _ => () => RunLoad(name, seed),
         };
         scenario();
@@ -87,16 +93,16 @@ internal static class Mutation
     private static void RunLoad(string name, int seed)
     {
         bool rollsBackDisk = name.StartsWith("Committed", StringComparison.Ordinal);
-        var cluster = new SimCluster(seed, new SimOptions
-        {
-            Restores = name == "RestoreKeepsEpochs",
-            RollsBackDisk = rollsBackDisk,
-        });
+        var cluster = new SimCluster(
+            seed,
+            new SimOptions { Restores = name == "RestoreKeepsEpochs", RollsBackDisk = rollsBackDisk }
+        );
         cluster.Clients.ExpiringShare = name is "OwnClockAtSecondary" or "FetchedCopyForgetsLife" ? 0.6 : 0.03;
         if (name is "CountAgeFromAnswer" or "GatewayCountsAgeFromAnswer")
         {
             // Replies arrive late, so their content is old by then.
-            cluster.Network.SlowHost = name == "CountAgeFromAnswer" ? cluster.Nodes[seed % cluster.Nodes.Count].Name : cluster.Gateway.Name;
+            cluster.Network.SlowHost =
+                name == "CountAgeFromAnswer" ? cluster.Nodes[seed % cluster.Nodes.Count].Name : cluster.Gateway.Name;
         }
 
         if (name == "RequestsForgottenByWallClock")
@@ -104,11 +110,17 @@ internal static class Mutation
             cluster.JumpClocks(every: TimeSpan.FromMilliseconds(700));
         }
 
-        bool needsBank = name is "SplitTransaction" or "SnapshotKeyByKey" or "LearnerForgetsRequests" or "RequestsForgottenByWallClock";
+        bool needsBank =
+            name
+            is "SplitTransaction"
+                or "SnapshotKeyByKey"
+                or "LearnerForgetsRequests"
+                or "RequestsForgottenByWallClock";
         cluster.Run(
             rollsBackDisk ? SimFaults.RollbackDuration : TimeSpan.FromSeconds(20),
             bankClients: needsBank ? SimCluster.BankClientCount : 0,
             localClients: name == "AcknowledgeLocalAtOnce" ? SimCluster.LocalClientCount : 0,
-            gatewayClients: name.StartsWith("Gateway", StringComparison.Ordinal) ? SimCluster.GatewayClientCount : 0);
+            gatewayClients: name.StartsWith("Gateway", StringComparison.Ordinal) ? SimCluster.GatewayClientCount : 0
+        );
     }
 }

@@ -13,25 +13,36 @@ public sealed class MutationTests(PatchedCopy copy, ITestOutputHelper output) : 
 {
     private static readonly TimeSpan TimeLimit = TimeSpan.FromMinutes(8);
 
-    public static TheoryData<string> Bugs => [.. PatchedCopy.Patches.Select(static patch => Path.GetFileNameWithoutExtension(patch))];
+    public static TheoryData<string> Bugs =>
+        [.. PatchedCopy.Patches.Select(static patch => Path.GetFileNameWithoutExtension(patch))];
 
     [Theory, Trait("Category", "long")]
     [MemberData(nameof(Bugs))]
     public void Some_seed_detects(string name)
     {
-        int seeds = int.Parse(Environment.GetEnvironmentVariable("DISTSTORE_BUG_SEEDS") ?? "8000", CultureInfo.InvariantCulture);
+        int seeds = int.Parse(
+            Environment.GetEnvironmentVariable("DISTSTORE_BUG_SEEDS") ?? "8000",
+            CultureInfo.InvariantCulture
+        );
         (int Seed, string Message)? found = copy.Search(name, ReadSeeds().GetValueOrDefault(name), seeds, TimeLimit);
-        Assert.True(found is not null, $"no seed detected {name} within {seeds} seeds and {TimeLimit.TotalMinutes} minutes");
+        Assert.True(
+            found is not null,
+            $"no seed detected {name} within {seeds} seeds and {TimeLimit.TotalMinutes} minutes"
+        );
         output.WriteLine($"{found.Value.Seed}: {found.Value.Message}");
         if (Environment.GetEnvironmentVariable("DISTSTORE_RECORD_SEEDS") == "1")
         {
             Dictionary<string, int> known = ReadSeeds();
             known[name] = found.Value.Seed;
-            File.WriteAllLines(PatchedCopy.SeedsFile, known.Select(static pair => $"{pair.Key} {pair.Value}").Order(StringComparer.Ordinal));
+            File.WriteAllLines(
+                PatchedCopy.SeedsFile,
+                known.Select(static pair => $"{pair.Key} {pair.Value}").Order(StringComparer.Ordinal)
+            );
         }
     }
 
-    private static Dictionary<string, int> ReadSeeds() => File.ReadLines(PatchedCopy.SeedsFile)
-        .Select(static line => line.Split(' '))
-        .ToDictionary(static words => words[0], static words => int.Parse(words[1], CultureInfo.InvariantCulture));
+    private static Dictionary<string, int> ReadSeeds() =>
+        File.ReadLines(PatchedCopy.SeedsFile)
+            .Select(static line => line.Split(' '))
+            .ToDictionary(static words => words[0], static words => int.Parse(words[1], CultureInfo.InvariantCulture));
 }

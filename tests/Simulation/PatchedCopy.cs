@@ -14,8 +14,15 @@ public sealed class PatchedCopy : IAsyncLifetime
 {
     private static readonly string[] Copied =
     [
-        "global.json", ".editorconfig", "Directory.Build.props", "Directory.Packages.props",
-        "tests/Directory.Build.targets", "src/Core", "src/Server", "tests/Simulation", "tests/Common",
+        "global.json",
+        ".editorconfig",
+        "Directory.Build.props",
+        "Directory.Packages.props",
+        "tests/Directory.Build.targets",
+        "src/Core",
+        "src/Server",
+        "tests/Simulation",
+        "tests/Common",
     ];
 
     private static readonly TimeSpan BuildTime = TimeSpan.FromMinutes(5);
@@ -30,7 +37,7 @@ public sealed class PatchedCopy : IAsyncLifetime
 
     /// <summary>The patch files, one for each planted bug.</summary>
     public static string[] Patches { get; } =
-        [.. Directory.GetFiles(Path.Combine(Root, "tests/Simulation/Mutations"), "*.patch").Order(StringComparer.Ordinal)];
+    [.. Directory.GetFiles(Path.Combine(Root, "tests/Simulation/Mutations"), "*.patch").Order(StringComparer.Ordinal)];
 
     /// <summary>
     /// Enables one planted bug and searches for a seed that detects it, <paramref name="knownSeed"/> first.
@@ -51,12 +58,26 @@ public sealed class PatchedCopy : IAsyncLifetime
             await RunAsync("git", ["apply", patch]);
         }
 
-        await RunAsync("dotnet", [
-            "build", "tests/Simulation", "-c", "Release", "--nologo", "-v", "quiet", "-nodeReuse:false",
-            "-p:TreatWarningsAsErrors=false", "-p:GenerateDocumentationFile=false"]);
+        await RunAsync(
+            "dotnet",
+            [
+                "build",
+                "tests/Simulation",
+                "-c",
+                "Release",
+                "--nologo",
+                "-v",
+                "quiet",
+                "-nodeReuse:false",
+                "-p:TreatWarningsAsErrors=false",
+                "-p:GenerateDocumentationFile=false",
+            ]
+        );
         string built = _folder["tests/Simulation/bin/Release/net10.0/Diststore.Simulation.dll"];
         var context = new CopyContext(built);
-        _search = context.LoadFromAssemblyPath(built).GetType(typeof(Mutation).FullName!, throwOnError: true)!
+        _search = context
+            .LoadFromAssemblyPath(built)
+            .GetType(typeof(Mutation).FullName!, throwOnError: true)!
             .GetMethod(nameof(Mutation.Search), BindingFlags.Public | BindingFlags.Static)!;
     }
 
@@ -95,15 +116,22 @@ public sealed class PatchedCopy : IAsyncLifetime
         };
 
         // Variables of an enclosing git hook or MSBuild run would redirect the child processes.
-        foreach (string name in start.Environment.Keys.Where(static name => name.StartsWith("GIT_", StringComparison.Ordinal)
-            || name.StartsWith("MSBUILD", StringComparison.OrdinalIgnoreCase)).ToArray())
+        foreach (
+            string name in start
+                .Environment.Keys.Where(static name =>
+                    name.StartsWith("GIT_", StringComparison.Ordinal)
+                    || name.StartsWith("MSBUILD", StringComparison.OrdinalIgnoreCase)
+                )
+                .ToArray()
+        )
         {
             start.Environment.Remove(name);
         }
 
         using Process process = Process.Start(start)!;
         using var time = new CancellationTokenSource(BuildTime);
-        Task<string> output = process.StandardOutput.ReadToEndAsync(time.Token), errors = process.StandardError.ReadToEndAsync(time.Token);
+        Task<string> output = process.StandardOutput.ReadToEndAsync(time.Token),
+            errors = process.StandardError.ReadToEndAsync(time.Token);
         try
         {
             await process.WaitForExitAsync(time.Token);

@@ -19,7 +19,8 @@ public sealed class ProtocolTests
         get
         {
             string[] range = (Environment.GetEnvironmentVariable("DISTSTORE_SEEDS") ?? "0-2").Split('-');
-            int from = int.Parse(range[0], CultureInfo.InvariantCulture), to = int.Parse(range[1], CultureInfo.InvariantCulture);
+            int from = int.Parse(range[0], CultureInfo.InvariantCulture),
+                to = int.Parse(range[1], CultureInfo.InvariantCulture);
             var ranges = new TheoryData<int, int>();
             for (int start = from; start < to; start += SeedsPerTest)
             {
@@ -36,7 +37,10 @@ public sealed class ProtocolTests
         var cluster = new SimCluster(seed: 1);
         cluster.Run(TimeSpan.Zero);
         Assert.Equal(0, cluster.Clients.UnknownWrites);
-        Assert.True(cluster.Clients.AcknowledgedWrites > 500, $"only {cluster.Clients.AcknowledgedWrites} writes were acknowledged");
+        Assert.True(
+            cluster.Clients.AcknowledgedWrites > 500,
+            $"only {cluster.Clients.AcknowledgedWrites} writes were acknowledged"
+        );
         Assert.All(cluster.IdempotencyRecords, static range =>
         {
             Assert.True(range.Held > 0, "the masters hold no idempotency records");
@@ -46,7 +50,8 @@ public sealed class ProtocolTests
     }
 
     [Fact]
-    public void A_secondary_refuses_the_batches_of_a_former_primary() => new SimCluster(seed: 1).RunReturningFormerPrimary();
+    public void A_secondary_refuses_the_batches_of_a_former_primary() =>
+        new SimCluster(seed: 1).RunReturningFormerPrimary();
 
     [Fact]
     public void A_restarted_registry_tolerates_one_lost_ping() =>
@@ -63,31 +68,36 @@ public sealed class ProtocolTests
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public void An_intact_secondary_is_elected_during_writes(int seed) => CommittedPositionScenarios.ElectDuringWrites(seed);
+    public void An_intact_secondary_is_elected_during_writes(int seed) =>
+        CommittedPositionScenarios.ElectDuringWrites(seed);
 
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public void An_intact_secondary_is_elected_without_a_pending_write(int seed) => CommittedPositionScenarios.ElectWithoutPendingWrite(seed);
+    public void An_intact_secondary_is_elected_without_a_pending_write(int seed) =>
+        CommittedPositionScenarios.ElectWithoutPendingWrite(seed);
 
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public void A_longer_log_of_an_earlier_epoch_is_not_elected(int seed) => CommittedPositionScenarios.RollBackToLongerLog(seed);
+    public void A_longer_log_of_an_earlier_epoch_is_not_elected(int seed) =>
+        CommittedPositionScenarios.RollBackToLongerLog(seed);
 
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public void A_damaged_master_is_repaired_beside_a_rolled_back_one(int seed) => CommittedPositionScenarios.RepairBesideOlderStore(seed);
+    public void A_damaged_master_is_repaired_beside_a_rolled_back_one(int seed) =>
+        CommittedPositionScenarios.RepairBesideOlderStore(seed);
 
     [Theory]
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public void A_late_value_of_a_former_history_is_not_kept(int seed) => ForcedElectionScenario.DeliverValuesLate(seed);
+    public void A_late_value_of_a_former_history_is_not_kept(int seed) =>
+        ForcedElectionScenario.DeliverValuesLate(seed);
 
     [Theory]
     [MemberData(nameof(SeedRanges))]
@@ -106,16 +116,18 @@ public sealed class ProtocolTests
     [Theory]
     [MemberData(nameof(SeedRanges))]
     public void A_store_that_lacks_keys_is_not_elected(int from, int to) =>
-        Parallel.For(from, to, static seed => new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1 }).RunDamagingSameKeys());
+        Parallel.For(from, to, static seed =>
+            new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1 }).RunDamagingSameKeys()
+        );
 
     [Theory]
     [MemberData(nameof(SeedRanges))]
     public void Masters_with_damaged_disks_repair_each_other(int from, int to) => Parallel.For(from, to, static seed =>
-    {
-        var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1 });
-        cluster.RunDamagingDisks();
-        Assert.True(cluster.Damages > 0);
-    });
+        {
+            var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1 });
+            cluster.RunDamagingDisks();
+            Assert.True(cluster.Damages > 0);
+        });
 
     [Theory]
     [MemberData(nameof(SeedRanges))]
@@ -123,17 +135,21 @@ public sealed class ProtocolTests
 
     [Theory]
     [MemberData(nameof(SeedRanges))]
-    public void All_rules_hold_after_a_restore(int from, int to) => RunSeeds(from, to, new SimOptions { Restores = true });
+    public void All_rules_hold_after_a_restore(int from, int to) =>
+        RunSeeds(from, to, new SimOptions { Restores = true });
 
     [Theory]
     [MemberData(nameof(SeedRanges))]
     public void Runs_of_commands_are_linearizable(int from, int to) => Parallel.For(from, to, static seed =>
-    {
-        var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1 });
-        cluster.RunCommands(FaultDuration);
-        SimRedisClients clients = cluster.RedisClients;
-        Assert.True(clients is { Runs: > 50, Transactions: { Done: > 20, Prevented: > 0 } }, $"seed {seed}: {clients.Runs} runs, {clients.Transactions}");
-    });
+        {
+            var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1 });
+            cluster.RunCommands(FaultDuration);
+            SimRedisClients clients = cluster.RedisClients;
+            Assert.True(
+                clients is { Runs: > 50, Transactions: { Done: > 20, Prevented: > 0 } },
+                $"seed {seed}: {clients.Runs} runs, {clients.Transactions}"
+            );
+        });
 
     [Theory]
     [MemberData(nameof(SeedRanges))]
@@ -156,28 +172,40 @@ public sealed class ProtocolTests
     {
         var rolledBack = new ConcurrentBag<(int Disks, int Refusals)>();
         var failures = new ConcurrentBag<string>();
-        Parallel.ForEach(Partitioner.Create(Enumerable.Range(from, to - from), EnumerablePartitionerOptions.NoBuffering), seed =>
-        {
-            var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1, RollsBackDisk = true });
-            try
+        Parallel.ForEach(
+            Partitioner.Create(Enumerable.Range(from, to - from), EnumerablePartitionerOptions.NoBuffering),
+            seed =>
             {
-                cluster.Run(SimFaults.RollbackDuration, localClients: 0);
-            }
-            catch (SimulationException e)
-            {
-                failures.Add(e.ToString());
-            }
+                var cluster = new SimCluster(seed, new SimOptions { UsesVoters = seed % 2 == 1, RollsBackDisk = true });
+                try
+                {
+                    cluster.Run(SimFaults.RollbackDuration, localClients: 0);
+                }
+                catch (SimulationException e)
+                {
+                    failures.Add(e.ToString());
+                }
 
-            rolledBack.Add(cluster.RolledBack);
-        });
+                rolledBack.Add(cluster.RolledBack);
+            }
+        );
 
-        Assert.True(failures.IsEmpty, $"{failures.Count} of {to - from} seeds failed\n{string.Join("\n\n", failures.Take(5))}");
+        Assert.True(
+            failures.IsEmpty,
+            $"{failures.Count} of {to - from} seeds failed\n{string.Join("\n\n", failures.Take(5))}"
+        );
 
         // An idle simulation must not pass. Single seeds vary, so only a range has to reach a mean.
         if (rolledBack.Count >= SeedsForMeans)
         {
-            Assert.True(rolledBack.Average(static run => run.Disks) > 0.7, $"disks that were rolled back: {string.Join(' ', rolledBack)}");
-            Assert.True(rolledBack.Any(static run => run.Refusals > 0), $"refused stores: {string.Join(' ', rolledBack)}");
+            Assert.True(
+                rolledBack.Average(static run => run.Disks) > 0.7,
+                $"disks that were rolled back: {string.Join(' ', rolledBack)}"
+            );
+            Assert.True(
+                rolledBack.Any(static run => run.Refusals > 0),
+                $"refused stores: {string.Join(' ', rolledBack)}"
+            );
         }
     }
 
@@ -212,23 +240,29 @@ public sealed class ProtocolTests
     {
         var runs = new ConcurrentBag<Activity>();
         var failures = new ConcurrentBag<string>();
-        Parallel.ForEach(Partitioner.Create(Enumerable.Range(from, to - from), EnumerablePartitionerOptions.NoBuffering), seed =>
-        {
-            // Each seed runs on both storages of the registry in turn, over the kinds of runs.
-            var cluster = new SimCluster(seed, options with { UsesVoters = seed % 2 == 1 });
-            try
+        Parallel.ForEach(
+            Partitioner.Create(Enumerable.Range(from, to - from), EnumerablePartitionerOptions.NoBuffering),
+            seed =>
             {
-                cluster.Run(FaultDuration);
-            }
-            catch (SimulationException e)
-            {
-                failures.Add(e.ToString());
-            }
+                // Each seed runs on both storages of the registry in turn, over the kinds of runs.
+                var cluster = new SimCluster(seed, options with { UsesVoters = seed % 2 == 1 });
+                try
+                {
+                    cluster.Run(FaultDuration);
+                }
+                catch (SimulationException e)
+                {
+                    failures.Add(e.ToString());
+                }
 
-            runs.Add(Activity.Of(cluster));
-        });
+                runs.Add(Activity.Of(cluster));
+            }
+        );
 
-        Assert.True(failures.IsEmpty, $"{failures.Count} of {to - from} seeds failed\n{string.Join("\n\n", failures.Take(5))}");
+        Assert.True(
+            failures.IsEmpty,
+            $"{failures.Count} of {to - from} seeds failed\n{string.Join("\n\n", failures.Take(5))}"
+        );
 
         // An idle simulation must not pass. Single seeds vary, so a full range must reach a higher mean.
         bool isFullRange = to - from == SeedsPerTest;
@@ -287,21 +321,22 @@ public sealed class ProtocolTests
 
         public required int Views { get; init; }
 
-        public static Activity Of(SimCluster cluster) => new()
-        {
-            Writes = cluster.Clients.AcknowledgedWrites,
-            StrongReads = cluster.Clients.StrongReads,
-            WatchedChanges = cluster.WatchedChanges,
-            WatchedByPrefix = cluster.WatchedByPrefix.Seen,
-            SkippedPages = cluster.WatchedByPrefix.Skipped,
-            LocalReads = cluster.LocalClients.Found,
-            Transfers = cluster.Bank.Transfers,
-            BalanceReads = cluster.Bank.BalanceReads,
-            ReplayedTransfers = cluster.Bank.ReplayedTransfers,
-            RelayedWrites = cluster.Network.RelayedWrites,
-            ExpiryChecks = cluster.ExpiryChecks,
-            Histories = cluster.Histories,
-            Views = cluster.Views,
-        };
+        public static Activity Of(SimCluster cluster) =>
+            new()
+            {
+                Writes = cluster.Clients.AcknowledgedWrites,
+                StrongReads = cluster.Clients.StrongReads,
+                WatchedChanges = cluster.WatchedChanges,
+                WatchedByPrefix = cluster.WatchedByPrefix.Seen,
+                SkippedPages = cluster.WatchedByPrefix.Skipped,
+                LocalReads = cluster.LocalClients.Found,
+                Transfers = cluster.Bank.Transfers,
+                BalanceReads = cluster.Bank.BalanceReads,
+                ReplayedTransfers = cluster.Bank.ReplayedTransfers,
+                RelayedWrites = cluster.Network.RelayedWrites,
+                ExpiryChecks = cluster.ExpiryChecks,
+                Histories = cluster.Histories,
+                Views = cluster.Views,
+            };
     }
 }

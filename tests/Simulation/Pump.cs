@@ -61,7 +61,8 @@ internal sealed class Pump(int seed)
         {
             var error = new InvalidOperationException(
                 $"a task for {scheduler.Name} was queued from another thread; the simulated code must not use the thread pool, as CancelAsync "
-                + "does, and Task.WhenAny or WhenAll if a Task.Delay among their tasks is cancelled");
+                    + "does, and Task.WhenAny or WhenAll if a Task.Delay among their tasks is cancelled"
+            );
             Failure ??= error;
             throw error;
         }
@@ -87,7 +88,8 @@ internal sealed class Pump(int seed)
             Run(time);
             if (Failure is not null)
             {
-                throw Failure as SimulationException ?? new SimulationException($"seed {Seed} at {Elapsed}: {Failure.Message}", Failure);
+                throw Failure as SimulationException
+                    ?? new SimulationException($"seed {Seed} at {Elapsed}: {Failure.Message}", Failure);
             }
         }
         finally
@@ -167,7 +169,8 @@ internal sealed class SimScheduler(Pump pump, string name, int number) : TaskSch
         }
     }
 
-    public void Post(Action action) => _ = Task.Factory.StartNew(action, CancellationToken.None, TaskCreationOptions.None, this);
+    public void Post(Action action) =>
+        _ = Task.Factory.StartNew(action, CancellationToken.None, TaskCreationOptions.None, this);
 
     /// <summary>Runs an asynchronous action. An exception ends the simulation.</summary>
     public void Post(Func<Task> action) =>
@@ -185,7 +188,8 @@ internal sealed class SimScheduler(Pump pump, string name, int number) : TaskSch
             },
             CancellationToken.None,
             TaskCreationOptions.None,
-            this);
+            this
+        );
 
     /// <summary>Runs the next task. Returns false if no other task is ready.</summary>
     public bool RunNext()

@@ -133,7 +133,12 @@ public sealed class RegistryHostTests
     // Returns a cluster with two masters in sync. The registry runs on no node yet.
     private static SimCluster Start(int nodes, params string[] ineligible)
     {
-        var options = new SimOptions { Nodes = nodes, Registries = 1, Ineligible = ineligible };
+        var options = new SimOptions
+        {
+            Nodes = nodes,
+            Registries = 1,
+            Ineligible = ineligible,
+        };
         var cluster = new SimCluster(seed: 1, options);
         cluster.RunFor(Settling);
         cluster.Call(cluster.Nodes[0], static node => node.WriteAsync(new Write("first", [1])));

@@ -27,7 +27,10 @@ public sealed class ScenarioTests
 
         Assert.Equal(RoleOutcome.Done, Call(AnyNode, node => node.StepDownAsync(before.Primary.Name)).Outcome);
 
-        Assert.Equal((before.Epoch + 1, before.Other!, before.Primary, true), (View.Epoch, View.Primary, View.Other!, View.OtherInSync));
+        Assert.Equal(
+            (before.Epoch + 1, before.Other!, before.Primary, true),
+            (View.Epoch, View.Primary, View.Other!, View.OtherInSync)
+        );
         Put("key", 2);
         Assert.Equal(2, Get("key"));
         Assert.Equal(RoleOutcome.Refused, Call(AnyNode, node => node.StepDownAsync(NonMaster().Name)).Outcome);
@@ -43,14 +46,20 @@ public sealed class ScenarioTests
         paused.Scheduler.Pause();
 
         Assert.Equal(ReadOutcome.Unavailable, Call(AnyNode, node => node.GetLocalAsync(paused.Name, "key")).Outcome);
-        Assert.Equal(WriteOutcome.Unknown, Call(AnyNode, node => node.PutLocalAsync(paused.Name, "key", [1], null)).Outcome);
+        Assert.Equal(
+            WriteOutcome.Unknown,
+            Call(AnyNode, node => node.PutLocalAsync(paused.Name, "key", [1], null)).Outcome
+        );
         Assert.Equal(WriteOutcome.Unknown, Call(AnyNode, node => node.DeleteLocalAsync(paused.Name, "key")).Outcome);
         Assert.Equal(KeysOutcome.Unavailable, Call(AnyNode, node => node.GetKeysAsync(paused.Name, null)).Outcome);
         Assert.Equal(RoleOutcome.Unavailable, Call(AnyNode, node => node.StepDownAsync(paused.Name)).Outcome);
         Assert.Null(Call(AnyNode, node => node.ReadBackupAsync(paused.Name, Guid.Empty)).Bytes);
 
         Assert.Equal(ReadOutcome.UnknownNode, Call(AnyNode, node => node.GetLocalAsync("unknown", "key")).Outcome);
-        Assert.Equal(WriteOutcome.UnknownNode, Call(AnyNode, node => node.PutLocalAsync("unknown", "key", [1], null)).Outcome);
+        Assert.Equal(
+            WriteOutcome.UnknownNode,
+            Call(AnyNode, node => node.PutLocalAsync("unknown", "key", [1], null)).Outcome
+        );
         Assert.Equal(KeysOutcome.UnknownNode, Call(AnyNode, node => node.GetKeysAsync("unknown", null)).Outcome);
     }
 
@@ -65,10 +74,14 @@ public sealed class ScenarioTests
         TimeSpan replacedAt = default;
         _cluster.Storage.ViewStored += _ => replacedAt = replacedAt == default ? _cluster.Elapsed : replacedAt;
         CommittedPosition position = new(_cluster.Storage.View!.History, primary.Disk.State.Applied.Sequence);
-        IdempotencyToken? token = hasToken ? new(InternalKeys.IdempotencyRecord(new byte[32]), new byte[32], Position: position) : null;
+        IdempotencyToken? token = hasToken
+            ? new(InternalKeys.IdempotencyRecord(new byte[32]), new byte[32], Position: position)
+            : null;
         primary.Scheduler.Pause();
 
-        WriteResult result = Call(writer, node => node.WriteAsync(Transaction.Of(new Write("key", [2, 0, 0, 0]), token)));
+        WriteResult result = Call(writer, node =>
+            node.WriteAsync(Transaction.Of(new Write("key", [2, 0, 0, 0]), token))
+        );
 
         Assert.Equal(expected, result.Outcome);
         Assert.InRange(_cluster.Elapsed - replacedAt, TimeSpan.Zero, TimeSpan.FromSeconds(0.6)); // virtual time
@@ -80,7 +93,10 @@ public sealed class ScenarioTests
         Put("key", 1);
         _cluster.RunFor(SettlingTime);
         (SimNode observer, SimNode secondary) = (NonMaster(), _cluster.Masters[1]);
-        Assert.Equal(RoleOutcome.Done, Call(observer, node => node.StartMaintenanceAsync(secondary.Name, TimeSpan.FromMinutes(10))).Outcome);
+        Assert.Equal(
+            RoleOutcome.Done,
+            Call(observer, node => node.StartMaintenanceAsync(secondary.Name, TimeSpan.FromMinutes(10))).Outcome
+        );
         _cluster.RunFor(SettlingTime);
         _cluster.Network.Separate(observer.Name, [secondary.Name]);
 
@@ -159,14 +175,23 @@ public sealed class ScenarioTests
         Kill(masters);
         _cluster.RunFor(SettlingTime);
         Assert.Equal(WriteOutcome.Unavailable, Write("kept", 2).Outcome);
-        Assert.Equal(RoleOutcome.UnknownNode, Call(third, node => node.ForceElectionAsync("unknown", acceptsDataLoss: true)).Outcome);
+        Assert.Equal(
+            RoleOutcome.UnknownNode,
+            Call(third, node => node.ForceElectionAsync("unknown", acceptsDataLoss: true)).Outcome
+        );
         refused = Call(third, node => node.ForceElectionAsync(third.Name, acceptsDataLoss: false));
         Assert.Equal(RoleOutcome.Refused, refused.Outcome);
         Assert.Contains($"{third.Name} holds", refused.Detail, StringComparison.Ordinal);
 
         MasterView before = View;
-        Assert.Equal(RoleOutcome.Done, Call(third, node => node.ForceElectionAsync(third.Name, acceptsDataLoss: true)).Outcome);
-        Assert.True(View.IsForced && View.History != before.History && View.Primary.Name == third.Name, $"{before} -> {View}");
+        Assert.Equal(
+            RoleOutcome.Done,
+            Call(third, node => node.ForceElectionAsync(third.Name, acceptsDataLoss: true)).Outcome
+        );
+        Assert.True(
+            View.IsForced && View.History != before.History && View.Primary.Name == third.Name,
+            $"{before} -> {View}"
+        );
         Put("kept", 3);
         Assert.Null(Get("lost"));
 
@@ -184,7 +209,10 @@ public sealed class ScenarioTests
         Put("first", 1);
         _cluster.RunFor(SettlingTime);
         MasterView before = View;
-        (SimNode primary, SimNode secondary) = (_cluster.GetNode(before.Primary.Name), _cluster.GetNode(before.Other!.Name));
+        (SimNode primary, SimNode secondary) = (
+            _cluster.GetNode(before.Primary.Name),
+            _cluster.GetNode(before.Other!.Name)
+        );
         Kill(_cluster.Nodes.Except([primary, secondary]));
 
         Put("long", new byte[ChangesQuery.MaxBytes]);
@@ -204,7 +232,10 @@ public sealed class ScenarioTests
         Kill(primary);
         _cluster.StartIfDown(secondary);
         _cluster.RunFor(SettlingTime);
-        Assert.Equal(RoleOutcome.Done, Call(secondary, node => node.ForceElectionAsync(secondary.Name, acceptsDataLoss: true)).Outcome);
+        Assert.Equal(
+            RoleOutcome.Done,
+            Call(secondary, node => node.ForceElectionAsync(secondary.Name, acceptsDataLoss: true)).Outcome
+        );
         Assert.Equal(3, Get("key", secondary));
 
         Assert.Equal(ChangesOutcome.Gone, Changes(secondary.Name, within).Outcome);
@@ -266,7 +297,12 @@ public sealed class ScenarioTests
         _cluster.RunFor(SettlingTime);
         _cluster.StartIfDown(secondary);
         _cluster.RunFor(SettlingTime);
-        Assert.Single(_logged, line => line.Contains($"{secondary.Name}: This node drops writes from {dropped} to {dropped}", StringComparison.Ordinal));
+        Assert.Single(_logged, line =>
+            line.Contains(
+                $"{secondary.Name}: This node drops writes from {dropped} to {dropped}",
+                StringComparison.Ordinal
+            )
+        );
     }
 
     /// <summary>The same epochs and sequences would make other writes look like the lost ones.</summary>
@@ -276,7 +312,9 @@ public sealed class ScenarioTests
         SimNode newer = LoseWrites(restartsBefore: true);
         _cluster.StartIfDown(newer);
         _cluster.RunFor(3 * SettlingTime);
-        Assert.Contains(_cluster.Nodes, static node => node.Kept.Any(static store => store.Reason == QuarantineReason.LostWrites));
+        Assert.Contains(_cluster.Nodes, static node =>
+            node.Kept.Any(static store => store.Reason == QuarantineReason.LostWrites)
+        );
         Assert.All(_cluster.Nodes, node => Assert.Equal(Get("key"), Get("key", node)));
     }
 
@@ -290,7 +328,10 @@ public sealed class ScenarioTests
         Kill(masters);
         _cluster.RunFor(SettlingTime);
         MissingMaster[] before = Missing();
-        Assert.Equal(masters.Select(static master => master.Name).Order(), before.Select(static one => one.Name).Order());
+        Assert.Equal(
+            masters.Select(static master => master.Name).Order(),
+            before.Select(static one => one.Name).Order()
+        );
         Assert.NotNull(third.Node!.Availability.Reason);
 
         masters[0].LoseDisk();
@@ -322,7 +363,8 @@ public sealed class ScenarioTests
         _cluster.StartIfDown(former);
         _cluster.RunFor(SettlingTime);
         Assert.NotNull(former.Node!.Availability.Reason);
-        NodeStatus back = Call(former, static node => node.GetStatusAsync()).Nodes.Single(node => node.Name == former.Name);
+        NodeStatus back = Call(former, static node => node.GetStatusAsync())
+            .Nodes.Single(node => node.Name == former.Name);
         Assert.Equal((NodeRole.Copies, 2L), (back.Role, back.Keys));
     }
 
@@ -344,7 +386,8 @@ public sealed class ScenarioTests
         bool SaysLost(SimNode node)
         {
             Call(node, static one => one.GetStatusAsync());
-            return node.Node!.Availability.NoFailoverReason?.Contains("lost the view", StringComparison.Ordinal) == true;
+            return node.Node!.Availability.NoFailoverReason?.Contains("lost the view", StringComparison.Ordinal)
+                == true;
         }
     }
 
@@ -381,7 +424,10 @@ public sealed class ScenarioTests
         Kill(secondary);
         _cluster.RunFor(SettlingTime);
         Put("key", 2);
-        Assert.True(View.OtherInSync && View.Primary.Name == primary.Name && View.Other!.Name != secondary.Name, $"{View}");
+        Assert.True(
+            View.OtherInSync && View.Primary.Name == primary.Name && View.Other!.Name != secondary.Name,
+            $"{View}"
+        );
 
         // The secondary of the older view is back, but it lacks the second write. No master may take over.
         Kill(_cluster.Nodes);
@@ -414,12 +460,18 @@ public sealed class ScenarioTests
         _cluster.RunFor(SettlingTime);
 
         string reason = third.Node!.Availability.Reason!;
-        Assert.StartsWith($"the primary {view.Primary.Name} has lost the secondary {view.Other!.Name}", reason, StringComparison.Ordinal);
+        Assert.StartsWith(
+            $"the primary {view.Primary.Name} has lost the secondary {view.Other!.Name}",
+            reason,
+            StringComparison.Ordinal
+        );
         WriteResult write = Call(third, static node => node.WriteAsync(new Write("key", [3])));
         Assert.Equal((WriteOutcome.Unknown, reason), (write.Outcome, write.Detail));
         ReadResult read = Call(third, static node => node.GetAsync("key", new ReadOptions(IsStrong: true)));
         Assert.Equal((ReadOutcome.Unavailable, $"the current value is unknown: {reason}"), (read.Outcome, read.Detail));
-        MultiGetResult many = Call(third, static node => node.ReadManyAsync(new MultiGetRequest(["key"], new ReadOptions(IsStrong: true))));
+        MultiGetResult many = Call(third, static node =>
+            node.ReadManyAsync(new MultiGetRequest(["key"], new ReadOptions(IsStrong: true)))
+        );
         Assert.Contains(reason, many.Read.Detail, StringComparison.Ordinal);
         PrefixDeleteResult deleted = Call(third, static node => node.DeleteAsync(new PrefixDelete("key", 1)));
         Assert.Contains(reason, deleted.Detail, StringComparison.Ordinal);
@@ -432,7 +484,9 @@ public sealed class ScenarioTests
         _cluster.RunFor(SettlingTime);
         (SimNode primary, SimNode stopped) = (_cluster.Masters[0], _cluster.Masters[1]);
         Assert.Equal(
-            RoleOutcome.Done, Call(primary, node => node.StartMaintenanceAsync(stopped.Name, TimeSpan.FromMinutes(10))).Outcome);
+            RoleOutcome.Done,
+            Call(primary, node => node.StartMaintenanceAsync(stopped.Name, TimeSpan.FromMinutes(10))).Outcome
+        );
         Call(stopped, static async node =>
         {
             await node.StopAsync();
@@ -463,7 +517,9 @@ public sealed class ScenarioTests
 
         Array.ForEach(masters, _cluster.StartIfDown);
         _cluster.RunFor(SettlingTime);
-        Assert.All(masters, static master => Assert.Contains("its data (1 key", master.JoinRefusal, StringComparison.Ordinal));
+        Assert.All(masters, static master =>
+            Assert.Contains("its data (1 key", master.JoinRefusal, StringComparison.Ordinal)
+        );
         Assert.Equal((fresh.Name, false), (View.Primary.Name, View.IsContested));
         Assert.Equal(2, Get("new", fresh));
 
@@ -497,7 +553,11 @@ public sealed class ScenarioTests
         Put("key", 1);
         _cluster.RunFor(SettlingTime);
         SimNode[] masters = _cluster.Masters;
-        (MasterView view, CommittedLog? committed, int length) = (View, _cluster.Storage.Committed, masters[1].DiskLength);
+        (MasterView view, CommittedLog? committed, int length) = (
+            View,
+            _cluster.Storage.Committed,
+            masters[1].DiskLength
+        );
         Kill(_cluster.Nodes.Except(restartsBefore ? [] : masters));
         Array.ForEach(masters, _cluster.StartIfDown);
         _cluster.RunFor(SettlingTime);
@@ -524,7 +584,9 @@ public sealed class ScenarioTests
         }
 
         // The registry runs on one of the nodes.
-        foreach (SimRegistry registry in _cluster.Nodes.Any(static node => node.IsResponsive) ? [] : _cluster.Registries)
+        foreach (
+            SimRegistry registry in _cluster.Nodes.Any(static node => node.IsResponsive) ? [] : _cluster.Registries
+        )
         {
             registry.Restart();
         }
@@ -533,13 +595,17 @@ public sealed class ScenarioTests
     private void Put(string key, int value) =>
         Assert.Contains(Write(key, value).Outcome, new[] { WriteOutcome.Created, WriteOutcome.Replaced });
 
-    private void Put(string key, byte[] value) => Assert.Contains(
-        Call(AnyNode, node => node.WriteAsync(new Write(key, value))).Outcome, new[] { WriteOutcome.Created, WriteOutcome.Replaced });
+    private void Put(string key, byte[] value) =>
+        Assert.Contains(
+            Call(AnyNode, node => node.WriteAsync(new Write(key, value))).Outcome,
+            new[] { WriteOutcome.Created, WriteOutcome.Replaced }
+        );
 
     private ChangesResult Changes(string at, ResumeToken since) =>
         Call(_cluster.GetNode(at), node => node.ReadChangesAsync(new ChangesQuery(since, TimeSpan.Zero)));
 
-    private WriteResult Write(string key, int value) => Call(AnyNode, node => node.WriteAsync(new Write(key, BitConverter.GetBytes(value))));
+    private WriteResult Write(string key, int value) =>
+        Call(AnyNode, node => node.WriteAsync(new Write(key, BitConverter.GetBytes(value))));
 
     private int? Get(string key, SimNode? at = null)
     {
@@ -550,5 +616,6 @@ public sealed class ScenarioTests
 
     private T Call<T>(SimNode node, Func<Node, ValueTask<T>> request) => _cluster.Call(node, request);
 
-    private void Call(SimNode node, Func<Node, Task<bool>> request) => _cluster.Call(node, running => new ValueTask<bool>(request(running)));
+    private void Call(SimNode node, Func<Node, Task<bool>> request) =>
+        _cluster.Call(node, running => new ValueTask<bool>(request(running)));
 }

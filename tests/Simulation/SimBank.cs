@@ -52,7 +52,10 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
     public bool CallsPausedNodes { get; set; }
 
     /// <summary>Attempts that the primary refused as outdated after their client had given them up.</summary>
-    public int LateAttempts => _givenUp.Count(static attempt => attempt is { IsCompletedSuccessfully: true, Result.Outcome: WriteOutcome.Outdated });
+    public int LateAttempts =>
+        _givenUp.Count(static attempt =>
+            attempt is { IsCompletedSuccessfully: true, Result.Outcome: WriteOutcome.Outdated }
+        );
 
     /// <summary>Transfers that were acknowledged.</summary>
     public int Transfers { get; private set; }
@@ -73,7 +76,9 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
             {
                 await Task.Delay(TimeSpan.FromMilliseconds(pump.Random.Next(1, MaxPauseMilliseconds)), clock);
                 string bank = $"{Prefix}-{pump.Now / BankLifetime.Ticks}";
-                await (pump.Random.NextDouble() < ReadShare ? ReadBalancesAsync(bank, clock) : TransferAsync(bank, clock));
+                await (
+                    pump.Random.NextDouble() < ReadShare ? ReadBalancesAsync(bank, clock) : TransferAsync(bank, clock)
+                );
             }
         });
     }
@@ -95,14 +100,23 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
 
     /// <summary>Returns the keys of a bank's accounts, or null if the name is not a bank.</summary>
     public static string[]? AccountsOf(string bank) =>
-        bank.StartsWith(Prefix, StringComparison.Ordinal) ? [.. Enumerable.Range(0, Accounts).Select(i => $"{bank}/{i}")] : null;
+        bank.StartsWith(Prefix, StringComparison.Ordinal)
+            ? [.. Enumerable.Range(0, Accounts).Select(i => $"{bank}/{i}")]
+            : null;
 
     /// <summary>Packs the balances into one number, so that the checker can treat a bank as one register.</summary>
-    public static long Pack(IEnumerable<long> balances) => balances.Reverse().Aggregate(0L, static (packed, balance) => (packed * Base) + balance);
+    public static long Pack(IEnumerable<long> balances) =>
+        balances.Reverse().Aggregate(0L, static (packed, balance) => (packed * Base) + balance);
 
     /// <summary>Packs the balances that these entries hold.</summary>
-    public static long Pack(IEnumerable<Entry?> accounts) => Pack(accounts.Select(static entry =>
-        entry is { IsTombstone: false } ? long.Parse(Encoding.ASCII.GetString(entry.Value!), CultureInfo.InvariantCulture) : 0));
+    public static long Pack(IEnumerable<Entry?> accounts) =>
+        Pack(
+            accounts.Select(static entry =>
+                entry is { IsTombstone: false }
+                    ? long.Parse(Encoding.ASCII.GetString(entry.Value!), CultureInfo.InvariantCulture)
+                    : 0
+            )
+        );
 
     // Recorded as a transfer of nothing.
     private async Task ReadBalancesAsync(string bank, SimClock clock)
@@ -128,20 +142,39 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
 
     private async Task TransferAsync(string bank, SimClock clock)
     {
-        int payer = pump.Random.Next(Accounts), amount = pump.Random.Next(1, MaxAmount + 1);
+        int payer = pump.Random.Next(Accounts),
+            amount = pump.Random.Next(1, MaxAmount + 1);
         long[] deltas = [.. Enumerable.Range(0, Accounts).Select(i => i == payer ? -(Accounts - 1L) * amount : amount)];
-        Write[] operations = [.. AccountsOf(bank)!.Zip(deltas, static (key, delta) => new Write(key, null, Kind: WriteKind.Add, Increment: delta))];
+        Write[] operations =
+        [
+            .. AccountsOf(bank)!
+                .Zip(deltas, static (key, delta) => new Write(key, null, Kind: WriteKind.Add, Increment: delta)),
+        ];
         var transaction = new Transaction(operations, [], IdempotencyToken: NextToken());
         long began = pump.Now;
-        bool mayHaveTakenEffect = false, isRetry = false;
+        bool mayHaveTakenEffect = false,
+            isRetry = false;
         do
         {
             WriteResult? result = await SendAsync(transaction, clock);
             if (result is { Outcome: WriteOutcome.Done } done)
             {
                 long[] balances = [.. done.Results!.Select(static account => account.Number!.Value)];
-                pump.Require(balances.Sum() == 0, $"the balances of {bank} do not add up to 0: {string.Join(", ", balances)}");
-                history.Add(bank, new Operation(OperationKind.Add, Pack(deltas), Pack(balances), OperationOutcome.Existed, began, pump.Now));
+                pump.Require(
+                    balances.Sum() == 0,
+                    $"the balances of {bank} do not add up to 0: {string.Join(", ", balances)}"
+                );
+                history.Add(
+                    bank,
+                    new Operation(
+                        OperationKind.Add,
+                        Pack(deltas),
+                        Pack(balances),
+                        OperationOutcome.Existed,
+                        began,
+                        pump.Now
+                    )
+                );
                 Transfers++;
                 ReplayedTransfers += isRetry && done.IsReplay ? 1 : 0;
                 return;
@@ -150,7 +183,10 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
             CommittedPosition? position = transaction.IdempotencyToken!.Position;
             if (result is { Outcome: WriteOutcome.Outdated, Committed: { } current })
             {
-                pump.Require(position?.History != current.History, $"a transfer in {bank} was forgotten within its lifetime");
+                pump.Require(
+                    position?.History != current.History,
+                    $"a transfer in {bank} was forgotten within its lifetime"
+                );
                 if (mayHaveTakenEffect)
                 {
                     break;
@@ -161,16 +197,19 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
             }
 
             mayHaveTakenEffect |= position is not null && result is (null or { Outcome: WriteOutcome.Unknown });
-            bool canRetry = result is null or { Outcome: WriteOutcome.Unknown or WriteOutcome.Unavailable or WriteOutcome.Busy };
+            bool canRetry =
+                result is null or { Outcome: WriteOutcome.Unknown or WriteOutcome.Unavailable or WriteOutcome.Busy };
             pump.Require(canRetry, $"a transfer in {bank} ended with {result?.Outcome}");
             isRetry = true;
             await Task.Delay(Pause, clock);
-        }
-        while (pump.Now - began < (transaction.IdempotencyToken!.Lifetime ?? Retention / 2).Ticks && !IsStopped);
+        } while (pump.Now - began < (transaction.IdempotencyToken!.Lifetime ?? Retention / 2).Ticks && !IsStopped);
 
         if (mayHaveTakenEffect)
         {
-            history.Add(bank, new Operation(OperationKind.Add, Pack(deltas), 0, OperationOutcome.Unknown, began, long.MaxValue));
+            history.Add(
+                bank,
+                new Operation(OperationKind.Add, Pack(deltas), 0, OperationOutcome.Unknown, began, long.MaxValue)
+            );
         }
     }
 
@@ -178,13 +217,20 @@ internal sealed class SimBank(Pump pump, IReadOnlyList<SimNode> nodes, History h
     {
         byte[] hash = new byte[32];
         BinaryPrimitives.WriteInt32LittleEndian(hash, ++_tokens);
-        return new IdempotencyToken(InternalKeys.IdempotencyRecord(hash), hash, _tokens % 2 == 0 ? ShortLifetime : null);
+        return new IdempotencyToken(
+            InternalKeys.IdempotencyRecord(hash),
+            hash,
+            _tokens % 2 == 0 ? ShortLifetime : null
+        );
     }
 
     // Returns null after a timeout.
     private async Task<WriteResult?> SendAsync(Transaction transaction, SimClock clock)
     {
-        if (nodes.Where(node => CallsPausedNodes ? node.IsUp : node.IsResponsive).ToList() is not { Count: > 0 } candidates)
+        if (
+            nodes.Where(node => CallsPausedNodes ? node.IsUp : node.IsResponsive).ToList()
+            is not { Count: > 0 } candidates
+        )
         {
             return new WriteResult(WriteOutcome.Unavailable, default, "");
         }

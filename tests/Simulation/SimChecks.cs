@@ -12,7 +12,8 @@ internal sealed class SimChecks(Pump pump, AppliedLog applied, History history, 
     private static readonly TimeSpan Slack = TimeSpan.FromMilliseconds(1);
 
     // The remaining time to live of a copy is measured by a clock that may be slower than the primary's.
-    private static readonly TimeSpan ExpirySlack = SimClients.MaxTimeToLive * (2 * SimClock.MaxDrift / (1 - SimClock.MaxDrift));
+    private static readonly TimeSpan ExpirySlack =
+        SimClients.MaxTimeToLive * (2 * SimClock.MaxDrift / (1 - SimClock.MaxDrift));
 
     public int ExpiryChecks { get; private set; }
 
@@ -36,13 +37,19 @@ internal sealed class SimChecks(Pump pump, AppliedLog applied, History history, 
         {
             Era era = timeline.Eras[i];
             long until = i + 1 < timeline.Eras.Count ? timeline.Eras[i + 1].From : long.MaxValue;
-            List<Operation> within = [.. operations.Select(operation => ClipTo(operation, era.From, until)).OfType<Operation>()];
-            long value = SimBank.AccountsOf(key) is { } accounts ? SimBank.Pack(accounts.Select(era.InitialEntry))
+            List<Operation> within =
+            [
+                .. operations.Select(operation => ClipTo(operation, era.From, until)).OfType<Operation>(),
+            ];
+            long value =
+                SimBank.AccountsOf(key) is { } accounts ? SimBank.Pack(accounts.Select(era.InitialEntry))
                 : era.InitialEntry(key) is { IsTombstone: false } first ? BitConverter.ToInt32(first.Value!)
                 : 0;
             if (value != 0)
             {
-                within.Add(new Operation(OperationKind.Put, value, 0, OperationOutcome.Absent, era.From - 1, era.From - 1));
+                within.Add(
+                    new Operation(OperationKind.Put, value, 0, OperationOutcome.Absent, era.From - 1, era.From - 1)
+                );
             }
 
             string? violation = LinearizabilityChecker.FindViolation(within);
@@ -64,19 +71,28 @@ internal sealed class SimChecks(Pump pump, AppliedLog applied, History history, 
             return operation with { Began = Math.Max(operation.Began, from) };
         }
 
-        bool changesNothing = operation.Kind == OperationKind.Read || operation.Outcome == OperationOutcome.Refused
+        bool changesNothing =
+            operation.Kind == OperationKind.Read
+            || operation.Outcome == OperationOutcome.Refused
             || operation is { Kind: OperationKind.Delete, Outcome: OperationOutcome.Absent };
         return changesNothing
             ? null
-            : operation with { Outcome = OperationOutcome.Unknown, Began = Math.Max(operation.Began, from), Ended = long.MaxValue };
+            : operation with
+            {
+                Outcome = OperationOutcome.Unknown,
+                Began = Math.Max(operation.Began, from),
+                Ended = long.MaxValue,
+            };
     }
 
     private void Check(BoundedRead read)
     {
         pump.Require(
             read.Shown is null || applied.Find(read.Key, read.Shown.Value) is not null,
-            $"{Describe(read)}; no node has applied that version");
-        long? since = read.Bound < TimeSpan.MaxValue ? read.Arrived - (long)(read.Bound.Ticks * DriftFactor) - Slack.Ticks : null;
+            $"{Describe(read)}; no node has applied that version"
+        );
+        long? since =
+            read.Bound < TimeSpan.MaxValue ? read.Arrived - (long)(read.Bound.Ticks * DriftFactor) - Slack.Ticks : null;
         Era era = timeline.EraAt(read.Ended);
         if (since >= era.From)
         {
@@ -90,7 +106,11 @@ internal sealed class SimChecks(Pump pump, AppliedLog applied, History history, 
             CheckNotStale(read, read.AtLeast);
         }
 
-        if (since is not null && read.Shown is { } shown && applied.Find(read.Key, shown) is { ExpiresAt: { } expiresAt })
+        if (
+            since is not null
+            && read.Shown is { } shown
+            && applied.Find(read.Key, shown) is { ExpiresAt: { } expiresAt }
+        )
         {
             CheckNotExpired(read, shown, expiresAt, since.Value);
         }
@@ -106,7 +126,8 @@ internal sealed class SimChecks(Pump pump, AppliedLog applied, History history, 
 
         bool isValid = read.Shown is { } shown
             ? shown >= expected
-            : MayHaveExpired(read, expected) || applied.EntriesOf(read.Key).Exists(entry => entry.IsTombstone && entry.Version >= expected);
+            : MayHaveExpired(read, expected)
+                || applied.EntriesOf(read.Key).Exists(entry => entry.IsTombstone && entry.Version >= expected);
         pump.Require(isValid, $"{Describe(read)}; expected {expected} or newer");
     }
 
@@ -118,9 +139,14 @@ internal sealed class SimChecks(Pump pump, AppliedLog applied, History history, 
             return history.ExpiringKeys.Contains(read.Key);
         }
 
-        bool mayHaveExpired = timeline.FindPrimaryClock(version, read.Ended, read.Ended) is not { } clock
+        bool mayHaveExpired =
+            timeline.FindPrimaryClock(version, read.Ended, read.Ended) is not { } clock
             || clock.WallAt(read.Ended) >= expiresAt
-            || history.Attempts[read.Key].Exists(attempt => attempt.Began <= read.Ended && !attempt.HadNoEffect && !(attempt.Version <= version));
+            || history
+                .Attempts[read.Key]
+                .Exists(attempt =>
+                    attempt.Began <= read.Ended && !attempt.HadNoEffect && !(attempt.Version <= version)
+                );
         ExpiryChecks += mayHaveExpired ? 0 : 1;
         return mayHaveExpired;
     }
@@ -132,15 +158,22 @@ internal sealed class SimChecks(Pump pump, AppliedLog applied, History history, 
         if (timeline.FindPrimaryClock(shown, time, read.Ended) is { } clock)
         {
             ExpiryChecks++;
-            pump.Require(clock.WallAt(time) < expiresAt, $"{Describe(read)}; by the primary's clock it had expired at {TimeSpan.FromTicks(time)}");
+            pump.Require(
+                clock.WallAt(time) < expiresAt,
+                $"{Describe(read)}; by the primary's clock it had expired at {TimeSpan.FromTicks(time)}"
+            );
         }
     }
 
     // A value of the previous history is valid only if the new history began with it.
     private void CheckNotAbandoned(BoundedRead read, Era era)
     {
-        bool isValid = read.Shown is not { } shown || era.Contains(shown) || era.InitialEntry(read.Key)?.Version == shown;
-        pump.Require(isValid, $"{Describe(read)}; the version belongs to a history that was abandoned at {TimeSpan.FromTicks(era.From)}");
+        bool isValid =
+            read.Shown is not { } shown || era.Contains(shown) || era.InitialEntry(read.Key)?.Version == shown;
+        pump.Require(
+            isValid,
+            $"{Describe(read)}; the version belongs to a history that was abandoned at {TimeSpan.FromTicks(era.From)}"
+        );
     }
 
     private static string Describe(BoundedRead read) =>

@@ -9,7 +9,13 @@ namespace Diststore.Simulation;
 /// Clients that write, delete, compare-and-set and read with every consistency option. They use a few keys at a time
 /// and new keys every few seconds. The history of each key therefore stays short enough to check.
 /// </summary>
-internal sealed class SimClients(Pump pump, IReadOnlyList<SimNode> nodes, AppliedLog applied, History history, SimTimeline timeline)
+internal sealed class SimClients(
+    Pump pump,
+    IReadOnlyList<SimNode> nodes,
+    AppliedLog applied,
+    History history,
+    SimTimeline timeline
+)
 {
     /// <summary>The longest time to live that a client sets.</summary>
     public static readonly TimeSpan MaxTimeToLive = TimeSpan.FromSeconds(4);
@@ -86,11 +92,21 @@ internal sealed class SimClients(Pump pump, IReadOnlyList<SimNode> nodes, Applie
                 await Task.Delay(TimeSpan.FromMilliseconds(pump.Random.Next(1, MaxPauseMilliseconds)), clock);
                 long phase = pump.Now / KeyLifetime.Ticks;
                 bool expires = pump.Random.NextDouble() < ExpiringShare;
-                string key = expires ? $"{ExpiringPrefix}-{phase}-{pump.Random.Next(2)}" : $"key-{phase}-{pump.Random.Next(ActiveKeys)}";
-                ReadOptions options = pump.Pick([new ReadOptions(), new ReadOptions(), Tighter, Looser, new ReadOptions(OnlyIfCached: true)]);
-                await (pump.Random.NextDouble() < 0.15
-                    ? PutAtAsync(gateway, key, clock)
-                    : ReadAsync(gateway.Name, () => gateway.GetAsync(key, options), key, options, clock));
+                string key = expires
+                    ? $"{ExpiringPrefix}-{phase}-{pump.Random.Next(2)}"
+                    : $"key-{phase}-{pump.Random.Next(ActiveKeys)}";
+                ReadOptions options = pump.Pick([
+                    new ReadOptions(),
+                    new ReadOptions(),
+                    Tighter,
+                    Looser,
+                    new ReadOptions(OnlyIfCached: true),
+                ]);
+                await (
+                    pump.Random.NextDouble() < 0.15
+                        ? PutAtAsync(gateway, key, clock)
+                        : ReadAsync(gateway.Name, () => gateway.GetAsync(key, options), key, options, clock)
+                );
             }
         });
     }
@@ -101,7 +117,9 @@ internal sealed class SimClients(Pump pump, IReadOnlyList<SimNode> nodes, Applie
         SimNode primary = nodes.Single(node => node.Name == view.Primary.Name);
         foreach (double milliseconds in new[] { 1, 3, 8, 20 })
         {
-            ScheduleRequest(milliseconds * (0.5 + pump.Random.NextDouble()), primary, clock => ReadStronglyAsync(primary, _recentKeys.Last(), clock));
+            ScheduleRequest(milliseconds * (0.5 + pump.Random.NextDouble()), primary, clock =>
+                ReadStronglyAsync(primary, _recentKeys.Last(), clock)
+            );
         }
     }
 
@@ -110,15 +128,20 @@ internal sealed class SimClients(Pump pump, IReadOnlyList<SimNode> nodes, Applie
     {
         for (int milliseconds = 1; milliseconds < 1500; milliseconds += 7)
         {
-            ScheduleRequest(milliseconds, node, clock => ReadAsync(node, pump.Pick([.. _recentKeys]), new ReadOptions(OnlyIfCached: true), clock));
+            ScheduleRequest(milliseconds, node, clock =>
+                ReadAsync(node, pump.Pick([.. _recentKeys]), new ReadOptions(OnlyIfCached: true), clock)
+            );
         }
     }
 
     private void ScheduleRequest(double milliseconds, SimNode node, Func<TimeProvider, Task> request) =>
-        pump.Schedule(TimeSpan.FromMilliseconds(milliseconds), () => _burstScheduler.Post(() =>
-            !IsStopped && node.IsResponsive && _recentKeys.Count > 0
-                ? request(new SimClock(pump, _burstScheduler, 1, TimeSpan.Zero))
-                : Task.CompletedTask));
+        pump.Schedule(TimeSpan.FromMilliseconds(milliseconds), () =>
+            _burstScheduler.Post(() =>
+                !IsStopped && node.IsResponsive && _recentKeys.Count > 0
+                    ? request(new SimClock(pump, _burstScheduler, 1, TimeSpan.Zero))
+                    : Task.CompletedTask
+            )
+        );
 
     private Task RequestAsync(SimNode node, TimeProvider clock)
     {
@@ -141,7 +164,11 @@ internal sealed class SimClients(Pump pump, IReadOnlyList<SimNode> nodes, Applie
             < 0.96 => ReadAsync(node, key, Looser, clock),
             < 0.97 => ReadAsync(node, key, new ReadOptions(OnlyIfCached: true), clock),
             < 0.98 => ReadManyAsync(
-                node, [.. Enumerable.Range(0, ActiveKeys).Select(i => $"key-{phase}-{i}")], pump.Pick([new ReadOptions(), Tighter]), clock),
+                node,
+                [.. Enumerable.Range(0, ActiveKeys).Select(i => $"key-{phase}-{i}")],
+                pump.Pick([new ReadOptions(), Tighter]),
+                clock
+            ),
             _ => ReadOwnWriteAsync(node, key, clock),
         };
     }
@@ -174,19 +201,36 @@ internal sealed class SimClients(Pump pump, IReadOnlyList<SimNode> nodes, Applie
         if ((await ReadAsync(node, key, new ReadOptions(), clock))?.Entry is { } seen)
         {
             int value = ++_values;
-            var write = new Write(key, BitConverter.GetBytes(value), Condition: new Condition(new VersionMatch(false, [seen.Version]), null));
+            var write = new Write(
+                key,
+                BitConverter.GetBytes(value),
+                Condition: new Condition(new VersionMatch(false, [seen.Version]), null)
+            );
             await WriteAsync(node, write, OperationKind.Swap, value, ValueOf(seen), clock);
         }
     }
 
     // Returns null if the node was killed after the client chose it.
-    private Task<LogPosition?> WriteAsync(SimNode node, Write write, OperationKind kind, int value, int expected, TimeProvider clock) =>
+    private Task<LogPosition?> WriteAsync(
+        SimNode node,
+        Write write,
+        OperationKind kind,
+        int value,
+        int expected,
+        TimeProvider clock
+    ) =>
         node.Node is { } running
             ? WriteAsync(() => running.WriteAsync(write).AsTask(), write, kind, value, expected, clock)
             : Task.FromResult<LogPosition?>(null);
 
     private async Task<LogPosition?> WriteAsync(
-        Func<Task<WriteResult>> request, Write write, OperationKind kind, int value, int expected, TimeProvider clock)
+        Func<Task<WriteResult>> request,
+        Write write,
+        OperationKind kind,
+        int value,
+        int expected,
+        TimeProvider clock
+    )
     {
         long began = pump.Now;
         Attempt attempt = history.Begin(write.Key, began);
@@ -200,14 +244,18 @@ internal sealed class SimClients(Pump pump, IReadOnlyList<SimNode> nodes, Applie
             WriteOutcome.Unavailable => null,
             _ => OperationOutcome.Unknown,
         };
-        attempt.HadNoEffect = result?.Outcome is WriteOutcome.Unavailable or WriteOutcome.NotFound or WriteOutcome.ConditionFailed;
+        attempt.HadNoEffect =
+            result?.Outcome is WriteOutcome.Unavailable or WriteOutcome.NotFound or WriteOutcome.ConditionFailed;
         if (outcome is null)
         {
             return null;
         }
 
         bool isUnknown = outcome == OperationOutcome.Unknown;
-        history.Add(write.Key, new Operation(kind, value, expected, outcome.Value, began, isUnknown ? long.MaxValue : pump.Now));
+        history.Add(
+            write.Key,
+            new Operation(kind, value, expected, outcome.Value, began, isUnknown ? long.MaxValue : pump.Now)
+        );
         UnknownWrites += isUnknown ? 1 : 0;
         if (result?.Outcome is not (WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted))
         {
@@ -216,7 +264,8 @@ internal sealed class SimClients(Pump pump, IReadOnlyList<SimNode> nodes, Applie
 
         LogPosition version = result.Value.Version;
         attempt.Version = version;
-        bool isApplied = applied.Find(write.Key, version) is { } entry && entry.Value.AsSpan().SequenceEqual(write.Value);
+        bool isApplied =
+            applied.Find(write.Key, version) is { } entry && entry.Value.AsSpan().SequenceEqual(write.Value);
         pump.Require(isApplied, $"{version} of {write.Key} was acknowledged, but no node has applied it");
         history.Acknowledge(new Entry(write.Key, write.Value, null, version), pump.Now);
         AcknowledgedWrites++;
@@ -235,23 +284,50 @@ internal sealed class SimClients(Pump pump, IReadOnlyList<SimNode> nodes, Applie
     private async Task<ReadResult?> ReadStronglyAsync(SimNode node, string key, TimeProvider clock)
     {
         long began = pump.Now;
-        ReadResult? result = await WithTimeoutAsync(node.Node!.GetAsync(key, new ReadOptions(IsStrong: true)).AsTask(), ReadTimeout, clock);
+        ReadResult? result = await WithTimeoutAsync(
+            node.Node!.GetAsync(key, new ReadOptions(IsStrong: true)).AsTask(),
+            ReadTimeout,
+            clock
+        );
         if (result is { Outcome: ReadOutcome.Found or ReadOutcome.NotFound } read)
         {
             StrongReads++;
             OperationOutcome outcome = read.Entry is null ? OperationOutcome.Absent : OperationOutcome.Existed;
-            history.Add(key, new Operation(OperationKind.Read, read.Entry is null ? 0 : ValueOf(read.Entry), 0, outcome, began, pump.Now));
-            history.Reads.Add(new BoundedRead(key, node.Name, began, pump.Now, TimeSpan.Zero, read.Entry?.Version, LogPosition.Zero));
+            history.Add(
+                key,
+                new Operation(
+                    OperationKind.Read,
+                    read.Entry is null ? 0 : ValueOf(read.Entry),
+                    0,
+                    outcome,
+                    began,
+                    pump.Now
+                )
+            );
+            history.Reads.Add(
+                new BoundedRead(key, node.Name, began, pump.Now, TimeSpan.Zero, read.Entry?.Version, LogPosition.Zero)
+            );
         }
 
         return result;
     }
 
-    private Task<ReadResult?> ReadAsync(SimNode node, string key, ReadOptions options, TimeProvider clock, LogPosition atLeast = default) =>
-        ReadAsync(node.Name, () => node.Node!.GetAsync(key, options).AsTask(), key, options, clock, atLeast);
+    private Task<ReadResult?> ReadAsync(
+        SimNode node,
+        string key,
+        ReadOptions options,
+        TimeProvider clock,
+        LogPosition atLeast = default
+    ) => ReadAsync(node.Name, () => node.Node!.GetAsync(key, options).AsTask(), key, options, clock, atLeast);
 
     private async Task<ReadResult?> ReadAsync(
-        string name, Func<Task<ReadResult>> request, string key, ReadOptions options, TimeProvider clock, LogPosition atLeast = default)
+        string name,
+        Func<Task<ReadResult>> request,
+        string key,
+        ReadOptions options,
+        TimeProvider clock,
+        LogPosition atLeast = default
+    )
     {
         long arrived = pump.Now;
         TimeSpan bound = options.EffectiveBound(SimCluster.MaxStaleness);
@@ -273,8 +349,11 @@ internal sealed class SimClients(Pump pump, IReadOnlyList<SimNode> nodes, Applie
         if (request.IsCompleted && await request is { Read.Outcome: ReadOutcome.Found } read)
         {
             TimeSpan bound = options.EffectiveBound(SimCluster.MaxStaleness);
-            history.Reads.AddRange(keys.Zip(
-                read.Entries, (key, entry) => new BoundedRead(key, node.Name, arrived, pump.Now, bound, entry?.Version, LogPosition.Zero)));
+            history.Reads.AddRange(
+                keys.Zip(read.Entries, (key, entry) =>
+                    new BoundedRead(key, node.Name, arrived, pump.Now, bound, entry?.Version, LogPosition.Zero)
+                )
+            );
         }
     }
 
@@ -282,7 +361,14 @@ internal sealed class SimClients(Pump pump, IReadOnlyList<SimNode> nodes, Applie
     private async Task ReadOwnWriteAsync(SimNode node, string key, TimeProvider clock)
     {
         int value = ++_values;
-        LogPosition? version = await WriteAsync(node, new Write(key, BitConverter.GetBytes(value)), OperationKind.Put, value, 0, clock);
+        LogPosition? version = await WriteAsync(
+            node,
+            new Write(key, BitConverter.GetBytes(value)),
+            OperationKind.Put,
+            value,
+            0,
+            clock
+        );
         if (version is { } written && nodes.Where(static n => n.IsResponsive).ToList() is { Count: > 0 } candidates)
         {
             await ReadAsync(pump.Pick(candidates), key, new ReadOptions(MinSequence: written.Sequence), clock, written);
@@ -310,7 +396,14 @@ internal sealed class SimClients(Pump pump, IReadOnlyList<SimNode> nodes, Applie
     {
         int value = ++_values;
         TimeSpan timeToLive = TimeSpan.FromMilliseconds(pump.Random.Next(1, (int)MaxTimeToLive.TotalMilliseconds));
-        await WriteAsync(node, new Write(key, BitConverter.GetBytes(value), TimeToLive: timeToLive), OperationKind.Put, value, 0, clock);
+        await WriteAsync(
+            node,
+            new Write(key, BitConverter.GetBytes(value), TimeToLive: timeToLive),
+            OperationKind.Put,
+            value,
+            0,
+            clock
+        );
     }
 
     private async Task ReadExpiringStronglyAsync(SimNode node, string key, TimeProvider clock)

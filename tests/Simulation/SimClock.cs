@@ -17,7 +17,12 @@ internal sealed class SimClock(Pump pump, SimScheduler scheduler, double rate, T
 
     /// <summary>Returns a clock with a random rate and offset.</summary>
     public static SimClock Drifting(Pump pump, SimScheduler scheduler) =>
-        new(pump, scheduler, 1 - MaxDrift + (pump.Random.NextDouble() * 2 * MaxDrift), TimeSpan.FromHours(pump.Random.Next(10)));
+        new(
+            pump,
+            scheduler,
+            1 - MaxDrift + (pump.Random.NextDouble() * 2 * MaxDrift),
+            TimeSpan.FromHours(pump.Random.Next(10))
+        );
 
     public void JumpWall(TimeSpan by) => _wall.Add((pump.Now, _wall[^1].Offset + by));
 
@@ -26,10 +31,12 @@ internal sealed class SimClock(Pump pump, SimScheduler scheduler, double rate, T
     public override DateTimeOffset GetUtcNow() => WallAt(pump.Now);
 
     /// <summary>Returns what the wall clock showed at a virtual time.</summary>
-    public DateTimeOffset WallAt(long time) => Start.AddTicks(TimestampAt(time)) + _wall.FindLast(segment => segment.From <= time).Offset;
+    public DateTimeOffset WallAt(long time) =>
+        Start.AddTicks(TimestampAt(time)) + _wall.FindLast(segment => segment.From <= time).Offset;
 
     /// <summary>Returns true if the wall clock jumped between two virtual times.</summary>
-    public bool WasSetBetween(long from, long to) => _wall.Exists(segment => segment.From >= from && segment.From <= to);
+    public bool WasSetBetween(long from, long to) =>
+        _wall.Exists(segment => segment.From >= from && segment.From <= to);
 
     public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
     {

@@ -33,11 +33,16 @@ internal sealed partial class SimCluster
         for (int i = 0; i < masters.Length; i++)
         {
             bool isReplaced = masters[i].StoreGeneration > generations[i];
-            _pump.Require(isReplaced == (!both && corrupted.Contains(masters[i])), $"{masters[i].Name} has replaced its store: {isReplaced}; {context}");
+            _pump.Require(
+                isReplaced == (!both && corrupted.Contains(masters[i])),
+                $"{masters[i].Name} has replaced its store: {isReplaced}; {context}"
+            );
         }
 
         _pump.Require(
-            !both || masters.All(static node => node.Node!.StoreWarnings.Any()), $"a master does not say that its store is not whole; {context}");
+            !both || masters.All(static node => node.Node!.StoreWarnings.Any()),
+            $"a master does not say that its store is not whole; {context}"
+        );
         if (!both)
         {
             masters = Masters;
@@ -52,15 +57,26 @@ internal sealed partial class SimCluster
     {
         foreach (SimNode master in masters)
         {
-            ScrubResult result = Scrubber.ScrubAsync(master.Disk, TimeProvider.System, static _ => Task.CompletedTask).Result;
-            _pump.Require(result.Difference is null, $"the store of {master.Name} is not whole: {result.Difference}; {context}");
+            ScrubResult result = Scrubber
+                .ScrubAsync(master.Disk, TimeProvider.System, static _ => Task.CompletedTask)
+                .Result;
+            _pump.Require(
+                result.Difference is null,
+                $"the store of {master.Name} is not whole: {result.Difference}; {context}"
+            );
         }
 
         (StoreState first, StoreState second) = (masters[0].Disk.State, masters[1].Disk.State);
-        _pump.Require(first.Applied != second.Applied || first.Digest == second.Digest, $"the masters have different digests at {first.Applied}; {context}");
+        _pump.Require(
+            first.Applied != second.Applied || first.Digest == second.Digest,
+            $"the masters have different digests at {first.Applied}; {context}"
+        );
         foreach (SimNode node in Nodes)
         {
-            _pump.Require(!node.Node!.StoreWarnings.Any(), $"{node.Name}: {string.Join("; ", node.Node.StoreWarnings)}; {context}");
+            _pump.Require(
+                !node.Node!.StoreWarnings.Any(),
+                $"{node.Name}: {string.Join("; ", node.Node.StoreWarnings)}; {context}"
+            );
         }
     }
 }

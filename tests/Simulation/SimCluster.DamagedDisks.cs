@@ -26,23 +26,25 @@ internal sealed partial class SimCluster
         RunFor(TimeSpan.FromSeconds(15));
         _pump.Require(Storage.View == view, $"a store without some keys was elected: {view} -> {Storage.View}");
         _pump.Require(
-            Masters.All(static master => master.Kept[^1].Repair is { IsComplete: false, Missing: > 0 }), "no node lists the missing keys");
+            Masters.All(static master => master.Kept[^1].Repair is { IsComplete: false, Missing: > 0 }),
+            "no node lists the missing keys"
+        );
     }
 
     // One of the masters can still read each key.
     private void DamageDisks(TimeSpan every, int times) => _pump.Schedule(every, () =>
-    {
-        if (Storage.View is { OtherInSync: true, IsContested: false } view && SurvivorsOf(view).Count() == 2)
         {
-            DamageMasters(sameKeys: false);
-            times--;
-        }
+            if (Storage.View is { OtherInSync: true, IsContested: false } view && SurvivorsOf(view).Count() == 2)
+            {
+                DamageMasters(sameKeys: false);
+                times--;
+            }
 
-        if (times > 0)
-        {
-            DamageDisks(every, times);
-        }
-    });
+            if (times > 0)
+            {
+                DamageDisks(every, times);
+            }
+        });
 
     private void DamageMasters(bool sameKeys)
     {
@@ -53,14 +55,28 @@ internal sealed partial class SimCluster
         }
 
         SimNode[] masters = Masters;
-        string[] keys = [.. masters.SelectMany(static master => SimBackup.EntriesOf(master.Disk)).Select(static entry => entry.Key)
-            .Distinct().Order(StringComparer.Ordinal)];
+        string[] keys =
+        [
+            .. masters
+                .SelectMany(static master => SimBackup.EntriesOf(master.Disk))
+                .Select(static entry => entry.Key)
+                .Distinct()
+                .Order(StringComparer.Ordinal),
+        ];
         ILookup<int, string> damaged = keys.ToLookup(_ => _pump.Random.Next(3)); // 2: on neither
 
         // At least one of the same keys must be lost for good: one that exists, and that no pending batch still has.
-        IEnumerable<Entry> pending = masters.SelectMany(static master => master.Disk.State.Pending).SelectMany(static batch => batch.Entries);
-        string[] lasting = [.. SimBackup.EntriesOf(masters[0].Disk).Where(static entry => !entry.IsTombstone).Select(static entry => entry.Key)
-            .Except(pending.Select(static entry => entry.Key))];
+        IEnumerable<Entry> pending = masters
+            .SelectMany(static master => master.Disk.State.Pending)
+            .SelectMany(static batch => batch.Entries);
+        string[] lasting =
+        [
+            .. SimBackup
+                .EntriesOf(masters[0].Disk)
+                .Where(static entry => !entry.IsTombstone)
+                .Select(static entry => entry.Key)
+                .Except(pending.Select(static entry => entry.Key)),
+        ];
         IEnumerable<string> same = damaged[0].Intersect(lasting).Any() ? damaged[0] : lasting.Take(1);
         for (int i = 0; i < masters.Length; i++)
         {

@@ -36,7 +36,10 @@ internal sealed partial class SimCluster
         foreach (string key in Clients.Keys)
         {
             Entry?[] stored = [.. Masters.Select(master => Live(Stored(master, key)))];
-            _pump.Require(Equals(stored[0], stored[1]), $"the masters differ in {key}: {stored[0]} and {stored[1]}; {view}");
+            _pump.Require(
+                Equals(stored[0], stored[1]),
+                $"the masters differ in {key}: {stored[0]} and {stored[1]}; {view}"
+            );
         }
     }
 
@@ -44,7 +47,8 @@ internal sealed partial class SimCluster
     {
         RequireTwoMasters();
         SimNode[] masters = Masters;
-        SimNode old = _pump.Pick(masters), other = masters.Single(master => master != old);
+        SimNode old = _pump.Pick(masters),
+            other = masters.Single(master => master != old);
         int length = old.DiskLength;
         int acknowledged = Clients.AcknowledgedWrites;
         for (int i = 0; i < 1000 && Clients.AcknowledgedWrites < acknowledged + 5; i++)
@@ -65,7 +69,9 @@ internal sealed partial class SimCluster
         }
 
         Dictionary<SimNode, (LogPosition Applied, int Kept)> states = Nodes.ToDictionary(
-            static node => node, static node => (node.Disk.State.Applied, node.Kept.Count));
+            static node => node,
+            static node => (node.Disk.State.Applied, node.Kept.Count)
+        );
         old.RollBackDisk(length);
         (EpochHistory epochs, LogPosition end) = (old.Disk.State.EpochsWithPending, old.Disk.State.Last);
         foreach (SimNode node in Nodes.Except([other]))
@@ -86,7 +92,8 @@ internal sealed partial class SimCluster
             bool isLost = isElected && node != old && !epochs.Contains(applied, end);
             _pump.Require(
                 node.Kept.Count == kept + (isLost ? 1 : 0) && (!isLost || node.Kept[^1].Applied == applied),
-                $"{node.Name} had applied {applied}, {old.Name} went back to {end}, and {node.Kept.Count - kept} stores were kept; {Storage.View}");
+                $"{node.Name} had applied {applied}, {old.Name} went back to {end}, and {node.Kept.Count - kept} stores were kept; {Storage.View}"
+            );
         }
     }
 }

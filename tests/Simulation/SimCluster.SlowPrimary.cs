@@ -40,8 +40,12 @@ internal sealed partial class SimCluster
         Call(Nodes[0], static node => node.WriteAsync(new Write(Key, [1])));
         RunFor(Settling);
         MasterView view = Storage.View!;
-        SimNode former = GetNode(view.Primary.Name), next = GetNode(view.Other!.Name);
-        _network.Separate(former.Name, Nodes.Select(static node => node.Name).Concat(RegistryNames).Except([former.Name, next.Name]));
+        SimNode former = GetNode(view.Primary.Name),
+            next = GetNode(view.Other!.Name);
+        _network.Separate(
+            former.Name,
+            Nodes.Select(static node => node.Name).Concat(RegistryNames).Except([former.Name, next.Name])
+        );
         _network.SlowHost = former.Name;
         var scheduler = new SimScheduler(_pump, "reader", 301);
         bool hasNewValue = false;
@@ -54,7 +58,10 @@ internal sealed partial class SimCluster
 
         scheduler.Post(async () => hasNewValue = (await next.Node!.WriteAsync(new Write(Key, [2]))).IsAcknowledged);
         RunFor(Settling);
-        _pump.Require(hasNewValue && reads > 0, $"the primary answered {reads} reads; the next one acknowledged a write: {hasNewValue}; {Storage.View}");
+        _pump.Require(
+            hasNewValue && reads > 0,
+            $"the primary answered {reads} reads; the next one acknowledged a write: {hasNewValue}; {Storage.View}"
+        );
 
         void Read()
         {
@@ -67,7 +74,10 @@ internal sealed partial class SimCluster
             bool isLater = hasNewValue;
             ReadResult read = await former.Node!.GetAsync(Key, new ReadOptions(IsStrong: true));
             reads += read.Outcome == ReadOutcome.Found ? 1 : 0;
-            _pump.Require(!isLater || read.Entry is null || read.Entry.Value![0] == 2, "a strong read shows an overwritten value");
+            _pump.Require(
+                !isLater || read.Entry is null || read.Entry.Value![0] == 2,
+                "a strong read shows an overwritten value"
+            );
         }
     }
 }

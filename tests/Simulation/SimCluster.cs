@@ -66,8 +66,15 @@ internal sealed partial class SimCluster
         Storage = options.UsesVoters ? new SimVoters(_pump, _network, logs) : new SimStorageServer(_pump);
         _timeline = new SimTimeline(_pump, canLoseStores: options.Restores);
         Storage.ViewStored += view => _timeline.Add(view, SurvivorsOf);
-        Nodes = [.. Enumerable.Range(0, options.Nodes).Select(
-            i => new SimNode(_pump, $"node-{i}", i, _network, _applied, _timeline, logs) { Failed = OnFailed })];
+        Nodes =
+        [
+            .. Enumerable
+                .Range(0, options.Nodes)
+                .Select(i => new SimNode(_pump, $"node-{i}", i, _network, _applied, _timeline, logs)
+                {
+                    Failed = OnFailed,
+                }),
+        ];
         _network.Members = [.. Nodes.Select(static node => node.Name)];
         Clients = new SimClients(_pump, Nodes, _applied, _history, _timeline);
         LocalClients = new SimLocalClients(_pump, Nodes);
@@ -83,13 +90,20 @@ internal sealed partial class SimCluster
             Start(node);
         }
 
-        Registries = [.. _registryNames.Select(
-            (name, i) => new SimRegistry(_pump, name, options.Nodes + i, _network, Storage, logs))];
+        Registries =
+        [
+            .. _registryNames.Select(
+                (name, i) => new SimRegistry(_pump, name, options.Nodes + i, _network, Storage, logs)
+            ),
+        ];
         foreach (SimRegistry registry in Registries)
         {
             _network.Add(registry);
-            registry.Refused = older => _pump.Require(
-                Nodes.Any(static node => node.HasRolledBack), $"an intact store was refused: {older}; {Storage.View}");
+            registry.Refused = older =>
+                _pump.Require(
+                    Nodes.Any(static node => node.HasRolledBack),
+                    $"an intact store was refused: {older}; {Storage.View}"
+                );
         }
 
         Gateway = new SimGateway(_pump, "gateway", options.Nodes + RegistryNames.Length, _network);
@@ -182,7 +196,8 @@ internal sealed partial class SimCluster
         int localClients = LocalClientCount,
         int gatewayClients = GatewayClientCount,
         int bankClients = BankClientCount,
-        bool randomFaults = true)
+        bool randomFaults = true
+    )
     {
         for (int i = 0; i < clients; i++)
         {
@@ -270,10 +285,10 @@ internal sealed partial class SimCluster
 
     /// <summary>Repeatedly sets the wall clock of a random node one hour ahead.</summary>
     public void JumpClocks(TimeSpan every) => _pump.Schedule(every, () =>
-    {
-        _pump.Pick(Nodes).JumpWallClock(TimeSpan.FromHours(1));
-        JumpClocks(every);
-    });
+        {
+            _pump.Pick(Nodes).JumpWallClock(TimeSpan.FromHours(1));
+            JumpClocks(every);
+        });
 
     /// <summary>Advances virtual time without starting load or faults.</summary>
     public void RunFor(TimeSpan time) => _pump.RunUntil(_pump.Elapsed + time);
@@ -288,7 +303,9 @@ internal sealed partial class SimCluster
             RunFor(TimeSpan.FromMilliseconds(100));
         }
 
-        return reply is { IsCompleted: true } ? reply.GetAwaiter().GetResult() : throw new SimulationException($"{node.Name} does not reply");
+        return reply is { IsCompleted: true }
+            ? reply.GetAwaiter().GetResult()
+            : throw new SimulationException($"{node.Name} does not reply");
     }
 
     public void Kill(SimNode node, TimeSpan backAfter)
@@ -325,7 +342,9 @@ internal sealed partial class SimCluster
     private void OnFailed(SimNode node, Exception reason)
     {
         _pump.Require(
-            reason is StoreFailedException { Message: SimStore.WriteError } or StoreQuarantinedException, $"{node.Name} failed unexpectedly: {reason}");
+            reason is StoreFailedException { Message: SimStore.WriteError } or StoreQuarantinedException,
+            $"{node.Name} failed unexpectedly: {reason}"
+        );
         Node? failed = node.Node;
         _pump.Schedule(TimeSpan.FromMilliseconds(500), () =>
         {
@@ -338,8 +357,14 @@ internal sealed partial class SimCluster
 
     private void SetMember(SimNode node, bool isMember)
     {
-        node.MemberSince = !isMember ? long.MaxValue : node.MemberSince == long.MaxValue ? _pump.Now : node.MemberSince;
-        _network.Members = [.. Nodes.Where(n => n == node ? isMember : _network.Members.Contains(n.Name)).Select(static n => n.Name)];
+        node.MemberSince =
+            !isMember ? long.MaxValue
+            : node.MemberSince == long.MaxValue ? _pump.Now
+            : node.MemberSince;
+        _network.Members =
+        [
+            .. Nodes.Where(n => n == node ? isMember : _network.Members.Contains(n.Name)).Select(static n => n.Name),
+        ];
     }
 
     private IEnumerable<MasterId> SurvivorsOf(MasterView view) =>
@@ -350,18 +375,39 @@ internal sealed partial class SimCluster
         MasterView view = Storage.View!;
         var lastWrite = TimeSpan.FromTicks(Clients.LastAcknowledgedAt);
         string context = string.Create(CultureInfo.InvariantCulture, $"{view}, last acknowledged write at {lastWrite}");
-        _pump.Require(lastWrite > faultDuration + Recovery - TimeSpan.FromSeconds(2), $"no write succeeds after the faults; {context}");
-        _pump.Require(view.OtherInSync && !view.IsContested, $"the cluster does not have two masters in sync; {context}");
+        _pump.Require(
+            lastWrite > faultDuration + Recovery - TimeSpan.FromSeconds(2),
+            $"no write succeeds after the faults; {context}"
+        );
+        _pump.Require(
+            view.OtherInSync && !view.IsContested,
+            $"the cluster does not have two masters in sync; {context}"
+        );
         _pump.Require(
             Nodes.All(static node => node.Kept.All(static store => store.Reason == QuarantineReason.Damaged)),
-            $"a node reports lost writes, but none were lost: {Nodes.SelectMany(static node => node.Kept).FirstOrDefault()}; {context}");
+            $"a node reports lost writes, but none were lost: {Nodes.SelectMany(static node => node.Kept).FirstOrDefault()}; {context}"
+        );
         SimNode[] masters = Masters;
-        CheckIdempotencyRecords(masters[0].Disk, masters[1].Disk, static state => state.Idempotency, InternalKeys.IsIdempotencyRecord, context);
-        CheckIdempotencyRecords(masters[0].Disk, masters[1].Disk, static state => state.ShortIdempotency, InternalKeys.IsShortIdempotencyRecord, context);
+        CheckIdempotencyRecords(
+            masters[0].Disk,
+            masters[1].Disk,
+            static state => state.Idempotency,
+            InternalKeys.IsIdempotencyRecord,
+            context
+        );
+        CheckIdempotencyRecords(
+            masters[0].Disk,
+            masters[1].Disk,
+            static state => state.ShortIdempotency,
+            InternalKeys.IsShortIdempotencyRecord,
+            context
+        );
         CheckDigests(masters, context);
         foreach (string key in Clients.Keys)
         {
-            Entry? stored = Stored(masters[0], key), other = Stored(masters[1], key), live = Live(stored);
+            Entry? stored = Stored(masters[0], key),
+                other = Stored(masters[1], key),
+                live = Live(stored);
             _pump.Require(Equals(live, Live(other)), $"the masters differ in {key}: {stored} and {other}; {context}");
             CheckWatchers(key, live, context);
             CheckNotLost(key, stored, context);
@@ -378,14 +424,22 @@ internal sealed partial class SimCluster
 
     // Ignores expired records: one master may have purged more of them, and may know a later expiry.
     private void CheckIdempotencyRecords(
-        MemoryStore first, MemoryStore second, Func<StoreState, IdempotencyRange> rangeOf, Func<string, bool> isRecord, string context)
+        MemoryStore first,
+        MemoryStore second,
+        Func<StoreState, IdempotencyRange> rangeOf,
+        Func<string, bool> isRecord,
+        string context
+    )
     {
-        IdempotencyRange range = rangeOf(first.State), other = rangeOf(second.State);
+        IdempotencyRange range = rangeOf(first.State),
+            other = rangeOf(second.State);
         long expiredThrough = Math.Max(range.ExpiredThrough, other.ExpiredThrough);
-        Entry[] records = ReadRecords(first), others = ReadRecords(second);
+        Entry[] records = ReadRecords(first),
+            others = ReadRecords(second);
         _pump.Require(
             records.SequenceEqual(others),
-            $"the masters hold different idempotency records ({records.Length} and {others.Length}), expired through {expiredThrough}; {context}");
+            $"the masters hold different idempotency records ({records.Length} and {others.Length}), expired through {expiredThrough}; {context}"
+        );
         IdempotencyRecords.Add((records.Length, Math.Max(range.PurgedThrough, other.PurgedThrough)));
 
         // Does not use the scan of a full sync: a planted bug in that scan must show by its effect.
@@ -394,7 +448,10 @@ internal sealed partial class SimCluster
             ChangePage changes = store.ReadChangesAsync(0, int.MaxValue).AsTask().Result;
             Entry[] all = [.. changes.Entries.Where(entry => isRecord(entry.Key))];
             long counted = rangeOf(store.State).Count;
-            _pump.Require(all.Length == counted, $"a master holds {all.Length} idempotency records, but counts {counted}; {context}");
+            _pump.Require(
+                all.Length == counted,
+                $"a master holds {all.Length} idempotency records, but counts {counted}; {context}"
+            );
             return [.. all.Where(record => record.Version.Sequence > expiredThrough)];
         }
     }
@@ -405,7 +462,10 @@ internal sealed partial class SimCluster
         for (int i = 0; i < _watchers.Length; i++)
         {
             SimWatcher watcher = _watchers[i];
-            _pump.Require(watcher.AgreesOn(key, stored, expires), $"watcher {i} has {watcher.Find(key)}, the masters have {stored}; {context}");
+            _pump.Require(
+                watcher.AgreesOn(key, stored, expires),
+                $"watcher {i} has {watcher.Find(key)}, the masters have {stored}; {context}"
+            );
         }
     }
 
@@ -422,13 +482,20 @@ internal sealed partial class SimCluster
         Entry newest = _history.Writes[key].Find(write => write.Entry.Version == version)!.Entry;
         bool isKept = stored is null
             ? _applied.EntriesOf(key).Exists(entry => entry.IsTombstone && entry.Version >= newest.Version)
-            : stored.Version > newest.Version || (stored.Version == newest.Version && stored.Value.AsSpan().SequenceEqual(newest.Value));
-        _pump.Require(isKept, $"the acknowledged write {newest} is lost, the masters have {stored?.ToString() ?? "nothing"}; {context}");
+            : stored.Version > newest.Version
+                || (stored.Version == newest.Version && stored.Value.AsSpan().SequenceEqual(newest.Value));
+        _pump.Require(
+            isKept,
+            $"the acknowledged write {newest} is lost, the masters have {stored?.ToString() ?? "nothing"}; {context}"
+        );
     }
 
     // Every outdated copy must be dropped by now. Otherwise it would be served forever.
     private void CheckCopy(string name, Entry? copy, Entry? stored, string context) =>
-        _pump.Require(copy is null || Equals(copy, stored), $"{name} serves {copy}, the masters have {stored}; {context}");
+        _pump.Require(
+            copy is null || Equals(copy, stored),
+            $"{name} serves {copy}, the masters have {stored}; {context}"
+        );
 
     [LoggerMessage(1, LogLevel.Information, "Killed {Node} for {Time}")]
     private static partial void Killed(ILogger log, string node, TimeSpan time);

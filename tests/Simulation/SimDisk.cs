@@ -35,14 +35,26 @@ internal sealed class SimDisk(Pump pump, Guid id, AppliedLog applied, SimBackup?
     public void Corrupt()
     {
         SimBackup before = SimBackup.Of(Content, pump.Random);
-        Entry hit = pump.Pick([.. before.Entries.Where(static entry => !entry.IsTombstone && !InternalKeys.Is(entry.Key))]);
+        Entry hit = pump.Pick([
+            .. before.Entries.Where(static entry => !entry.IsTombstone && !InternalKeys.Is(entry.Key)),
+        ]);
         long from = hit.Version.Sequence - pump.Random.Next(20);
         bool loses = pump.Random.Next(2) == 0;
-        IEnumerable<Entry> after = before.Entries.Select(entry =>
-            entry.Version.Sequence < from || entry.Version.Sequence > hit.Version.Sequence || InternalKeys.Is(entry.Key) ? entry
-            : loses ? applied.EntriesOf(entry.Key).Where(earlier => earlier.Version.Sequence < from).MaxBy(static earlier => earlier.Version)
-            : entry.IsTombstone ? entry
-            : entry with { Value = [.. entry.Value!, 0] }).OfType<Entry>();
+        IEnumerable<Entry> after = before
+            .Entries.Select(entry =>
+                entry.Version.Sequence < from
+                || entry.Version.Sequence > hit.Version.Sequence
+                || InternalKeys.Is(entry.Key)
+                    ? entry
+                : loses
+                    ? applied
+                        .EntriesOf(entry.Key)
+                        .Where(earlier => earlier.Version.Sequence < from)
+                        .MaxBy(static earlier => earlier.Version)
+                : entry.IsTombstone ? entry
+                : entry with { Value = [.. entry.Value!, 0] }
+            )
+            .OfType<Entry>();
         _start = new SimBackup(Content.State, [.. after]);
         (_content, _synced) = (null, 0);
         _log.Clear();
@@ -100,7 +112,11 @@ internal sealed class SimDisk(Pump pump, Guid id, AppliedLog applied, SimBackup?
 
         // Prefers a state with more writes of an earlier epoch, else mostly a recent one.
         (int Operations, LogPosition Last)[] longer = [.. earlier.Where(sync => sync.Last.Sequence >= before.Sequence)];
-        return pump.Pick(longer.Length > 0 ? longer : pump.Random.Next(3) == 0 ? earlier : earlier[^Math.Min(10, earlier.Length)..]).Operations;
+        return pump.Pick(
+            longer.Length > 0 ? longer
+            : pump.Random.Next(3) == 0 ? earlier
+            : earlier[^Math.Min(10, earlier.Length)..]
+        ).Operations;
     }
 
     private void CutTo(int length)
@@ -138,7 +154,10 @@ internal sealed record SimBackup(StoreState Restored, IReadOnlyList<Entry> Entri
     public static SimBackup Of(MemoryStore content, Random random)
     {
         IReadOnlyList<Entry> entries = EntriesOf(content);
-        return new SimBackup(content.State.Restored(RandomIds.Create(random), random.Next(), RandomIds.Create(random)), entries);
+        return new SimBackup(
+            content.State.Restored(RandomIds.Create(random), random.Next(), RandomIds.Create(random)),
+            entries
+        );
     }
 
     /// <summary>Returns all applied entries of a store, including tombstones.</summary>
@@ -167,9 +186,15 @@ internal sealed class AppliedLog(bool versionsAreUnique)
         {
             if (_entries.TryAdd((history, entry.Version.Sequence), entry))
             {
-                if (versionsAreUnique && !_byVersion.TryAdd(entry.Version, entry) && !_byVersion[entry.Version].Equals(entry))
+                if (
+                    versionsAreUnique
+                    && !_byVersion.TryAdd(entry.Version, entry)
+                    && !_byVersion[entry.Version].Equals(entry)
+                )
                 {
-                    throw new SimulationException($"two writes have the same version: {entry} and {_byVersion[entry.Version]}");
+                    throw new SimulationException(
+                        $"two writes have the same version: {entry} and {_byVersion[entry.Version]}"
+                    );
                 }
 
                 EntriesOf(entry.Key).Add(entry);
@@ -184,7 +209,9 @@ internal sealed class AppliedLog(bool versionsAreUnique)
                 }
                 else if (!other.Equals(entry))
                 {
-                    throw new SimulationException($"two nodes applied different writes at one sequence: {entry} and {other}");
+                    throw new SimulationException(
+                        $"two nodes applied different writes at one sequence: {entry} and {other}"
+                    );
                 }
             }
         }

@@ -7,7 +7,8 @@ namespace Diststore.Simulation;
 /// <content>Disks that return to an earlier state.</content>
 internal sealed partial class SimFaults
 {
-    private static readonly TimeSpan EarlyStart = TimeSpan.FromMilliseconds(700), LateStart = TimeSpan.FromSeconds(12);
+    private static readonly TimeSpan EarlyStart = TimeSpan.FromMilliseconds(700),
+        LateStart = TimeSpan.FromSeconds(12);
 
     /// <summary>The length of a run in which a disk is rolled back.</summary>
     public static TimeSpan RollbackDuration { get; } = TimeSpan.FromSeconds(35);
@@ -41,7 +42,10 @@ internal sealed partial class SimFaults
             SimNode[] killed = pump.Random.Next(2) == 0 ? [.. cluster.Nodes] : masters;
             foreach (SimNode left in cluster.Nodes.Except(killed))
             {
-                left.Scheduler.Post(async () => known = await left.Node!.PingAsync(write: false) is { Committed: var own } && own > known ? own : known);
+                left.Scheduler.Post(async () =>
+                    known =
+                        await left.Node!.PingAsync(write: false) is { Committed: var own } && own > known ? own : known
+                );
             }
 
             MasterView view = storage.View;
@@ -90,7 +94,10 @@ internal sealed partial class SimFaults
     private void CheckRefused(SimNode older, LogPosition known)
     {
         WriteRefusal? refusal = older.Node?.Availability.Refusal;
-        pump.Require(refusal == WriteRefusal.StoreIsOlder, $"{older.Name} lacks writes before {known}, but says {refusal}; {storage.View}");
+        pump.Require(
+            refusal == WriteRefusal.StoreIsOlder,
+            $"{older.Name} lacks writes before {known}, but says {refusal}; {storage.View}"
+        );
         RefusalsSeen++;
     }
 }

@@ -19,7 +19,10 @@ internal sealed partial class SimFaults
     private void LeaveOnlyOtherMaster(SimNode node)
     {
         string?[] masters = [storage.View?.Primary.Name, storage.View?.Other?.Name];
-        network.Separate(node.Name, masters.Contains(node.Name) ? [.. OthersOf(node).Except(masters)!] : SimCluster.RegistryNames);
+        network.Separate(
+            node.Name,
+            masters.Contains(node.Name) ? [.. OthersOf(node).Except(masters)!] : SimCluster.RegistryNames
+        );
     }
 
     // Clients can still reach the node.
@@ -137,7 +140,8 @@ internal sealed partial class SimFaults
             case 1:
                 foreach (SimNode node in cluster.Nodes.Where(_ => pump.Random.Next(2) == 0))
                 {
-                    (string from, string to) = pump.Random.Next(2) == 0 ? (node.Name, gateway.Name) : (gateway.Name, node.Name);
+                    (string from, string to) =
+                        pump.Random.Next(2) == 0 ? (node.Name, gateway.Name) : (gateway.Name, node.Name);
                     network.Cut(from, to);
                 }
 

@@ -4,7 +4,13 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Simulation;
 
 /// <summary>Injects random faults, mostly into the masters and mostly right after a change of the view.</summary>
-internal sealed partial class SimFaults(Pump pump, SimNetwork network, SimViewStorage storage, SimCluster cluster, SimOptions options)
+internal sealed partial class SimFaults(
+    Pump pump,
+    SimNetwork network,
+    SimViewStorage storage,
+    SimCluster cluster,
+    SimOptions options
+)
 {
     private static readonly TimeSpan MeanInterval = TimeSpan.FromMilliseconds(700); // between two faults
 
@@ -186,7 +192,11 @@ internal sealed partial class SimFaults(Pump pump, SimNetwork network, SimViewSt
         }
 
         cluster.Kill(node, TimeSpan.FromMilliseconds(pump.Pick([100, 700, 4000])));
-        if (pump.Random.NextDouble() < 0.25 && storage.View is { Other: { } other } && cluster.GetNode(other.Name) is { IsUp: true } second)
+        if (
+            pump.Random.NextDouble() < 0.25
+            && storage.View is { Other: { } other }
+            && cluster.GetNode(other.Name) is { IsUp: true } second
+        )
         {
             cluster.Kill(second, TimeSpan.FromMilliseconds(pump.Pick([100, 700, 4000])));
         }
@@ -228,8 +238,11 @@ internal sealed partial class SimFaults(Pump pump, SimNetwork network, SimViewSt
 
     private void TakeBackup()
     {
-        if (storage.View is { } view && cluster.GetNode(view.Primary.Name) is { IsUp: true, Disk: { State: { IsFullySynced: true } state } disk }
-            && state.Applied != LogPosition.Zero)
+        if (
+            storage.View is { } view
+            && cluster.GetNode(view.Primary.Name) is { IsUp: true, Disk: { State: { IsFullySynced: true } state } disk }
+            && state.Applied != LogPosition.Zero
+        )
         {
             var backup = SimBackup.Of(disk, pump.Random);
             pump.Schedule(TimeSpan.FromSeconds(pump.Random.Next(1, 8)), () => RestoreWhenStable(backup));
@@ -281,9 +294,12 @@ internal sealed partial class SimFaults(Pump pump, SimNetwork network, SimViewSt
         }
     }
 
-    private bool IsStable() => storage.View is { OtherInSync: true } view
+    private bool IsStable() =>
+        storage.View is { OtherInSync: true } view
         && cluster.Nodes.All(static node => node.IsResponsive)
-        && view.InSyncSet.All(id => cluster.GetNode(id.Name) is var node && node.Node!.Id == id && node.Disk.State.View == view);
+        && view.InSyncSet.All(id =>
+            cluster.GetNode(id.Name) is var node && node.Node!.Id == id && node.Disk.State.View == view
+        );
 
     // Kills the primary while the other master has persisted more of the log. Sometimes that master is paused too, and
     // returns later with writes that no other node has.
@@ -294,7 +310,8 @@ internal sealed partial class SimFaults(Pump pump, SimNetwork network, SimViewSt
             return;
         }
 
-        SimNode primary = cluster.GetNode(view.Primary.Name), secondary = cluster.GetNode(other.Name);
+        SimNode primary = cluster.GetNode(view.Primary.Name),
+            secondary = cluster.GetNode(other.Name);
         if (!primary.IsResponsive || !secondary.IsResponsive || secondary.Disk.State.Last <= primary.Disk.State.Last)
         {
             pump.Schedule(TimeSpan.FromMilliseconds(0.2), () => CrashPrimaryBehindOther(until));

@@ -46,29 +46,44 @@ internal sealed class SimGateway : SimHost
     public LookupResult Find(string key) => _copies?.Find(key) ?? default;
 
     /// <summary>Reads a key. The task completes on the gateway's scheduler.</summary>
-    public Task<ReadResult> GetAsync(string key, ReadOptions options) => RunOnSchedulerAsync(async () =>
-    {
-        ReadResult read = await _reads!.GetAsync(key, options);
-        Hits += read is { Outcome: ReadOutcome.Found, Node: var node } && node == Name ? 1 : 0;
-        return read;
-    });
+    public Task<ReadResult> GetAsync(string key, ReadOptions options) =>
+        RunOnSchedulerAsync(async () =>
+        {
+            ReadResult read = await _reads!.GetAsync(key, options);
+            Hits += read is { Outcome: ReadOutcome.Found, Node: var node } && node == Name ? 1 : 0;
+            return read;
+        });
 
     /// <summary>Writes through a random node and caches the result.</summary>
-    public Task<WriteResult> WriteAsync(Write write) => RunOnSchedulerAsync(async () =>
-    {
-        long sent = _clock.GetTimestamp();
-        WriteResult result = await CallAnyNodeAsync(node => node.WriteAsync(write).AsTask(), new WriteResult(WriteOutcome.Unknown, default, Name));
-        _copies!.OnWritten(Transaction.Of(write), result, _clock.GetElapsedTime(sent));
-        return result;
-    });
+    public Task<WriteResult> WriteAsync(Write write) =>
+        RunOnSchedulerAsync(async () =>
+        {
+            long sent = _clock.GetTimestamp();
+            WriteResult result = await CallAnyNodeAsync(
+                node => node.WriteAsync(write).AsTask(),
+                new WriteResult(WriteOutcome.Unknown, default, Name)
+            );
+            _copies!.OnWritten(Transaction.Of(write), result, _clock.GetElapsedTime(sent));
+            return result;
+        });
 
     /// <summary>Starts the process, which polls a node for invalidations.</summary>
     public void Start()
     {
         _clock = SimClock.Drifting(Pump, Scheduler);
         _copies = new LocalCache(1 << 20, TimeSpan.FromMinutes(5), _clock);
-        _reads = new CachedReads(_copies, Name, SimCluster.MaxStaleness, _clock, async (key, options) => await CallAnyNodeAsync(
-            node => node.GetAsync(key, options).AsTask(), new ReadResult(ReadOutcome.Unavailable, null, Name)), static _ => throw new NotSupportedException());
+        _reads = new CachedReads(
+            _copies,
+            Name,
+            SimCluster.MaxStaleness,
+            _clock,
+            async (key, options) =>
+                await CallAnyNodeAsync(
+                    node => node.GetAsync(key, options).AsTask(),
+                    new ReadResult(ReadOutcome.Unavailable, null, Name)
+                ),
+            static _ => throw new NotSupportedException()
+        );
         var poller = new GatewayInvalidationPoller(_copies, SimCluster.MaxStaleness, _clock, PollAsync);
         Service = this;
         Scheduler.Post(() => poller.RunAsync(CancellationToken.None));
@@ -84,7 +99,8 @@ internal sealed class SimGateway : SimHost
 
     // A node throws <see cref="StoreFailedException"/> if its disk fails. A real gateway treats every exception of a
     // call as a missing reply.
-    private static bool IsCallFailure(Exception e) => e is TimeoutException or OperationCanceledException or StoreFailedException;
+    private static bool IsCallFailure(Exception e) =>
+        e is TimeoutException or OperationCanceledException or StoreFailedException;
 
     private async Task<GatewayInvalidationReply?> PollAsync(GatewayInvalidationRequest request, TimeSpan timeout)
     {
@@ -97,7 +113,10 @@ internal sealed class SimGateway : SimHost
         try
         {
             Task<GatewayInvalidationReply?> call = _network.CallAsync<Node, GatewayInvalidationReply?>(
-                this, _source, node => node.GetInvalidationsAsync(request).AsTask());
+                this,
+                _source,
+                node => node.GetInvalidationsAsync(request).AsTask()
+            );
             if (await call.WaitAsync(timeout, _clock) is { } reply)
             {
                 return reply;
@@ -121,7 +140,9 @@ internal sealed class SimGateway : SimHost
 
         try
         {
-            return await _network.CallAsync(this, Pump.Pick([.. _network.Members]), call).WaitAsync(CallTimeout, _clock);
+            return await _network
+                .CallAsync(this, Pump.Pick([.. _network.Members]), call)
+                .WaitAsync(CallTimeout, _clock);
         }
         catch (Exception e) when (IsCallFailure(e))
         {

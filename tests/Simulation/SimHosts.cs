@@ -12,8 +12,14 @@ namespace Diststore.Simulation;
 
 /// <summary>The machine of a node. Processes come and go; the disk remains.</summary>
 internal sealed class SimNode(
-    Pump pump, string name, int number, SimNetwork network, AppliedLog applied, SimTimeline timeline, ILoggerFactory logs)
-    : SimHost(pump, name, number)
+    Pump pump,
+    string name,
+    int number,
+    SimNetwork network,
+    AppliedLog applied,
+    SimTimeline timeline,
+    ILoggerFactory logs
+) : SimHost(pump, name, number)
 {
     private SimDisk? _disk;
     private SimStore? _store;
@@ -72,13 +78,17 @@ internal sealed class SimNode(
 
         _store = new SimStore(_disk, Pump, _clock) { HistoryStarted = timeline.OnHistoryStarted, Kept = _kept };
         var node = new Node(
-            settings with { Name = Name },
+            settings with
+            {
+                Name = Name,
+            },
             _store,
             new SimTransport(network, this, registries),
             Scheduler,
             _clock,
             new Random(Pump.Random.Next()),
-            logs.CreateLogger<Node>());
+            logs.CreateLogger<Node>()
+        );
         node.Failed += e => Failed?.Invoke(this, e);
         Service = node;
         timeline.Add(node.Id, _clock);
@@ -160,7 +170,11 @@ internal sealed class SimNode(
     public void StartNewCluster()
     {
         Guid cluster = RandomIds.Create(Pump.Random);
-        _disk!.Execute(store => _ = store.ForgetViewAsync(long.MaxValue, cluster).AsTask(), synced: true, _clock!.GetUtcNow());
+        _disk!.Execute(
+            store => _ = store.ForgetViewAsync(long.MaxValue, cluster).AsTask(),
+            synced: true,
+            _clock!.GetUtcNow()
+        );
     }
 
     public void SetWriteErrorRate(double rate) => _store!.WriteErrorRate = rate;
@@ -178,7 +192,14 @@ internal sealed class SimRegistry : SimHost
     /// <summary>Called after each round that refused a store as the primary because it is older.</summary>
     public Action<OlderStore>? Refused { get; set; }
 
-    public SimRegistry(Pump pump, string name, int number, SimNetwork network, SimViewStorage storage, ILoggerFactory logs)
+    public SimRegistry(
+        Pump pump,
+        string name,
+        int number,
+        SimNetwork network,
+        SimViewStorage storage,
+        ILoggerFactory logs
+    )
         : base(pump, name, number)
     {
         (_network, _storage, _logs) = (network, storage, logs);
@@ -219,8 +240,12 @@ internal sealed class SimRegistry : SimHost
     {
         var clock = new SimClock(Pump, Scheduler, 1, TimeSpan.Zero);
         var registry = new MasterRegistry(
-            _storage.For(this, clock), new SimTransport(_network, this, [Name]), clock, new Random(Pump.Random.Next()),
-            _logs.CreateLogger<MasterRegistry>());
+            _storage.For(this, clock),
+            new SimTransport(_network, this, [Name]),
+            clock,
+            new Random(Pump.Random.Next()),
+            _logs.CreateLogger<MasterRegistry>()
+        );
         Service = registry;
         Scheduler.Post(() => TickAsync(registry, clock));
     }

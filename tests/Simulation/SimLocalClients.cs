@@ -36,7 +36,10 @@ internal sealed class SimLocalClients(Pump pump, IReadOnlyList<SimNode> nodes)
         });
     }
 
-    private SimNode? PickNode() => nodes.Where(static node => node.IsResponsive).ToList() is { Count: > 0 } candidates ? pump.Pick(candidates) : null;
+    private SimNode? PickNode() =>
+        nodes.Where(static node => node.IsResponsive).ToList() is { Count: > 0 } candidates
+            ? pump.Pick(candidates)
+            : null;
 
     private async Task RunEntryAsync(SimNode holder, string key, TimeProvider clock)
     {
@@ -59,7 +62,8 @@ internal sealed class SimLocalClients(Pump pump, IReadOnlyList<SimNode> nodes)
         {
             bool isLost = deleted.Outcome == WriteOutcome.NotFound && holder.StoreGeneration == entry.StoreGeneration;
             pump.Require(!isLost, $"{holder.Name} acknowledged {key}, but does not have it");
-            entry.IsDeleted = deleted.Outcome == WriteOutcome.Deleted && holder.StoreGeneration == entry.StoreGeneration;
+            entry.IsDeleted =
+                deleted.Outcome == WriteOutcome.Deleted && holder.StoreGeneration == entry.StoreGeneration;
             await ReadAsync(entry, clock);
         }
     }
@@ -74,9 +78,16 @@ internal sealed class SimLocalClients(Pump pump, IReadOnlyList<SimNode> nodes)
         (long began, bool isDeleted) = (pump.Now, entry.IsDeleted);
         var options = new ReadOptions(ReadScope.IncludingLocalOnly, IsStrong: pump.Random.Next(5) == 0);
         ReadResult? result = await WithTimeoutAsync(node.Node!.GetAsync(entry.Key, options).AsTask(), clock);
-        bool mustExist = !entry.IsDeleting && entry.Holder.MemberSince <= began && entry.Holder.StoreGeneration == entry.StoreGeneration;
-        string description = $"{entry.Key} of {entry.Holder.Name}, read from {node.Name} at {TimeSpan.FromTicks(began)}";
-        pump.Require(result?.Outcome != ReadOutcome.NotFound || !mustExist, $"{description}: acknowledged, but not found");
+        bool mustExist =
+            !entry.IsDeleting
+            && entry.Holder.MemberSince <= began
+            && entry.Holder.StoreGeneration == entry.StoreGeneration;
+        string description =
+            $"{entry.Key} of {entry.Holder.Name}, read from {node.Name} at {TimeSpan.FromTicks(began)}";
+        pump.Require(
+            result?.Outcome != ReadOutcome.NotFound || !mustExist,
+            $"{description}: acknowledged, but not found"
+        );
         if (result is { Outcome: ReadOutcome.Found } read)
         {
             pump.Require(read.Entry!.Value.AsSpan().SequenceEqual(entry.Value), $"{description}: wrong value");

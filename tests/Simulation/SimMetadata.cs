@@ -127,7 +127,12 @@ internal sealed class SimMetadata
             var members = new List<VoterId>();
             foreach (SimVoter one in next)
             {
-                members.Add(new VoterId(one.Name, (await CallAsync(one, clock, static voter => voter.DescribeAsync(Guid.Empty))).Id));
+                members.Add(
+                    new VoterId(
+                        one.Name,
+                        (await CallAsync(one, clock, static voter => voter.DescribeAsync(Guid.Empty))).Id
+                    )
+                );
             }
 
             var change = new VotersChange(RandomIds.Create(_pump.Random), read.Voters.Number, [.. members]);
@@ -167,7 +172,10 @@ internal sealed class SimMetadata
     {
         int[] history = [.. MemoryMarshal.Cast<byte, int>(value.View.Content)];
         int common = Math.Min(history.Length, _longest.Length);
-        _pump.Require(history.AsSpan(0, common).SequenceEqual(_longest.AsSpan(0, common)), $"two histories: {Text(_longest)} and {Text(history)}");
+        _pump.Require(
+            history.AsSpan(0, common).SequenceEqual(_longest.AsSpan(0, common)),
+            $"two histories: {Text(_longest)} and {Text(history)}"
+        );
         int seen = _seen.FindLast(seen => seen.Ended < began).Length;
         _pump.Require(seen <= history.Length, $"{seen} appends were seen before {Text(history)}");
         _longest = history.Length > common ? history : _longest;
@@ -219,15 +227,20 @@ internal sealed class SimMetadata
     // Only if the others know: a change that only this machine and a silent one have accepted is lost.
     private void RollBack(SimVoter machine, VoterState copy)
     {
-        if (!_isHealed && machine.Disk?.Id == copy.Id && CanLoseDisk(machine)
-            && _machines.All(other => other == machine || other.Knows(copy) || !Decides(other)))
+        if (
+            !_isHealed
+            && machine.Disk?.Id == copy.Id
+            && CanLoseDisk(machine)
+            && _machines.All(other => other == machine || other.Knows(copy) || !Decides(other))
+        )
         {
             RestoredDisks++;
             machine.RollBack(copy);
             _pump.Schedule(SimVoter.RestoreTime, () => Restart(machine));
         }
 
-        bool Decides(SimVoter other) => _machines.Any(one => one.Disk?.Value?.Voters.All.Any(voter => voter.Id == other.Disk?.Id) == true);
+        bool Decides(SimVoter other) =>
+            _machines.Any(one => one.Disk?.Value?.Voters.All.Any(voter => voter.Id == other.Disk?.Id) == true);
     }
 
     // All machines fail after a quiet time. One is restored to a state before the last change, one is back later, and the third has
@@ -244,15 +257,25 @@ internal sealed class SimMetadata
         _network.HealLinks();
         _pump.Schedule(QuietTime, () =>
         {
-            SimVoter[] voters = [.. _machines
-                .Where(machine => machine.Disk?.Value?.Voters is { Leaving: [] } set && set.Members.Any(voter => voter.Id == machine.Disk.Id))
-                .OrderBy(_ => _pump.Random.Next())];
+            SimVoter[] voters =
+            [
+                .. _machines
+                    .Where(machine =>
+                        machine.Disk?.Value?.Voters is { Leaving: [] } set
+                        && set.Members.Any(voter => voter.Id == machine.Disk.Id)
+                    )
+                    .OrderBy(_ => _pump.Random.Next()),
+            ];
             if (_isHealed)
             {
                 return;
             }
 
-            if (voters is not [var restored, var late, var other] || voters.Any(static voter => voter.Voter is null) || !CanLoseDisk(restored))
+            if (
+                voters is not [var restored, var late, var other]
+                || voters.Any(static voter => voter.Voter is null)
+                || !CanLoseDisk(restored)
+            )
             {
                 (_isQuiet, _network.LossRate) = (false, lossRate);
                 _pump.Schedule(_pump.Exponential(QuietTime), LosePower);
@@ -288,25 +311,32 @@ internal sealed class SimMetadata
     }
 
     private void Restart(SimVoter machine) => _pump.Schedule(_pump.Exponential(TimeSpan.FromMilliseconds(500)), () =>
-    {
-        if (machine.Voter is null)
         {
-            machine.Start();
-        }
-    });
+            if (machine.Voter is null)
+            {
+                machine.Start();
+            }
+        });
 
     // A majority that has a value must keep it without this machine, in every set of voters that somebody may still use.
     private bool CanLoseDisk(SimVoter machine)
     {
-        VoterSet[] sets = [.. _machines
-            .SelectMany(static one => new[] { one.Disk?.Value?.Voters, one.Disk?.Known?.Voters })
-            .OfType<VoterSet>()
-            .Distinct()];
-        bool isRemembered = _machines.Any(one => one != machine && Listed.Contains(one.Name) && one.Disk?.Known is not null);
-        return _changes == 0 && (sets.Length == 0 || isRemembered) && !_machines.Any(static one => one.IsBack) && sets
-            .SelectMany(static set => new[] { set.Members, set.Leaving })
-            .Where(group => group.Any(voter => voter.Id == machine.Disk?.Id))
-            .All(group => group.Length >= 3 && group.All(voter => _machines.Any(one => one.Disk?.Id == voter.Id)));
+        VoterSet[] sets =
+        [
+            .. _machines
+                .SelectMany(static one => new[] { one.Disk?.Value?.Voters, one.Disk?.Known?.Voters })
+                .OfType<VoterSet>()
+                .Distinct(),
+        ];
+        bool isRemembered = _machines.Any(one =>
+            one != machine && Listed.Contains(one.Name) && one.Disk?.Known is not null
+        );
+        return _changes == 0
+            && (sets.Length == 0 || isRemembered)
+            && !_machines.Any(static one => one.IsBack)
+            && sets.SelectMany(static set => new[] { set.Members, set.Leaving })
+                .Where(group => group.Any(voter => voter.Id == machine.Disk?.Id))
+                .All(group => group.Length >= 3 && group.All(voter => _machines.Any(one => one.Disk?.Id == voter.Id)));
     }
 
     private void Heal()
@@ -331,10 +361,17 @@ internal sealed class SimMetadata
         _pump.Require(_longest.Distinct().Count() == _longest.Length, $"an append was done twice: {Text(_longest)}");
         foreach ((int number, ChangeOutcome outcome) in _outcomes)
         {
-            _pump.Require(outcome != ChangeOutcome.Done || _longest.Contains(number), $"{number} was appended, but is lost: {Text(_longest)}");
-            _pump.Require(outcome != ChangeOutcome.Refused || !_longest.Contains(number), $"{number} was refused, but is there: {Text(_longest)}");
+            _pump.Require(
+                outcome != ChangeOutcome.Done || _longest.Contains(number),
+                $"{number} was appended, but is lost: {Text(_longest)}"
+            );
+            _pump.Require(
+                outcome != ChangeOutcome.Refused || !_longest.Contains(number),
+                $"{number} was refused, but is there: {Text(_longest)}"
+            );
         }
     }
 
-    private static string Text(int[] history) => history.Length > 12 ? $"... {string.Join(' ', history[^12..])} ({history.Length})" : string.Join(' ', history);
+    private static string Text(int[] history) =>
+        history.Length > 12 ? $"... {string.Join(' ', history[^12..])} ({history.Length})" : string.Join(' ', history);
 }

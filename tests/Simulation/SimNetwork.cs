@@ -109,7 +109,10 @@ internal sealed class SimNetwork(Pump pump)
     public void Send(string from, string to, byte[] datagram)
     {
         Sent?.Invoke(to, datagram);
-        int copies = pump.Random.NextDouble() < DatagramLossRate ? 0 : pump.Random.NextDouble() < 0.02 ? 2 : 1;
+        int copies =
+            pump.Random.NextDouble() < DatagramLossRate ? 0
+            : pump.Random.NextDouble() < 0.02 ? 2
+            : 1;
         for (int i = 0; i < copies; i++)
         {
             Deliver(from, to, () =>
@@ -133,7 +136,8 @@ internal sealed class SimNetwork(Pump pump)
     private TimeSpan Delay()
     {
         double x = pump.Random.NextDouble();
-        double milliseconds = x < 0.92 ? 0.1 + pump.Random.NextDouble()
+        double milliseconds =
+            x < 0.92 ? 0.1 + pump.Random.NextDouble()
             : x < 1 - SlowRate ? 1 + (pump.Random.NextDouble() * 30)
             : 30 + (pump.Random.NextDouble() * 1500);
         return TimeSpan.FromMilliseconds(milliseconds);

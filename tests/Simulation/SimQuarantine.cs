@@ -12,7 +12,9 @@ internal sealed class SimQuarantine(Pump pump, AppliedLog applied)
 {
     private const int VersionsAtOnce = 7;
 
-    private readonly Dictionary<string, (MemoryStore Content, IReadOnlySet<string> Unreadable)> _damaged = new(StringComparer.Ordinal); // by name
+    private readonly Dictionary<string, (MemoryStore Content, IReadOnlySet<string> Unreadable)> _damaged = new(
+        StringComparer.Ordinal
+    ); // by name
 
     /// <inheritdoc cref="IQuarantine.All"/>
     public List<QuarantinedStore> All { get; } = [];
@@ -26,17 +28,33 @@ internal sealed class SimQuarantine(Pump pump, AppliedLog applied)
         string name = $"{_damaged.Count}";
         _damaged[name] = (content, unreadable);
         (Guid id, StoreState state) = opens ? (content.Id, content.State) : (Guid.Empty, StoreState.Empty);
-        All.Add(QuarantinedStore.Of(QuarantineReason.Damaged, "rows cannot be read", DateTimeOffset.UnixEpoch, id, state) with { Name = name });
+        All.Add(
+            QuarantinedStore.Of(
+                QuarantineReason.Damaged,
+                "rows cannot be read",
+                DateTimeOffset.UnixEpoch,
+                id,
+                state
+            ) with
+            {
+                Name = name,
+            }
+        );
     }
 
     /// <inheritdoc cref="IQuarantine.Describe"/>
     public void Describe(QuarantinedStore store) => All[All.FindIndex(kept => kept.Name == store.Name)] = store;
 
     /// <summary>Returns this version from a damaged disk, applied or pending.</summary>
-    public Entry? Read(KeyVersion wanted) => _damaged.Values
-        .SelectMany(disk => disk.Content.State.Pending.SelectMany(static batch => batch.Entries)
-            .Append(disk.Unreadable.Contains(wanted.Key) ? null : disk.Content.ReadAsync(wanted.Key).AsTask().Result))
-        .FirstOrDefault(entry => wanted.Matches(entry));
+    public Entry? Read(KeyVersion wanted) =>
+        _damaged
+            .Values.SelectMany(disk =>
+                disk.Content.State.Pending.SelectMany(static batch => batch.Entries)
+                    .Append(
+                        disk.Unreadable.Contains(wanted.Key) ? null : disk.Content.ReadAsync(wanted.Key).AsTask().Result
+                    )
+            )
+            .FirstOrDefault(entry => wanted.Matches(entry));
 
     /// <summary>Does what <see cref="IQuarantine.RepairAsync"/> describes.</summary>
     public async Task<(RepairAttempt Attempt, bool IsUsed)> RepairAsync(QuarantinedStore damaged, IRepairSource source)
@@ -46,7 +64,7 @@ internal sealed class SimQuarantine(Pump pump, AppliedLog applied)
         List<Entry> entries = [.. all[false]];
         KeyVersion[] wanted = [.. all[true].Select(static entry => new KeyVersion(entry.Key, entry.Version))];
         var missing = new List<string>();
-        for (int at = 0; at < wanted.Length;)
+        for (int at = 0; at < wanted.Length; )
         {
             foreach (Entry? found in await source.ReadVersionsAsync([.. wanted.Skip(at).Take(VersionsAtOnce)]))
             {
@@ -63,8 +81,18 @@ internal sealed class SimQuarantine(Pump pump, AppliedLog applied)
         }
 
         RepairedStore repaired = content.State.Repaired(
-            content.Id, RandomIds.Create(pump.Random), CountOf(entries), isLogIntact: true, isIndexIntact: missing.Count == 0);
-        var attempt = new RepairAttempt(repaired.IsComplete, missing.Count, [.. missing.Take(RepairAttempt.MaxNamed)], [.. source.Nodes]);
+            content.Id,
+            RandomIds.Create(pump.Random),
+            CountOf(entries),
+            isLogIntact: true,
+            isIndexIntact: missing.Count == 0
+        );
+        var attempt = new RepairAttempt(
+            repaired.IsComplete,
+            missing.Count,
+            [.. missing.Take(RepairAttempt.MaxNamed)],
+            [.. source.Nodes]
+        );
         Describe(damaged with { Repair = attempt });
         Repaired = new SimDisk(pump, repaired.Id, applied, new SimBackup(repaired.State, entries));
         return (attempt, IsUsed: true);
@@ -76,9 +104,19 @@ internal sealed class SimQuarantine(Pump pump, AppliedLog applied)
         return StoreState.Empty with
         {
             Entries = live.Length,
-            Digest = live.Aggregate(0L, static (sum, entry) => unchecked(sum + EntryHash.Of(Encoding.UTF8.GetBytes(entry.Key), entry))),
-            Idempotency = new IdempotencyRange(entries.Count(static entry => InternalKeys.IsIdempotencyRecord(entry.Key)), 0, 0),
-            ShortIdempotency = new IdempotencyRange(entries.Count(static entry => InternalKeys.IsShortIdempotencyRecord(entry.Key)), 0, 0),
+            Digest = live.Aggregate(0L, static (sum, entry) =>
+                unchecked(sum + EntryHash.Of(Encoding.UTF8.GetBytes(entry.Key), entry))
+            ),
+            Idempotency = new IdempotencyRange(
+                entries.Count(static entry => InternalKeys.IsIdempotencyRecord(entry.Key)),
+                0,
+                0
+            ),
+            ShortIdempotency = new IdempotencyRange(
+                entries.Count(static entry => InternalKeys.IsShortIdempotencyRecord(entry.Key)),
+                0,
+                0
+            ),
         };
     }
 }

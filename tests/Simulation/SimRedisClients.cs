@@ -45,18 +45,23 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
                     continue;
                 }
 
-                var backend = new Backend(pump.Pick(candidates).Node!, clock, pump.Random, NullLogger.Instance) { MaxValueBytes = 1 << 20 };
+                var backend = new Backend(pump.Pick(candidates).Node!, clock, pump.Random, NullLogger.Instance)
+                {
+                    MaxValueBytes = 1 << 20,
+                };
                 string key = $"number-{pump.Now / KeyLifetime.Ticks}";
                 int kind = pump.Random.Next(10);
                 var session = new Session(backend, new Client(), readsCopies: kind >= 2);
-                await (kind switch
-                {
-                    < 2 => ReadAsync(session, key),
-                    < 5 => AddAsync(session, key),
-                    < 6 => ReplaceAsync(session, key),
-                    < 7 => ExpireAsync(session, $"expiring-{number}"),
-                    _ => WatchAsync(session, key),
-                });
+                await (
+                    kind switch
+                    {
+                        < 2 => ReadAsync(session, key),
+                        < 5 => AddAsync(session, key),
+                        < 6 => ReplaceAsync(session, key),
+                        < 7 => ExpireAsync(session, $"expiring-{number}"),
+                        _ => WatchAsync(session, key),
+                    }
+                );
             }
         });
     }
@@ -69,7 +74,8 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
         return SendAsync(new Session(backend, new Client(), readsCopies: false), commands);
     }
 
-    private static long NumberOf(string reply) => reply.Length == 0 ? 0 : long.Parse(reply.TrimStart(':'), CultureInfo.InvariantCulture);
+    private static long NumberOf(string reply) =>
+        reply.Length == 0 ? 0 : long.Parse(reply.TrimStart(':'), CultureInfo.InvariantCulture);
 
     // Returns the lines of the replies without the lengths of values; an empty one for a missing value.
     private static async Task<string[]> SendAsync(Session session, params string[] commands)
@@ -84,8 +90,15 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
             await session.ExecuteAsync();
         }
 
-        IEnumerable<string> lines = Encoding.ASCII.GetString(session.Replies.Take()).Split("\r\n", StringSplitOptions.RemoveEmptyEntries);
-        return [.. lines.Where(static line => line == "$-1" || line[0] != '$').Select(static line => line == "$-1" ? "" : line)];
+        IEnumerable<string> lines = Encoding
+            .ASCII.GetString(session.Replies.Take())
+            .Split("\r\n", StringSplitOptions.RemoveEmptyEntries);
+        return
+        [
+            .. lines
+                .Where(static line => line == "$-1" || line[0] != '$')
+                .Select(static line => line == "$-1" ? "" : line),
+        ];
     }
 
     private async Task ReadAsync(Session session, string key)
@@ -95,7 +108,10 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
         if (IsAnswered(replies))
         {
             pump.Require(replies[0] == replies[^1], $"reads of one pipeline differ: {string.Join(' ', replies)}");
-            history.Add(key, new Operation(OperationKind.Read, NumberOf(replies[0]), 0, OperationOutcome.Existed, began, pump.Now));
+            history.Add(
+                key,
+                new Operation(OperationKind.Read, NumberOf(replies[0]), 0, OperationOutcome.Existed, began, pump.Now)
+            );
         }
     }
 
@@ -106,8 +122,14 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
         if (IsAnswered(replies, key, OperationKind.Add, amount + 1, began))
         {
             long sum = NumberOf(replies[0]);
-            pump.Require(NumberOf(replies[1]) == sum && NumberOf(replies[2]) == sum + 1, $"a run was split: {string.Join(' ', replies)}");
-            history.Add(key, new Operation(OperationKind.Add, amount + 1, sum + 1, OperationOutcome.Existed, began, pump.Now));
+            pump.Require(
+                NumberOf(replies[1]) == sum && NumberOf(replies[2]) == sum + 1,
+                $"a run was split: {string.Join(' ', replies)}"
+            );
+            history.Add(
+                key,
+                new Operation(OperationKind.Add, amount + 1, sum + 1, OperationOutcome.Existed, began, pump.Now)
+            );
             Runs++;
         }
     }
@@ -116,11 +138,29 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
     private async Task ReplaceAsync(Session session, string key)
     {
         (long began, long value) = (pump.Now, ++_values << 32);
-        string[] replies = await SendAsync(session, $"SET {key} {new string('x', Write.LongBytes + 1)} GET", $"SET {key} {value}", $"GET {key}");
+        string[] replies = await SendAsync(
+            session,
+            $"SET {key} {new string('x', Write.LongBytes + 1)} GET",
+            $"SET {key} {value}",
+            $"GET {key}"
+        );
         if (IsAnswered(replies, key, OperationKind.Put, value, began))
         {
-            pump.Require(replies[2] == $"{value}" && !replies[0].StartsWith('x'), $"a short SET has overtaken a long one to {key}");
-            history.Add(key, new Operation(OperationKind.Swap, value, NumberOf(replies[0]), OperationOutcome.Existed, began, pump.Now));
+            pump.Require(
+                replies[2] == $"{value}" && !replies[0].StartsWith('x'),
+                $"a short SET has overtaken a long one to {key}"
+            );
+            history.Add(
+                key,
+                new Operation(
+                    OperationKind.Swap,
+                    value,
+                    NumberOf(replies[0]),
+                    OperationOutcome.Existed,
+                    began,
+                    pump.Now
+                )
+            );
             Runs++;
         }
     }
@@ -128,7 +168,10 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
     private async Task ExpireAsync(Session session, string key)
     {
         string[] replies = await SendAsync(session, $"SET {key} 1", $"EXPIRE {key} 2", $"PTTL {key}");
-        pump.Require(!IsAnswered(replies) || replies is ["+OK", ":1", ":2000"], $"the expiry of {key} is wrong: {string.Join(' ', replies)}");
+        pump.Require(
+            !IsAnswered(replies) || replies is ["+OK", ":1", ":2000"],
+            $"the expiry of {key} is wrong: {string.Join(' ', replies)}"
+        );
     }
 
     private async Task WatchAsync(Session session, string key)
@@ -150,13 +193,23 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
             Transactions = (Transactions.Done + (isDone ? 1 : 0), Transactions.Prevented + (isDone ? 0 : 1));
             if (isDone)
             {
-                history.Add(key, new Operation(OperationKind.Swap, sum, sum - amount, OperationOutcome.Existed, began, pump.Now));
+                history.Add(
+                    key,
+                    new Operation(OperationKind.Swap, sum, sum - amount, OperationOutcome.Existed, began, pump.Now)
+                );
             }
         }
     }
 
     // After LOADING nothing was done, so nothing is recorded.
-    private bool IsAnswered(string[] replies, string? key = null, OperationKind kind = default, long value = 0, long began = 0, long expected = 0)
+    private bool IsAnswered(
+        string[] replies,
+        string? key = null,
+        OperationKind kind = default,
+        long value = 0,
+        long began = 0,
+        long expected = 0
+    )
     {
         string? error = Array.Find(replies, static reply => reply.StartsWith('-'));
         pump.Require(error is null || error.Split(' ')[0] is "-LOADING" or "-UNKNOWN", $"a command failed: {error}");
@@ -182,9 +235,7 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
 
         public bool TryAuthenticate(string name, string token) => true;
 
-        public void LogOut()
-        {
-        }
+        public void LogOut() { }
 
         public bool TryHoldReplies(int bytes) => true;
 
@@ -192,15 +243,11 @@ internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, H
 
         public bool TryBecomeSubscriber() => false;
 
-        public void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded)
-        {
-        }
+        public void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded) { }
 
         public void OnSetupFailed(string error) => throw new InvalidOperationException(error);
 
-        public void TakeArrivedCommands()
-        {
-        }
+        public void TakeArrivedCommands() { }
 
         public void Disconnect() => throw new InvalidOperationException("these clients get no pushes");
 

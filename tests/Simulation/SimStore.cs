@@ -51,44 +51,50 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     public Task WriteBackupAsync(Stream destination, CancellationToken cancellationToken) =>
         disk.Content.WriteBackupAsync(destination, cancellationToken);
 
-    public ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary) => EnqueueAsync(store =>
-    {
-        Guid before = store.State.History;
-        ValueTask<StoreState> state = store.AdoptAsync(view, asPrimary);
-        if (asPrimary && store.State.History != before)
+    public ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary) =>
+        EnqueueAsync(store =>
         {
-            HistoryStarted?.Invoke(view.History, store);
-        }
+            Guid before = store.State.History;
+            ValueTask<StoreState> state = store.AdoptAsync(view, asPrimary);
+            if (asPrimary && store.State.History != before)
+            {
+                HistoryStarted?.Invoke(view.History, store);
+            }
 
-        return state;
-    });
+            return state;
+        });
 
-    public async ValueTask ForgetViewAsync(long epoch, Guid cluster) => await EnqueueAsync(async store =>
-    {
-        await store.ForgetViewAsync(epoch, cluster);
-        return true;
-    });
+    public async ValueTask ForgetViewAsync(long epoch, Guid cluster) =>
+        await EnqueueAsync(async store =>
+        {
+            await store.ForgetViewAsync(epoch, cluster);
+            return true;
+        });
 
-    public ValueTask<AppendResult> AppendAsync(long epoch, Batch batch) => EnqueueAsync(store => store.AppendAsync(epoch, batch));
+    public ValueTask<AppendResult> AppendAsync(long epoch, Batch batch) =>
+        EnqueueAsync(store => store.AppendAsync(epoch, batch));
 
     public ValueTask<bool> AlignAsync(long epoch, EpochHistory epochs, LogPosition end) =>
         EnqueueAsync(store => store.AlignAsync(epoch, epochs, end));
 
-    public ValueTask<StoreState> ApplyAsync(LogPosition commit) => EnqueueAsync(
-        store =>
-        {
-            Batch[] pending = [.. store.State.Pending];
-            ValueTask<StoreState> state = store.ApplyAsync(commit);
-            disk.RecordApplied(pending.Where(batch => !store.State.Pending.Contains(batch)));
-            return state;
-        },
-        synced: false);
+    public ValueTask<StoreState> ApplyAsync(LogPosition commit) =>
+        EnqueueAsync(
+            store =>
+            {
+                Batch[] pending = [.. store.State.Pending];
+                ValueTask<StoreState> state = store.ApplyAsync(commit);
+                disk.RecordApplied(pending.Where(batch => !store.State.Pending.Contains(batch)));
+                return state;
+            },
+            synced: false
+        );
 
-    public async ValueTask RememberCandidateAsync(long epoch, MasterId candidate) => await EnqueueAsync(async store =>
-    {
-        await store.RememberCandidateAsync(epoch, candidate);
-        return true;
-    });
+    public async ValueTask RememberCandidateAsync(long epoch, MasterId candidate) =>
+        await EnqueueAsync(async store =>
+        {
+            await store.RememberCandidateAsync(epoch, candidate);
+            return true;
+        });
 
     public ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid history) =>
         EnqueueAsync(store => store.StartSyncAsync(epoch, kind, history));
@@ -99,7 +105,8 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     public ValueTask<bool> WriteChangesAsync(long epoch, ChangePage page) =>
         EnqueueAsync(store => store.WriteChangesAsync(epoch, page), synced: page.IsComplete);
 
-    public ValueTask<bool> PurgeIdempotencyRecordsAsync() => EnqueueAsync(static store => store.PurgeIdempotencyRecordsAsync(), synced: false);
+    public ValueTask<bool> PurgeIdempotencyRecordsAsync() =>
+        EnqueueAsync(static store => store.PurgeIdempotencyRecordsAsync(), synced: false);
 
     public ValueTask<bool> CollectTombstonesAsync(DateTimeOffset orderedBefore, long keepFrom) =>
         EnqueueAsync(store => store.CollectTombstonesAsync(orderedBefore, keepFrom), synced: false);
@@ -111,20 +118,25 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes) =>
         disk.Content.ReadManyAsync(keys, Math.Min(maxBytes, PageBytes));
 
-    public ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes) => disk.Content.ReadSnapshotAsync(keys, maxBytes);
+    public ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes) =>
+        disk.Content.ReadSnapshotAsync(keys, maxBytes);
 
-    public ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys) => disk.Content.ReadHeadsAsync(keys);
+    public ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys) =>
+        disk.Content.ReadHeadsAsync(keys);
 
     public ValueTask<HeadPage> ScanHeadsAsync(HeadScan scan) => disk.Content.ScanHeadsAsync(scan);
 
-    public ValueTask<KeyPage> ScanAsync(KeyScan scan) => disk.Content.ScanAsync(scan with { MaxBytes = Math.Min(scan.MaxBytes, PageBytes) });
+    public ValueTask<KeyPage> ScanAsync(KeyScan scan) =>
+        disk.Content.ScanAsync(scan with { MaxBytes = Math.Min(scan.MaxBytes, PageBytes) });
 
-    public ValueTask<ChangePage> ReadChangesAsync(long since, int maxBytes) => disk.Content.ReadChangesAsync(since, Math.Min(maxBytes, PageBytes));
+    public ValueTask<ChangePage> ReadChangesAsync(long since, int maxBytes) =>
+        disk.Content.ReadChangesAsync(since, Math.Min(maxBytes, PageBytes));
 
     public ValueTask<ChangeIndexPage> ReadChangeIndexAsync(long since, int maxRows) =>
         disk.Content.ReadChangeIndexAsync(since, Math.Min(maxRows, IndexRows));
 
-    public ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(DateTimeOffset now, int limit) => disk.Content.ReadExpiredAsync(now, limit);
+    public ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(DateTimeOffset now, int limit) =>
+        disk.Content.ReadExpiredAsync(now, limit);
 
     public ValueTask<ScrubResult?> ScrubAsync(bool restart) => disk.Content.ScrubAsync(restart);
 
@@ -138,14 +150,18 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     public ValueTask<LocalKeysPage> ScanLocalOnlyAsync(string? after, string? through, int maxBytes) =>
         disk.Content.ScanLocalOnlyAsync(after, through, maxBytes);
 
-    public void Keep(QuarantineReason reason, string text) => disk.Marked ??= QuarantinedStore.Of(reason, text, time.GetUtcNow(), Id, State);
+    public void Keep(QuarantineReason reason, string text) =>
+        disk.Marked ??= QuarantinedStore.Of(reason, text, time.GetUtcNow(), Id, State);
 
     public ValueTask<Entry?> ReadVersionAsync(KeyVersion wanted) => new(Kept.Read(wanted));
 
     public ValueTask<KeyVersion[]> ReadIndexAsync(long after) => new([]); // the simulated disks have no holes
 
-    public Task<(RepairAttempt Attempt, bool IsUsed)> RepairAsync(QuarantinedStore damaged, IRepairSource source, CancellationToken cancellationToken) =>
-        Kept.RepairAsync(damaged, source);
+    public Task<(RepairAttempt Attempt, bool IsUsed)> RepairAsync(
+        QuarantinedStore damaged,
+        IRepairSource source,
+        CancellationToken cancellationToken
+    ) => Kept.RepairAsync(damaged, source);
 
     public void Describe(QuarantinedStore store) => Kept.Describe(store);
 
@@ -161,7 +177,8 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
         await previous;
         try
         {
-            double milliseconds = pump.Random.NextDouble() < 0.95 ? pump.Random.NextDouble() * 2 : pump.Random.NextDouble() * 30;
+            double milliseconds =
+                pump.Random.NextDouble() < 0.95 ? pump.Random.NextDouble() * 2 : pump.Random.NextDouble() * 30;
             await Task.Delay(TimeSpan.FromMilliseconds(milliseconds), time);
             bool fails = _failure is null && pump.Random.NextDouble() < WriteErrorRate;
             T? result = default;
@@ -181,7 +198,8 @@ internal sealed class SimStore(SimDisk disk, Pump pump, TimeProvider time) : ISt
     }
 
     // Operations of a MemoryStore complete synchronously.
-    private static T ResultOf<T>(ValueTask<T> operation) => operation.IsCompleted
-        ? operation.GetAwaiter().GetResult()
-        : throw new InvalidOperationException("an operation of a MemoryStore did not complete synchronously");
+    private static T ResultOf<T>(ValueTask<T> operation) =>
+        operation.IsCompleted
+            ? operation.GetAwaiter().GetResult()
+            : throw new InvalidOperationException("an operation of a MemoryStore did not complete synchronously");
 }

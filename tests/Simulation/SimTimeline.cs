@@ -30,7 +30,10 @@ internal sealed class SimTimeline(Pump pump, bool canLoseStores)
         if (_views.Count > 0 && _views[^1].View is { } before && before.History != view.History && canLoseStores)
         {
             pump.Require(view.Epoch > before.Epoch, $"a new history reuses epochs: {before} -> {view}");
-            pump.Require(!survivors(before).Any(), $"a new history started although a store in sync survived: {before} -> {view}");
+            pump.Require(
+                !survivors(before).Any(),
+                $"a new history started although a store in sync survived: {before} -> {view}"
+            );
             _eras.Add(new Era(pump.Now, view.Epoch, view.History));
         }
 
@@ -61,15 +64,30 @@ internal sealed class SimTimeline(Pump pump, bool canLoseStores)
         }
 
         (long since, MasterView view) = _views[first];
-        bool remained = _views.Skip(first).TakeWhile(entry => entry.At <= until).All(entry => entry.View.Primary == view.Primary);
-        return time >= since && remained && _clocks.GetValueOrDefault(view.Primary) is { } clock && !clock.WasSetBetween(since, until) ? clock : null;
+        bool remained = _views
+            .Skip(first)
+            .TakeWhile(entry => entry.At <= until)
+            .All(entry => entry.View.Primary == view.Primary);
+        return
+            time >= since
+            && remained
+            && _clocks.GetValueOrDefault(view.Primary) is { } clock
+            && !clock.WasSetBetween(since, until)
+            ? clock
+            : null;
     }
 
     // Includes pending batches, because a new primary takes over its whole log.
     private static Dictionary<string, Entry> SnapshotOf(MemoryStore content)
     {
-        KeyPage page = content.ScanAsync(new KeyScan("", null, int.MaxValue, int.MaxValue, Tombstones: true)).AsTask().Result;
-        Dictionary<string, Entry> snapshot = page.Entries.ToDictionary(static entry => entry.Key, StringComparer.Ordinal);
+        KeyPage page = content
+            .ScanAsync(new KeyScan("", null, int.MaxValue, int.MaxValue, Tombstones: true))
+            .AsTask()
+            .Result;
+        Dictionary<string, Entry> snapshot = page.Entries.ToDictionary(
+            static entry => entry.Key,
+            StringComparer.Ordinal
+        );
         foreach (Entry entry in content.State.Pending.SelectMany(static batch => batch.Entries))
         {
             snapshot[entry.Key] = entry;

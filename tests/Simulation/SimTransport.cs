@@ -12,13 +12,15 @@ internal sealed class SimTransport(SimNetwork network, SimHost self, IReadOnlyLi
 
     public IRegistry Registry => new SimRegistryProxy(network, self, self.Pump.Pick(registries));
 
-    public IPeer Peer(string node) => network.Members.Contains(node)
-        ? new SimPeer(network, self, node)
-        : throw new NodeNotFoundException($"no live node is named {node}");
+    public IPeer Peer(string node) =>
+        network.Members.Contains(node)
+            ? new SimPeer(network, self, node)
+            : throw new NodeNotFoundException($"no live node is named {node}");
 
-    public IPeer PeerThrough(string relay, string node) => network.Members.Contains(relay)
-        ? new SimPeer(network, self, node, relay)
-        : throw new NodeNotFoundException($"no live node is named {relay}");
+    public IPeer PeerThrough(string relay, string node) =>
+        network.Members.Contains(relay)
+            ? new SimPeer(network, self, node, relay)
+            : throw new NodeNotFoundException($"no live node is named {relay}");
 
     public void Multicast(ReadOnlySpan<byte> datagram)
     {
@@ -40,20 +42,25 @@ internal sealed class SimRegistryProxy(SimNetwork network, SimHost self, string 
 
     public Task<MasterView?> ElectAsync(string? writer) => CallAsync(r => r.ElectAsync(writer));
 
-    public Task<MasterView?> RemoveFromInSyncAsync(long epoch, MasterId primary) => CallAsync(r => r.RemoveFromInSyncAsync(epoch, primary));
+    public Task<MasterView?> RemoveFromInSyncAsync(long epoch, MasterId primary) =>
+        CallAsync(r => r.RemoveFromInSyncAsync(epoch, primary));
 
     public Task<MasterView?> AddToInSyncAsync(long epoch, MasterId primary, MasterId learner, long sequence) =>
         CallAsync(r => r.AddToInSyncAsync(epoch, primary, learner, sequence));
 
-    public Task<MasterView?> HandOverAsync(long epoch, MasterId primary, long sequence) => CallAsync(r => r.HandOverAsync(epoch, primary, sequence));
+    public Task<MasterView?> HandOverAsync(long epoch, MasterId primary, long sequence) =>
+        CallAsync(r => r.HandOverAsync(epoch, primary, sequence));
 
-    public Task<MasterView?> LeaveAsync(long epoch, MasterId master, bool stops) => CallAsync(r => r.LeaveAsync(epoch, master, stops));
+    public Task<MasterView?> LeaveAsync(long epoch, MasterId master, bool stops) =>
+        CallAsync(r => r.LeaveAsync(epoch, master, stops));
 
     public Task<MasterView?> ReportAsync(long epoch) => CallAsync(r => r.ReportAsync(epoch));
 
-    public Task<OperatorReply> StartMaintenanceAsync(string node, TimeSpan time) => CallAsync(r => r.StartMaintenanceAsync(node, time));
+    public Task<OperatorReply> StartMaintenanceAsync(string node, TimeSpan time) =>
+        CallAsync(r => r.StartMaintenanceAsync(node, time));
 
-    public Task<OperatorReply> ForceElectionAsync(string node, bool acceptsDataLoss) => CallAsync(r => r.ForceElectionAsync(node, acceptsDataLoss));
+    public Task<OperatorReply> ForceElectionAsync(string node, bool acceptsDataLoss) =>
+        CallAsync(r => r.ForceElectionAsync(node, acceptsDataLoss));
 
     private Task<T> CallAsync<T>(Func<IRegistry, Task<T>> call) => network.CallAsync(self, registry, call);
 }
@@ -63,7 +70,8 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
     public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellationToken) =>
         CallAsync(p => p.WriteOnPrimaryAsync(request, cancellationToken));
 
-    public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) => CallAsync(p => p.DeletePrefixPageAsync(request));
+    public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) =>
+        CallAsync(p => p.DeletePrefixPageAsync(request));
 
     public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) => CallAsync(p => p.ReplicateAsync(request));
 
@@ -73,15 +81,17 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
 
     public Task<PingReply> PingAsync(bool write) => CallAsync(p => p.PingAsync(write));
 
-    public Task AnnounceAsync(MasterView view) => CallAsync(async p =>
-    {
-        await p.AnnounceAsync(view);
-        return true;
-    });
+    public Task AnnounceAsync(MasterView view) =>
+        CallAsync(async p =>
+        {
+            await p.AnnounceAsync(view);
+            return true;
+        });
 
     public Task<Entry?[]> ReadVersionsAsync(KeyVersion[] wanted) => CallAsync(p => p.ReadVersionsAsync(wanted));
 
-    public Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after) => CallAsync(p => p.ReadQuarantinedIndexAsync(after));
+    public Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after) =>
+        CallAsync(p => p.ReadQuarantinedIndexAsync(after));
 
     public Task<LogReply> FindInLogAsync(LogRequest request) => CallAsync(p => p.FindInLogAsync(request));
 
@@ -89,7 +99,8 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
 
     public Task<SyncPageReply> ReadPageAsync(SyncPageRequest request) => CallAsync(p => p.ReadPageAsync(request));
 
-    public Task<SyncChangesReply> ReadSyncChangesAsync(SyncChangesRequest request) => CallAsync(p => p.ReadSyncChangesAsync(request));
+    public Task<SyncChangesReply> ReadSyncChangesAsync(SyncChangesRequest request) =>
+        CallAsync(p => p.ReadSyncChangesAsync(request));
 
     public Task<MasterReply> StartStreamAsync(StreamRequest request) => CallAsync(p => p.StartStreamAsync(request));
 
@@ -97,19 +108,22 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
 
     public Task<MasterReply> CheckStreamAsync(StreamRequest request) => CallAsync(p => p.CheckStreamAsync(request));
 
-    public Task<InvalidationReply> GetInvalidationsAsync(InvalidationRequest request) => CallAsync(p => p.GetInvalidationsAsync(request));
+    public Task<InvalidationReply> GetInvalidationsAsync(InvalidationRequest request) =>
+        CallAsync(p => p.GetInvalidationsAsync(request));
 
     public Task<FetchReply?[]> FetchAsync(FetchRequest[] requests) => CallAsync(p => p.FetchAsync(requests));
 
     public Task<SnapshotReply> ReadSnapshotAsync(MultiGetRequest query) => CallAsync(p => p.ReadSnapshotAsync(query));
 
-    public Task<SnapshotPart> ReadSnapshotRestAsync(Guid id, int from) => CallAsync(p => p.ReadSnapshotRestAsync(id, from));
+    public Task<SnapshotPart> ReadSnapshotRestAsync(Guid id, int from) =>
+        CallAsync(p => p.ReadSnapshotRestAsync(id, from));
 
     public Task<LocalReply> FetchLocalAsync(string key) => CallAsync(p => p.FetchLocalAsync(key));
 
     public Task<ListResult?> ListFromPrimaryAsync(ListQuery query) => CallAsync(p => p.ListFromPrimaryAsync(query));
 
-    public Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request) => CallAsync(p => p.ExchangeOnPrimaryAsync(request));
+    public Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request) =>
+        CallAsync(p => p.ExchangeOnPrimaryAsync(request));
 
     public Task<WatchReply> WatchAsync(ChangesQuery query) => CallAsync(p => p.WatchAsync(query));
 
@@ -121,7 +135,8 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
 
     public Task<RoleResult> StepDownAsync() => CallAsync(p => p.StepDownAsync());
 
-    public Task<WriteResult> PutLocalAsync(string key, byte[] value, string? contentType) => CallAsync(p => p.PutLocalAsync(key, value, contentType));
+    public Task<WriteResult> PutLocalAsync(string key, byte[] value, string? contentType) =>
+        CallAsync(p => p.PutLocalAsync(key, value, contentType));
 
     public Task<WriteResult> DeleteLocalAsync(string key) => CallAsync(p => p.DeleteLocalAsync(key));
 
@@ -129,9 +144,10 @@ internal sealed class SimPeer(SimNetwork network, SimHost self, string node, str
 
     public Task<KeysResult> GetKeysAsync(string? after) => CallAsync(p => p.GetKeysAsync(after));
 
-    private Task<T> CallAsync<T>(Func<IPeer, Task<T>> call) => relay is null
-        ? network.CallAsync(self, node, call)
-        : network.CallAsync(self, relay, (IPeer _) => PassOnAsync(network.HostAt(relay), call));
+    private Task<T> CallAsync<T>(Func<IPeer, Task<T>> call) =>
+        relay is null
+            ? network.CallAsync(self, node, call)
+            : network.CallAsync(self, relay, (IPeer _) => PassOnAsync(network.HostAt(relay), call));
 
     // Runs in the process of the relay.
     private async Task<T> PassOnAsync<T>(SimHost host, Func<IPeer, Task<T>> call)

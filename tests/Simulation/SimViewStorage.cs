@@ -83,7 +83,9 @@ internal sealed class SimStorageServer(Pump pump) : SimViewStorage(pump)
     }
 
     private TimeSpan Delay() =>
-        TimeSpan.FromMilliseconds(Pump.Random.NextDouble() < 0.95 ? Pump.Random.NextDouble() * 3 : Pump.Random.NextDouble() * 200);
+        TimeSpan.FromMilliseconds(
+            Pump.Random.NextDouble() < 0.95 ? Pump.Random.NextDouble() * 3 : Pump.Random.NextDouble() * 200
+        );
 
     private bool LosesReply() => Pump.Random.NextDouble() < LostReplyRate;
 
@@ -144,7 +146,10 @@ internal sealed class SimVoters : SimViewStorage
         : base(pump)
     {
         _network = network;
-        _voters = [.. Names.Select((name, i) => new SimVoter(pump, name, 400 + i, network, Names, logs) { Saved = Observe })];
+        _voters =
+        [
+            .. Names.Select((name, i) => new SimVoter(pump, name, 400 + i, network, Names, logs) { Saved = Observe }),
+        ];
         foreach (SimVoter voter in _voters)
         {
             network.Add(voter);
@@ -214,7 +219,10 @@ internal sealed class SimVoters : SimViewStorage
             case 0 when HaveAllPlaces():
                 voter.LoseDisk();
                 break;
-            case 8 when HaveAllPlaces() && copy?.Id == voter.Disk!.Id && _voters.All(other => other == voter || other.Knows(copy)):
+            case 8
+                when HaveAllPlaces()
+                    && copy?.Id == voter.Disk!.Id
+                    && _voters.All(other => other == voter || other.Knows(copy)):
                 voter.RollBack(copy);
                 time += SimVoter.RestoreTime;
                 break;
@@ -243,7 +251,11 @@ internal sealed class SimVoters : SimViewStorage
     private bool HaveAllPlaces()
     {
         Guid?[] ids = [.. _voters.Select(static voter => voter.Disk?.Id)];
-        return _voters.All(voter => !voter.IsBack && voter.Disk?.Value?.Voters is { Leaving: [] } set && set.Members.All(member => ids.Contains(member.Id)));
+        return _voters.All(voter =>
+            !voter.IsBack
+            && voter.Disk?.Value?.Voters is { Leaving: [] } set
+            && set.Members.All(member => ids.Contains(member.Id))
+        );
     }
 
     // Called after each write to a disk. What a majority has accepted is chosen.
@@ -255,7 +267,9 @@ internal sealed class SimVoters : SimViewStorage
             .OfType<VoterState>()
             .Where(static disk => disk.Value is not null)
             .GroupBy(static disk => disk.Accepted)
-            .FirstOrDefault(static same => same.Count() * 2 > Names.Length)?.First().Value;
+            .FirstOrDefault(static same => same.Count() * 2 > Names.Length)
+            ?.First()
+            .Value;
         if (chosen is null || chosen.View.Tag == _tag)
         {
             return;
@@ -269,9 +283,10 @@ internal sealed class SimVoters : SimViewStorage
         }
     }
 
-    private (MasterView? View, CommittedLog? Committed) ContentOf(MetadataDocument document) => document.Content.Length == 0
-        ? default
-        : _proposed[int.Parse(Encoding.ASCII.GetString(document.Content), CultureInfo.InvariantCulture)];
+    private (MasterView? View, CommittedLog? Committed) ContentOf(MetadataDocument document) =>
+        document.Content.Length == 0
+            ? default
+            : _proposed[int.Parse(Encoding.ASCII.GetString(document.Content), CultureInfo.InvariantCulture)];
 
     private sealed class Client(SimVoters storage, MetadataClient register) : IViewStorage
     {
@@ -285,10 +300,19 @@ internal sealed class SimVoters : SimViewStorage
         public async Task<bool> TryReplaceAsync(StoredView read, MasterView next, CommittedLog? committed)
         {
             storage._proposed.Add((next, committed));
-            byte[] content = Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{storage._proposed.Count - 1}"));
-            var change = new DocumentChange(RandomIds.Create(storage.Pump.Random), DocumentKind.View, (Guid)read.Tag!, content);
+            byte[] content = Encoding.ASCII.GetBytes(
+                string.Create(CultureInfo.InvariantCulture, $"{storage._proposed.Count - 1}")
+            );
+            var change = new DocumentChange(
+                RandomIds.Create(storage.Pump.Random),
+                DocumentKind.View,
+                (Guid)read.Tag!,
+                content
+            );
             ChangeReply reply = await TryAsync(() => register.ChangeAsync(change));
-            return reply.Outcome == ChangeOutcome.Unknown ? throw new StorageDownException() : reply.Outcome == ChangeOutcome.Done;
+            return reply.Outcome == ChangeOutcome.Unknown
+                ? throw new StorageDownException()
+                : reply.Outcome == ChangeOutcome.Done;
         }
 
         private static async Task<T> TryAsync<T>(Func<Task<T>> call)

@@ -4,8 +4,14 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Simulation;
 
 /// <summary>A machine that can be a voter of the register. Processes come and go; the disk remains.</summary>
-internal sealed class SimVoter(Pump pump, string name, int number, SimNetwork network, string[] listed, ILoggerFactory logs)
-    : SimHost(pump, name, number), IVoterTransport, IVoterStorage
+internal sealed class SimVoter(
+    Pump pump,
+    string name,
+    int number,
+    SimNetwork network,
+    string[] listed,
+    ILoggerFactory logs
+) : SimHost(pump, name, number), IVoterTransport, IVoterStorage
 {
     /// <summary>The time for the restore of a disk. It is longer than any message takes.</summary>
     public static readonly TimeSpan RestoreTime = TimeSpan.FromSeconds(2);
@@ -31,7 +37,17 @@ internal sealed class SimVoter(Pump pump, string name, int number, SimNetwork ne
         Scheduler = new SimScheduler(Pump, Name, Number);
         _clock = SimClock.Drifting(Pump, Scheduler);
         var voter = new Voter(
-            new VoterContext(Name, listed, this, this, _clock, new Random(Pump.Random.Next()), logs.CreateLogger<Voter>()), Disk);
+            new VoterContext(
+                Name,
+                listed,
+                this,
+                this,
+                _clock,
+                new Random(Pump.Random.Next()),
+                logs.CreateLogger<Voter>()
+            ),
+            Disk
+        );
         Service = voter;
         Scheduler.Post(() => RunAsync(voter));
     }
@@ -59,7 +75,8 @@ internal sealed class SimVoter(Pump pump, string name, int number, SimNetwork ne
 
     /// <summary>Returns whether this machine must find out that another voter has returned to a copy of its state.</summary>
     public bool Knows(VoterState copy) =>
-        ConfirmedCounts.GetValueOrDefault(copy.Id) > copy.Syncs || Disk?.Counts?.GetValueOrDefault(copy.Id) > copy.Syncs;
+        ConfirmedCounts.GetValueOrDefault(copy.Id) > copy.Syncs
+        || Disk?.Counts?.GetValueOrDefault(copy.Id) > copy.Syncs;
 
     /// <summary>Called after each write to the disk.</summary>
     public Action Saved { get; init; } = static () => { };
@@ -78,7 +95,10 @@ internal sealed class SimVoter(Pump pump, string name, int number, SimNetwork ne
             Saved();
         }
 
-        await Task.Delay(TimeSpan.FromMilliseconds(Pump.Random.NextDouble() * (Pump.Random.Next(20) == 0 ? 60 : 3)), _clock);
+        await Task.Delay(
+            TimeSpan.FromMilliseconds(Pump.Random.NextDouble() * (Pump.Random.Next(20) == 0 ? 60 : 3)),
+            _clock
+        );
         Disk = state;
         Saved();
     }
@@ -116,24 +136,30 @@ internal sealed class VoterTransport(SimNetwork network, SimHost self) : IVoterT
 
         public Task<VoterReply> ReadAcceptedAsync(Guid voter) => CallAsync(v => v.ReadAcceptedAsync(voter));
 
-        public Task<VoterReply> PrepareAsync(Guid voter, Ballot ballot) => CallAsync(v => v.PrepareAsync(voter, ballot));
+        public Task<VoterReply> PrepareAsync(Guid voter, Ballot ballot) =>
+            CallAsync(v => v.PrepareAsync(voter, ballot));
 
-        public Task<VoterReply> AcceptAsync(Guid voter, Ballot ballot, MetadataValue value, IReadOnlyDictionary<Guid, long> counts) =>
-            CallAsync(v => v.AcceptAsync(voter, ballot, value, counts));
+        public Task<VoterReply> AcceptAsync(
+            Guid voter,
+            Ballot ballot,
+            MetadataValue value,
+            IReadOnlyDictionary<Guid, long> counts
+        ) => CallAsync(v => v.AcceptAsync(voter, ballot, value, counts));
 
-        public Task<VoterReply> KeepCountsAsync(Guid voter, IReadOnlyDictionary<Guid, long> counts) => CallAsync(async v =>
-        {
-            VoterReply reply = await v.KeepCountsAsync(voter, counts);
-            if (reply.IsGranted && network.HostAt(address) is SimVoter { ConfirmedCounts: var confirmed })
+        public Task<VoterReply> KeepCountsAsync(Guid voter, IReadOnlyDictionary<Guid, long> counts) =>
+            CallAsync(async v =>
             {
-                foreach ((Guid other, long syncs) in counts)
+                VoterReply reply = await v.KeepCountsAsync(voter, counts);
+                if (reply.IsGranted && network.HostAt(address) is SimVoter { ConfirmedCounts: var confirmed })
                 {
-                    confirmed[other] = Math.Max(syncs, confirmed.GetValueOrDefault(other));
+                    foreach ((Guid other, long syncs) in counts)
+                    {
+                        confirmed[other] = Math.Max(syncs, confirmed.GetValueOrDefault(other));
+                    }
                 }
-            }
 
-            return reply;
-        });
+                return reply;
+            });
 
         public Task<MetadataValue> GetAsync() => CallAsync(v => v.GetAsync());
 
@@ -141,7 +167,8 @@ internal sealed class VoterTransport(SimNetwork network, SimHost self) : IVoterT
 
         public Task<SignsOfLife> ReportAliveAsync(SignOfLife? own) => CallAsync(v => v.ReportAliveAsync(own));
 
-        public Task<VoterInfo> StartNewClusterAsync(long generation) => CallAsync(v => v.StartNewClusterAsync(generation));
+        public Task<VoterInfo> StartNewClusterAsync(long generation) =>
+            CallAsync(v => v.StartNewClusterAsync(generation));
 
         private Task<T> CallAsync<T>(Func<IVoter, Task<T>> call) => network.CallAsync(self, address, call);
     }

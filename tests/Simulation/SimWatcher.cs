@@ -41,7 +41,11 @@ internal sealed class SimWatcher
     /// </summary>
     public bool AgreesOn(string key, Entry? expected, bool expires) =>
         !_filter.Matches(key)
-        || (expires && _hasRelisted ? Find(key) is not { } seen || seen.Version == expected?.Version : HasSeen(key, expected));
+        || (
+            expires && _hasRelisted
+                ? Find(key) is not { } seen || seen.Version == expected?.Version
+                : HasSeen(key, expected)
+        );
 
     private bool HasSeen(string key, Entry? expected) =>
         expected is null
@@ -59,7 +63,8 @@ internal sealed class SimWatcher
                 {
                     _passEra = _resumeToken.IsStart ? _timeline.Current : _passEra;
                     Task<ChangesResult> read = nodes[_pump.Random.Next(nodes.Count)]
-                        .ReadChangesAsync(new ChangesQuery(_resumeToken, TimeSpan.FromSeconds(1), _filter)).AsTask();
+                        .ReadChangesAsync(new ChangesQuery(_resumeToken, TimeSpan.FromSeconds(1), _filter))
+                        .AsTask();
                     if (await CompletesAsync(read))
                     {
                         await ProcessAsync(await read, nodes);
@@ -70,15 +75,21 @@ internal sealed class SimWatcher
     }
 
     // A request to a killed node never completes.
-    private async Task<bool> CompletesAsync(Task request) => await Task.WhenAny(request, Task.Delay(TimeSpan.FromSeconds(10), _clock)) == request;
+    private async Task<bool> CompletesAsync(Task request) =>
+        await Task.WhenAny(request, Task.Delay(TimeSpan.FromSeconds(10), _clock)) == request;
 
     private async Task ProcessAsync(ChangesResult changes, List<Node> nodes)
     {
         if (changes.Outcome == ChangesOutcome.Gone)
         {
             bool isPass = _resumeToken.IsStart || _resumeToken.SnapshotThrough != LogPosition.Zero;
-            _pump.Require(!isPass || _passEra != _timeline.Current, $"the first pass was interrupted at {_resumeToken}, but no tombstone was purged");
-            Task<(LogPosition Position, List<Entry> Entries)?> start = RelistAsync(nodes[_pump.Random.Next(nodes.Count)]);
+            _pump.Require(
+                !isPass || _passEra != _timeline.Current,
+                $"the first pass was interrupted at {_resumeToken}, but no tombstone was purged"
+            );
+            Task<(LogPosition Position, List<Entry> Entries)?> start = RelistAsync(
+                nodes[_pump.Random.Next(nodes.Count)]
+            );
             if (await CompletesAsync(start) && await start is { } listed)
             {
                 (_resumeToken, _hasRelisted) = (listed.Position, true);
@@ -91,8 +102,14 @@ internal sealed class SimWatcher
         {
             Entry? entry = changes.Heads is null ? changes.Entries[i] : null;
             EntryHead head = changes.Heads?[i] ?? EntryHead.Of(changes.Entries[i]);
-            _pump.Require(head.Version > _resumeToken.Position, $"the watcher received {head.Version} after {_resumeToken}");
-            _pump.Require(_filter.Matches(head.Key) && _filter.OmitsValues == entry is null, $"the watcher of {_filter} received {head}");
+            _pump.Require(
+                head.Version > _resumeToken.Position,
+                $"the watcher received {head.Version} after {_resumeToken}"
+            );
+            _pump.Require(
+                _filter.Matches(head.Key) && _filter.OmitsValues == entry is null,
+                $"the watcher of {_filter} received {head}"
+            );
             _resumeToken = changes.TokenAt(head.Version);
             _state[head.Key] = (head, entry);
             Seen++;

@@ -14,12 +14,16 @@ internal sealed class TraceLog : ILoggerFactory, ILogger
     private readonly Func<TimeSpan> _now;
     private readonly Action<string>? _onLine;
 
-    private TraceLog(StreamWriter? file, Func<TimeSpan> now, Action<string>? onLine) => (_file, _now, _onLine) = (file, now, onLine);
+    private TraceLog(StreamWriter? file, Func<TimeSpan> now, Action<string>? onLine) =>
+        (_file, _now, _onLine) = (file, now, onLine);
 
     public static ILoggerFactory Open(string run, Func<TimeSpan> now, Action<string>? onLine = null)
     {
         StreamWriter? file = Environment.GetEnvironmentVariable("DISTSTORE_TRACE") is { } folder
-            ? new StreamWriter(Path.Combine(Directory.CreateDirectory(folder).FullName, $"{run}.log")) { AutoFlush = true }
+            ? new StreamWriter(Path.Combine(Directory.CreateDirectory(folder).FullName, $"{run}.log"))
+            {
+                AutoFlush = true,
+            }
             : null;
         return file is null && onLine is null ? NullLoggerFactory.Instance : new TraceLog(file, now, onLine);
     }
@@ -33,10 +37,19 @@ internal sealed class TraceLog : ILoggerFactory, ILogger
 
     public bool IsEnabled(LogLevel logLevel) => true;
 
-    public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
+    public void Log<TState>(
+        LogLevel logLevel,
+        EventId eventId,
+        TState state,
+        Exception? exception,
+        Func<TState, Exception?, string> formatter
+    )
     {
         string source = (TaskScheduler.Current as SimScheduler)?.Name ?? "faults";
-        string line = string.Create(CultureInfo.InvariantCulture, $"{_now()} {source}: {formatter(state, exception)} {exception?.Message}");
+        string line = string.Create(
+            CultureInfo.InvariantCulture,
+            $"{_now()} {source}: {formatter(state, exception)} {exception?.Message}"
+        );
         _file?.WriteLine(line);
         _onLine?.Invoke(line);
     }

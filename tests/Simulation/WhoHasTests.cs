@@ -55,7 +55,9 @@ public sealed class WhoHasTests
         }
 
         int broadcasts = 0;
-        OnSent(_holders[0], datagram => broadcasts += datagram is { Type: DatagramType.WhoHas, AsksEveryNode: true } ? 1 : 0);
+        OnSent(_holders[0], datagram =>
+            broadcasts += datagram is { Type: DatagramType.WhoHas, AsksEveryNode: true } ? 1 : 0
+        );
         int found = Enumerable.Range(0, Keys / 4).Count(key => Get(_reader, key) == ReadOutcome.Found);
 
         Assert.Equal(Keys / 4, found);
@@ -68,8 +70,9 @@ public sealed class WhoHasTests
         Assert.All(View.InSyncSet, master => AssertRespondsToEveryQuery(master.Name));
 
         SimNode holder = _holders[0];
-        WriteResult local = _cluster.Call(
-            holder, node => new ValueTask<WriteResult>(((IPeer)node).PutLocalAsync("local", [1], null)));
+        WriteResult local = _cluster.Call(holder, node => new ValueTask<WriteResult>(
+            ((IPeer)node).PutLocalAsync("local", [1], null)
+        ));
         Assert.Equal(WriteOutcome.Created, local.Outcome);
         _cluster.RunFor(TimeSpan.FromSeconds(5));
         AssertRespondsToEveryQuery(holder.Name, new ReadOptions { Scope = ReadScope.IncludingLocalOnly });
@@ -108,16 +111,19 @@ public sealed class WhoHasTests
         Assert.True(answered.Count >= Keys, $"{name} responded to {answered.Count} of {Keys} queries");
     }
 
-    private void CacheAllKeys(SimNode[] holders) => Array.ForEach(
-        holders, holder => Assert.All(Enumerable.Range(0, Keys), key => Assert.Equal(ReadOutcome.Found, Get(holder, key))));
+    private void CacheAllKeys(SimNode[] holders) =>
+        Array.ForEach(holders, holder =>
+            Assert.All(Enumerable.Range(0, Keys), key => Assert.Equal(ReadOutcome.Found, Get(holder, key)))
+        );
 
-    private void OnSent(SimNode to, Action<Datagram> handle) => _cluster.Network.Sent += (name, bytes) =>
-    {
-        if (name == to.Name && DatagramCodec.TryRead(bytes, [], out Datagram datagram))
+    private void OnSent(SimNode to, Action<Datagram> handle) =>
+        _cluster.Network.Sent += (name, bytes) =>
         {
-            handle(datagram);
-        }
-    };
+            if (name == to.Name && DatagramCodec.TryRead(bytes, [], out Datagram datagram))
+            {
+                handle(datagram);
+            }
+        };
 
     private ReadOutcome Get(SimNode at, int key) => _cluster.Call(at, node => node.GetAsync(Key(key), default)).Outcome;
 }

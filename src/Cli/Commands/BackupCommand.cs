@@ -11,7 +11,8 @@ internal sealed class BackupCommand : ClusterCommand
 {
     private readonly Argument<string> _file = new("file")
     {
-        Description = "The file to write, or - for standard output. In a folder, the name of the file is the current time.",
+        Description =
+            "The file to write, or - for standard output. In a folder, the name of the file is the current time.",
         HelpName = "FILE",
     };
 
@@ -29,15 +30,24 @@ internal sealed class BackupCommand : ClusterCommand
 
     public BackupCommand(SharedOptions shared, Terminal terminal)
         : base(
-            "backup", "Write a consistent backup of the cluster to a file. Writes continue in the meantime.", shared, terminal,
-            "diststore backup monday.backup", "diststore backup /var/backups/diststore/ --keep 7",
-            "diststore backup --verify monday.backup")
+            "backup",
+            "Write a consistent backup of the cluster to a file. Writes continue in the meantime.",
+            shared,
+            terminal,
+            "diststore backup monday.backup",
+            "diststore backup /var/backups/diststore/ --keep 7",
+            "diststore backup --verify monday.backup"
+        )
     {
         AddParameters(_file, _overwrite, _keep, _verify);
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
+    protected override async Task<int> RunAsync(
+        DiststoreClient client,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    )
     {
         string given = parsed.GetRequiredValue(_file);
         int? keep = parsed.GetValue(_keep);
@@ -79,25 +89,33 @@ internal sealed class BackupCommand : ClusterCommand
             target.Complete(overwrites);
         }
 
-        (IReadOnlyList<string> deleted, int later) = keep is { } count ? BackupFolder.Rotate(file, count, TimeProvider.System.GetUtcNow()) : ([], 0);
+        (IReadOnlyList<string> deleted, int later) = keep is { } count
+            ? BackupFolder.Rotate(file, count, TimeProvider.System.GetUtcNow())
+            : ([], 0);
         if (later > 0)
         {
-            Terminal.Report($"{later} backups have a later date than {file}. A clock was wrong, so they were neither counted nor deleted");
+            Terminal.Report(
+                $"{later} backups have a later date than {file}. A clock was wrong, so they were neither counted nor deleted"
+            );
         }
 
-        await Terminal.Text.WriteLineAsync(OutputOf(parsed) switch
-        {
-            OutputKind.Json => CliJson.Line(new BackupOutput(file, bytes, deleted)),
-            OutputKind.Plain => file,
-            _ => $"{file}: {Bytes.Text(bytes)}{(deleted.Count > 0 ? $"; {deleted.Count} older deleted" : "")}",
-        });
+        await Terminal.Text.WriteLineAsync(
+            OutputOf(parsed) switch
+            {
+                OutputKind.Json => CliJson.Line(new BackupOutput(file, bytes, deleted)),
+                OutputKind.Plain => file,
+                _ => $"{file}: {Bytes.Text(bytes)}{(deleted.Count > 0 ? $"; {deleted.Count} older deleted" : "")}",
+            }
+        );
         return ExitCode.Success;
     }
 
     private async Task<int> VerifyAsync(string file, OutputKind output, CancellationToken cancellationToken)
     {
         BackupContent content = await new Daemon(Terminal).VerifyAsync(file, cancellationToken);
-        await Terminal.Text.WriteLineAsync(output == OutputKind.Json ? content.Json : $"{file} is {content.Description}.");
+        await Terminal.Text.WriteLineAsync(
+            output == OutputKind.Json ? content.Json : $"{file} is {content.Description}."
+        );
         return ExitCode.Success;
     }
 

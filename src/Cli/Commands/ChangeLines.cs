@@ -13,27 +13,30 @@ internal static class ChangeLines
         {
             OutputKind.Json => Json(change),
             OutputKind.Plain => $"{change.Id}\t{Kind(change)}\t{change.Version}\t{key}" + Value("\t", int.MaxValue),
-            _ => $"{Kind(change),-6}  {change.Version?.ToString(),-12}  {key}" + Value("  ", EscapedText.ShownCharacters),
+            _ => $"{Kind(change), -6}  {change.Version?.ToString(), -12}  {key}"
+                + Value("  ", EscapedText.ShownCharacters),
         };
 
-        string Value(string separator, int max) => change.Entry is { } entry ? separator + EscapedText.Of(entry.Value.Span, max) : "";
+        string Value(string separator, int max) =>
+            change.Entry is { } entry ? separator + EscapedText.Of(entry.Value.Span, max) : "";
     }
 
     private static string Kind(Change change) => change.Kind == ChangeKind.Delete ? "delete" : "put";
 
-    private static string Json(Change change) => EntryJson.Line(json =>
-    {
-        json.WriteString("id", change.Id);
-        json.WriteString("kind", Kind(change));
-        if (change.Info is { } info)
+    private static string Json(Change change) =>
+        EntryJson.Line(json =>
         {
-            ReadOnlySpan<byte> value = change.Entry is { } entry ? entry.Value.Span : default;
-            EntryJson.Write(json, info, value, hasValue: change.Entry is not null, withVersion: true);
-        }
-        else
-        {
-            json.WriteString("key", change.Key);
-            json.WriteString("version", change.Version?.ToString());
-        }
-    });
+            json.WriteString("id", change.Id);
+            json.WriteString("kind", Kind(change));
+            if (change.Info is { } info)
+            {
+                ReadOnlySpan<byte> value = change.Entry is { } entry ? entry.Value.Span : default;
+                EntryJson.Write(json, info, value, hasValue: change.Entry is not null, withVersion: true);
+            }
+            else
+            {
+                json.WriteString("key", change.Key);
+                json.WriteString("version", change.Version?.ToString());
+            }
+        });
 }

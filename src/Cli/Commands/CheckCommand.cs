@@ -23,21 +23,28 @@ internal sealed class CheckCommand : ExampleCommand
 
     private readonly Option<string?> _nodes = new("--nodes")
     {
-        Description = "Expected number of live nodes, or their names with commas. Without it, only lost masters are missed.",
+        Description =
+            "Expected number of live nodes, or their names with commas. Without it, only lost masters are missed.",
         HelpName = "N|NAMES",
     };
 
     private readonly Option<string?> _wait = new("--wait")
     {
-        Description = "Repeat the check until the cluster is healthy, for at most this time: seconds, or a number with s, m, h or d.",
+        Description =
+            "Repeat the check until the cluster is healthy, for at most this time: seconds, or a number with s, m, h or d.",
         HelpName = "TIME",
     };
 
     public CheckCommand(SharedOptions shared, Terminal terminal)
         : base(
-            "check", "Check the health of the cluster. Exit code 0: healthy, 1: warning, 2: critical or no response.", terminal,
-            "diststore check", "diststore check --url http://10.0.0.11:8181,http://10.0.0.12:8181 --nodes 5", "diststore check --masters 1",
-            "diststore check --nodes a,b,c --wait 5m")
+            "check",
+            "Check the health of the cluster. Exit code 0: healthy, 1: warning, 2: critical or no response.",
+            terminal,
+            "diststore check",
+            "diststore check --url http://10.0.0.11:8181,http://10.0.0.12:8181 --nodes 5",
+            "diststore check --masters 1",
+            "diststore check --nodes a,b,c --wait 5m"
+        )
     {
         _shared = shared;
         AddParameters(_masters, _nodes, _wait);
@@ -54,7 +61,13 @@ internal sealed class CheckCommand : ExampleCommand
         {
             int masters = parsed.GetValue(_masters);
             string given = parsed.GetValue(_nodes) ?? "1";
-            string[] names = int.TryParse(given, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out int nodes) ? []
+            string[] names = int.TryParse(
+                given,
+                NumberStyles.AllowLeadingSign,
+                CultureInfo.InvariantCulture,
+                out int nodes
+            )
+                ? []
                 : given.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
             if (masters is not (1 or 2) || (names.Length == 0 && nodes < 1))
             {
@@ -89,16 +102,20 @@ internal sealed class CheckCommand : ExampleCommand
             health = HealthOf(exception);
         }
 
-        await Terminal.Text.WriteLineAsync(_shared.OutputOf(parsed, Terminal) == OutputKind.Json
-            ? CliJson.Line(new CheckOutput(health.Level.ToString().ToLowerInvariant(), health.Findings))
-            : health.Summary);
+        await Terminal.Text.WriteLineAsync(
+            _shared.OutputOf(parsed, Terminal) == OutputKind.Json
+                ? CliJson.Line(new CheckOutput(health.Level.ToString().ToLowerInvariant(), health.Findings))
+                : health.Summary
+        );
         return (int)health.Level;
     }
 
     // A node that waits says what it needs. The address and the number of attempts would only hide that.
     private static Health HealthOf(Exception exception)
     {
-        string? reason = exception is DiststoreUnavailableException { Detail: { } detail } ? detail : Failures.Of(exception)?.Message;
+        string? reason = exception is DiststoreUnavailableException { Detail: { } detail }
+            ? detail
+            : Failures.Of(exception)?.Message;
         return new(HealthLevel.Critical, [(reason ?? exception.Message).TrimEnd('.')]);
     }
 }

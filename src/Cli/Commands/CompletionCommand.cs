@@ -44,8 +44,12 @@ internal sealed class CompletionCommand : ExampleCommand
 
     public CompletionCommand(Terminal terminal)
         : base(
-            "completion", "Print a script that completes commands and options.", terminal,
-            "source <(diststore completion bash)", "diststore completion fish > ~/.config/fish/completions/diststore.fish")
+            "completion",
+            "Print a script that completes commands and options.",
+            terminal,
+            "source <(diststore completion bash)",
+            "diststore completion fish > ~/.config/fish/completions/diststore.fish"
+        )
     {
         _shell.AcceptOnlyFromAmong("bash", "zsh", "fish");
         AddParameters(_shell);
@@ -54,12 +58,14 @@ internal sealed class CompletionCommand : ExampleCommand
     /// <inheritdoc/>
     protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken)
     {
-        await Terminal.Text.WriteAsync(parsed.GetRequiredValue(_shell) switch
-        {
-            "bash" => Bash,
-            "zsh" => Zsh,
-            _ => Fish,
-        });
+        await Terminal.Text.WriteAsync(
+            parsed.GetRequiredValue(_shell) switch
+            {
+                "bash" => Bash,
+                "zsh" => Zsh,
+                _ => Fish,
+            }
+        );
         return ExitCode.Success;
     }
 }

@@ -7,22 +7,40 @@ namespace Diststore.Cli.Commands;
 /// <summary>Deletes a key or all keys with a prefix.</summary>
 internal sealed class DeleteCommand : ClusterCommand
 {
-    private readonly Argument<string?> _key = new("key") { Description = "The key.", HelpName = "KEY", Arity = ArgumentArity.ZeroOrOne };
-    private readonly Option<string?> _prefix = new("--prefix") { Description = "Delete all keys that begin with this.", HelpName = "PREFIX" };
+    private readonly Argument<string?> _key = new("key")
+    {
+        Description = "The key.",
+        HelpName = "KEY",
+        Arity = ArgumentArity.ZeroOrOne,
+    };
+    private readonly Option<string?> _prefix = new("--prefix")
+    {
+        Description = "Delete all keys that begin with this.",
+        HelpName = "PREFIX",
+    };
     private readonly Option<bool> _all = new("--all") { Description = "Delete all keys of the cluster." };
     private readonly Option<bool> _yes = new("--yes", "-y") { Description = "Do not ask for confirmation." };
     private readonly Option<string?> _ifVersion = EntryOptions.IfVersion();
 
     public DeleteCommand(SharedOptions shared, Terminal terminal)
         : base(
-            "delete", "Delete a key or all keys with a prefix.", shared, terminal,
-            "diststore delete greeting", "diststore delete --prefix sessions/ --yes")
+            "delete",
+            "Delete a key or all keys with a prefix.",
+            shared,
+            terminal,
+            "diststore delete greeting",
+            "diststore delete --prefix sessions/ --yes"
+        )
     {
         AddParameters(_key, _prefix, _all, _yes, _ifVersion);
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
+    protected override async Task<int> RunAsync(
+        DiststoreClient client,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    )
     {
         string? key = parsed.GetValue(_key);
         string? prefix = parsed.GetValue(_prefix);
@@ -34,8 +52,16 @@ internal sealed class DeleteCommand : ClusterCommand
 
         if (key is not null)
         {
-            var options = new WriteOptions { Condition = WriteConditions.Of(ifAbsent: false, parsed.GetValue(_ifVersion)) };
-            return await Results.PrintAsync(Terminal, OutputOf(parsed), key, await client.DeleteAsync(key, options, cancellationToken));
+            var options = new WriteOptions
+            {
+                Condition = WriteConditions.Of(ifAbsent: false, parsed.GetValue(_ifVersion)),
+            };
+            return await Results.PrintAsync(
+                Terminal,
+                OutputOf(parsed),
+                key,
+                await client.DeleteAsync(key, options, cancellationToken)
+            );
         }
 
         if (parsed.GetValue(_ifVersion) is not null)
@@ -47,19 +73,30 @@ internal sealed class DeleteCommand : ClusterCommand
         {
             KeyCount count = await client.CountAsync(prefix ?? "", null, cancellationToken);
             string which = all ? "of the cluster" : $"with the prefix '{prefix}'";
-            if (!await Prompts.ConfirmAsync(Terminal, $"Delete all {count.Keys:N0} keys {which}?", "--yes", cancellationToken))
+            if (
+                !await Prompts.ConfirmAsync(
+                    Terminal,
+                    $"Delete all {count.Keys:N0} keys {which}?",
+                    "--yes",
+                    cancellationToken
+                )
+            )
             {
                 return ExitCode.Negative;
             }
         }
 
-        long deleted = all ? await client.DeleteAllAsync(cancellationToken) : await client.DeletePrefixAsync(prefix!, cancellationToken);
-        await Terminal.Text.WriteLineAsync(OutputOf(parsed) switch
-        {
-            OutputKind.Json => CliJson.Line(new DeleteOutput(deleted)),
-            OutputKind.Plain => $"{deleted}",
-            _ => $"{deleted:N0} deleted",
-        });
+        long deleted = all
+            ? await client.DeleteAllAsync(cancellationToken)
+            : await client.DeletePrefixAsync(prefix!, cancellationToken);
+        await Terminal.Text.WriteLineAsync(
+            OutputOf(parsed) switch
+            {
+                OutputKind.Json => CliJson.Line(new DeleteOutput(deleted)),
+                OutputKind.Plain => $"{deleted}",
+                _ => $"{deleted:N0} deleted",
+            }
+        );
         return ExitCode.Success;
     }
 }

@@ -19,19 +19,32 @@ internal sealed class EventsCommand : ClusterCommand
         DefaultValueFactory = static _ => DefaultLimit,
     };
 
-    private readonly Option<bool> _follow = new("--follow", "-f") { Description = "Also show new events until Ctrl-C." };
+    private readonly Option<bool> _follow = new("--follow", "-f")
+    {
+        Description = "Also show new events until Ctrl-C.",
+    };
 
     public EventsCommand(SharedOptions shared, Terminal terminal)
         : base(
-            "events", "Show the latest events, such as elections, lost nodes and syncs. The newest is the last line.", shared, terminal,
-            "diststore events", "diststore events --limit 10 --follow", "diststore events -o json | jq -r 'select(.level == \"bad\").text'") =>
-        AddParameters(_limit, _follow);
+            "events",
+            "Show the latest events, such as elections, lost nodes and syncs. The newest is the last line.",
+            shared,
+            terminal,
+            "diststore events",
+            "diststore events --limit 10 --follow",
+            "diststore events -o json | jq -r 'select(.level == \"bad\").text'"
+        ) => AddParameters(_limit, _follow);
 
     /// <inheritdoc/>
-    protected override double? DefaultTimeoutSeconds(ParseResult parsed) => parsed.GetValue(_follow) ? FollowedCallSeconds : null;
+    protected override double? DefaultTimeoutSeconds(ParseResult parsed) =>
+        parsed.GetValue(_follow) ? FollowedCallSeconds : null;
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
+    protected override async Task<int> RunAsync(
+        DiststoreClient client,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    )
     {
         int limit = parsed.GetValue(_limit);
         if (limit is < 1 or > MaxLimit)
@@ -57,7 +70,8 @@ internal sealed class EventsCommand : ClusterCommand
                         known.IntersectWith(latest.Select(static one => one.Id));
                     }
                 },
-                cancellationToken);
+                cancellationToken
+            );
         }
 
         return ExitCode.Success;
@@ -73,12 +87,20 @@ internal sealed class EventsCommand : ClusterCommand
         await Terminal.Text.FlushAsync(CancellationToken.None);
     }
 
-    private static string Line(ClusterEvent one, OutputKind output) => output switch
-    {
-        OutputKind.Json => CliJson.Line(one),
-        OutputKind.Plain => string.Join(
-            '\t',
-            EntryJson.Timestamp(one.Time), one.Node, one.Kind, one.Level, EscapedText.Of(one.Text), EscapedText.Of(one.Detail ?? "")),
-        _ => $"{EntryJson.Timestamp(one.Time)}  {one.Level,-7}  {EscapedText.Of(one.Text)}{(one.Detail is null ? "" : $": {EscapedText.Of(one.Detail)}")}",
-    };
+    private static string Line(ClusterEvent one, OutputKind output) =>
+        output switch
+        {
+            OutputKind.Json => CliJson.Line(one),
+            OutputKind.Plain => string.Join(
+                '\t',
+                EntryJson.Timestamp(one.Time),
+                one.Node,
+                one.Kind,
+                one.Level,
+                EscapedText.Of(one.Text),
+                EscapedText.Of(one.Detail ?? "")
+            ),
+            _ =>
+                $"{EntryJson.Timestamp(one.Time)}  {one.Level, -7}  {EscapedText.Of(one.Text)}{(one.Detail is null ? "" : $": {EscapedText.Of(one.Detail)}")}",
+        };
 }

@@ -15,23 +15,37 @@ internal sealed class ExportCommand : ClusterCommand
 
     private readonly Argument<string?> _file = new("file")
     {
-        Description = "The file to write. An existing one is replaced once the export is complete. Default: standard output, also for -.",
+        Description =
+            "The file to write. An existing one is replaced once the export is complete. Default: standard output, also for -.",
         HelpName = "FILE",
         Arity = ArgumentArity.ZeroOrOne,
     };
 
-    private readonly Option<string?> _prefix = new("--prefix") { Description = "Only keys that begin with this.", HelpName = "PREFIX" };
+    private readonly Option<string?> _prefix = new("--prefix")
+    {
+        Description = "Only keys that begin with this.",
+        HelpName = "PREFIX",
+    };
 
     public ExportCommand(SharedOptions shared, Terminal terminal)
         : base(
-            "export", "Write keys, values, media types and expiry as lines of JSON for import.", shared, terminal,
-            "diststore export all.jsonl", "diststore export --prefix images/ | gzip > images.jsonl.gz")
+            "export",
+            "Write keys, values, media types and expiry as lines of JSON for import.",
+            shared,
+            terminal,
+            "diststore export all.jsonl",
+            "diststore export --prefix images/ | gzip > images.jsonl.gz"
+        )
     {
         AddParameters(_file, _prefix);
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
+    protected override async Task<int> RunAsync(
+        DiststoreClient client,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    )
     {
         string? name = parsed.GetValue(_file);
         string prefix = parsed.GetValue(_prefix) ?? "";
@@ -56,16 +70,23 @@ internal sealed class ExportCommand : ClusterCommand
             }
         }
 
-        await Terminal.Text.WriteLineAsync(OutputOf(parsed) switch
-        {
-            OutputKind.Json => CliJson.Line(new ExportOutput(keys, id)),
-            OutputKind.Plain => $"{keys}\t{id}",
-            _ => $"{keys:N0} keys exported. Changes since the start: diststore watch --since {id}",
-        });
+        await Terminal.Text.WriteLineAsync(
+            OutputOf(parsed) switch
+            {
+                OutputKind.Json => CliJson.Line(new ExportOutput(keys, id)),
+                OutputKind.Plain => $"{keys}\t{id}",
+                _ => $"{keys:N0} keys exported. Changes since the start: diststore watch --since {id}",
+            }
+        );
         return ExitCode.Success;
     }
 
-    private async Task<long> WriteAsync(DiststoreClient client, string prefix, Stream to, CancellationToken cancellationToken)
+    private async Task<long> WriteAsync(
+        DiststoreClient client,
+        string prefix,
+        Stream to,
+        CancellationToken cancellationToken
+    )
     {
         long keys = 0;
         using var progress = new ProgressLine(Terminal);

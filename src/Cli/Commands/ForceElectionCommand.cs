@@ -11,19 +11,34 @@ internal sealed class ForceElectionCommand : ClusterCommand
 {
     private const string AcceptName = "--accept-data-loss";
 
-    private readonly Argument<string> _node = new("node") { Description = "The node whose data the cluster will use.", HelpName = "NODE" };
-    private readonly Option<bool> _accept = new(AcceptName) { Description = "Do not ask for confirmation. Acknowledged writes may be lost." };
+    private readonly Argument<string> _node = new("node")
+    {
+        Description = "The node whose data the cluster will use.",
+        HelpName = "NODE",
+    };
+    private readonly Option<bool> _accept = new(AcceptName)
+    {
+        Description = "Do not ask for confirmation. Acknowledged writes may be lost.",
+    };
 
     public ForceElectionCommand(SharedOptions shared, Terminal terminal)
         : base(
-            "force-election", "Make a node the primary if all masters in sync are lost for good. ACKNOWLEDGED WRITES MAY BE LOST.",
-            shared, terminal, "diststore force-election b")
+            "force-election",
+            "Make a node the primary if all masters in sync are lost for good. ACKNOWLEDGED WRITES MAY BE LOST.",
+            shared,
+            terminal,
+            "diststore force-election b"
+        )
     {
         AddParameters(_node, _accept);
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
+    protected override async Task<int> RunAsync(
+        DiststoreClient client,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    )
     {
         string node = parsed.GetRequiredValue(_node);
         ClusterState before = await client.Cluster.GetAsync(cancellationToken);
@@ -46,11 +61,19 @@ internal sealed class ForceElectionCommand : ClusterCommand
 
         ClusterState state = await client.Cluster.ForceElectionAsync(node, acceptDataLoss: true, cancellationToken);
         return await ClusterText.PrintAsync(
-            Terminal, OutputOf(parsed), $"{node} begins a new history with its data: {ClusterText.Masters(state)}.", state);
+            Terminal,
+            OutputOf(parsed),
+            $"{node} begins a new history with its data: {ClusterText.Masters(state)}.",
+            state
+        );
     }
 
     // If the loss is not accepted, the cluster only describes the data of each node.
-    private static async Task<string?> RefusalAsync(DiststoreClient client, string node, CancellationToken cancellationToken)
+    private static async Task<string?> RefusalAsync(
+        DiststoreClient client,
+        string node,
+        CancellationToken cancellationToken
+    )
     {
         try
         {
@@ -66,17 +89,23 @@ internal sealed class ForceElectionCommand : ClusterCommand
     private static string DescribeLoss(string node, ClusterState state)
     {
         IReadOnlyList<NodeRow> rows = NodeRow.Of(state);
-        string[] missing = [.. rows.Where(row => row.Missing is not null && row.Name != node).Select(static row => row.Name)];
+        string[] missing =
+        [
+            .. rows.Where(row => row.Missing is not null && row.Name != node).Select(static row => row.Name),
+        ];
         NodeRow? chosen = rows.FirstOrDefault(row => row.Name == node);
         string loss = chosen?.Node is { IsReachable: true, Last: { } last }
             ? string.Create(
-                CultureInfo.InvariantCulture, $"{node} holds the log up to {last} (keys: {chosen.Node.Keys:N0}). The cluster loses all later writes")
+                CultureInfo.InvariantCulture,
+                $"{node} holds the log up to {last} (keys: {chosen.Node.Keys:N0}). The cluster loses all later writes"
+            )
             : $"The cluster loses all writes that {node} does not have";
         string also = missing.Length > 0 ? $", also those that only {string.Join(" and ", missing)} may have" : "";
         NodeRow? furthest = rows.MaxBy(EndOfLog);
-        string better = furthest is not null && EndOfLog(furthest).CompareTo(EndOfLog(chosen)) > 0
-            ? $" {furthest.Name} holds more of the log, up to {furthest.Last}. Choose it to lose less."
-            : "";
+        string better =
+            furthest is not null && EndOfLog(furthest).CompareTo(EndOfLog(chosen)) > 0
+                ? $" {furthest.Name} holds more of the log, up to {furthest.Last}. Choose it to lose less."
+                : "";
         return $"{loss}{also}. All other nodes replace their data with that of {node}.{better}";
     }
 

@@ -12,7 +12,12 @@ internal sealed class ForgetCommand : ExampleCommand
     private readonly Option<string?> _config = Daemon.NewConfigOption();
 
     public ForgetCommand(SharedOptions shared, Terminal terminal)
-        : base("forget", "Stop reporting a node that is down and will not come back. Run it on another node.", terminal, "diststore forget c")
+        : base(
+            "forget",
+            "Stop reporting a node that is down and will not come back. Run it on another node.",
+            terminal,
+            "diststore forget c"
+        )
     {
         _shared = shared;
         AddParameters(_node, _config);
@@ -21,7 +26,10 @@ internal sealed class ForgetCommand : ExampleCommand
     /// <inheritdoc/>
     protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken)
     {
-        string done = await new Daemon(Terminal).AskAsync(["--forget", parsed.GetValue(_node)!, .. Daemon.SettingsOf(parsed.GetValue(_config))], cancellationToken);
+        string done = await new Daemon(Terminal).AskAsync(
+            ["--forget", parsed.GetValue(_node)!, .. Daemon.SettingsOf(parsed.GetValue(_config))],
+            cancellationToken
+        );
         await _shared.WriteDoneAsync(parsed, Terminal, done);
         return ExitCode.Success;
     }

@@ -10,18 +10,31 @@ internal sealed class GetCommand : ClusterCommand
     private const int BufferBytes = 64 * 1024;
 
     private readonly Argument<string> _key = EntryOptions.Key();
-    private readonly Option<bool> _strong = new("--strong") { Description = "Show every write that was acknowledged before." };
+    private readonly Option<bool> _strong = new("--strong")
+    {
+        Description = "Show every write that was acknowledged before.",
+    };
 
     public GetCommand(SharedOptions shared, Terminal terminal)
         : base(
-            "get", "Write the value of a key to standard output. Exit code 1: the key does not exist.", shared, terminal,
-            "diststore get greeting", "diststore get images/logo.png > logo.png", "diststore get --strong greeting -o json")
+            "get",
+            "Write the value of a key to standard output. Exit code 1: the key does not exist.",
+            shared,
+            terminal,
+            "diststore get greeting",
+            "diststore get images/logo.png > logo.png",
+            "diststore get --strong greeting -o json"
+        )
     {
         AddParameters(_key, _strong);
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
+    protected override async Task<int> RunAsync(
+        DiststoreClient client,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    )
     {
         string key = parsed.GetRequiredValue(_key);
         ReadOptions? options = parsed.GetValue(_strong) ? ReadOptions.Strong : null;
@@ -43,7 +56,11 @@ internal sealed class GetCommand : ClusterCommand
         }
 
         byte[] buffer = new byte[BufferBytes];
-        while (await ServerContent.ReadAsync(opened.Content, buffer, "the value is incomplete", cancellationToken) is > 0 and var count)
+        while (
+            await ServerContent.ReadAsync(opened.Content, buffer, "the value is incomplete", cancellationToken)
+                is > 0
+                    and var count
+        )
         {
             await Terminal.Output.WriteAsync(buffer.AsMemory(0, count), cancellationToken);
         }

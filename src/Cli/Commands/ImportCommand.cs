@@ -19,7 +19,10 @@ internal sealed class ImportCommand : ClusterCommand
         Arity = ArgumentArity.ZeroOrOne,
     };
 
-    private readonly Option<bool> _dryRun = new("--dry-run") { Description = "Only check each line. Does not connect to the cluster." };
+    private readonly Option<bool> _dryRun = new("--dry-run")
+    {
+        Description = "Only check each line. Does not connect to the cluster.",
+    };
     private readonly Option<int> _connections = new("--connections")
     {
         Description = $"Number of concurrent transactions, 1 to {MaxConnections}.",
@@ -29,14 +32,23 @@ internal sealed class ImportCommand : ClusterCommand
 
     public ImportCommand(SharedOptions shared, Terminal terminal)
         : base(
-            "import", "Store the entries of an export with their media types and expiry. Expired entries are skipped.", shared, terminal,
-            "diststore import all.jsonl", "zcat images.jsonl.gz | diststore import --dry-run")
+            "import",
+            "Store the entries of an export with their media types and expiry. Expired entries are skipped.",
+            shared,
+            terminal,
+            "diststore import all.jsonl",
+            "zcat images.jsonl.gz | diststore import --dry-run"
+        )
     {
         AddParameters(_file, _dryRun, _connections);
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
+    protected override async Task<int> RunAsync(
+        DiststoreClient client,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    )
     {
         string? name = parsed.GetValue(_file);
         int connections = parsed.GetValue(_connections);
@@ -59,7 +71,9 @@ internal sealed class ImportCommand : ClusterCommand
         }
         catch (Exception e) when (Failures.Of(e) is { } failure)
         {
-            Terminal.Report($"{failure.Message}; at least {import.Count} keys were imported. To import all, repeat the command");
+            Terminal.Report(
+                $"{failure.Message}; at least {import.Count} keys were imported. To import all, repeat the command"
+            );
             return failure.Code;
         }
 
@@ -70,7 +84,9 @@ internal sealed class ImportCommand : ClusterCommand
     private async Task<int> CheckAsync(Stream stream, OutputKind output, CancellationToken cancellationToken)
     {
         var lines = new FileLines(stream);
-        long valid = 0, expired = 0, invalid = 0;
+        long valid = 0,
+            expired = 0,
+            invalid = 0;
         while (await lines.ReadAsync(cancellationToken) is { } line)
         {
             try
@@ -97,11 +113,14 @@ internal sealed class ImportCommand : ClusterCommand
         return invalid == 0 ? ExitCode.Success : ExitCode.Usage;
     }
 
-    private Task PrintAsync(bool isDone, long keys, long expired, OutputKind output) => Terminal.Text.WriteLineAsync(output switch
-    {
-        OutputKind.Json when isDone => CliJson.Line(new ImportOutput(keys, expired)),
-        OutputKind.Json => CliJson.Line(new DryRunOutput(keys, expired)),
-        OutputKind.Plain => $"{keys}\t{expired}",
-        _ => $"{keys:N0} keys {(isDone ? "imported" : "to import")}, {expired:N0} expired ones skipped",
-    });
+    private Task PrintAsync(bool isDone, long keys, long expired, OutputKind output) =>
+        Terminal.Text.WriteLineAsync(
+            output switch
+            {
+                OutputKind.Json when isDone => CliJson.Line(new ImportOutput(keys, expired)),
+                OutputKind.Json => CliJson.Line(new DryRunOutput(keys, expired)),
+                OutputKind.Plain => $"{keys}\t{expired}",
+                _ => $"{keys:N0} keys {(isDone ? "imported" : "to import")}, {expired:N0} expired ones skipped",
+            }
+        );
 }

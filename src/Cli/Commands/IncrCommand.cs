@@ -21,33 +21,51 @@ internal sealed class IncrCommand : ClusterCommand
 
     public IncrCommand(SharedOptions shared, Terminal terminal)
         : base(
-            "incr", "Add to an integer and print the result. A missing key counts as 0.", shared, terminal,
-            "diststore incr visits", "diststore incr stock/apples -5", "diststore incr requests/ann --ttl 60")
+            "incr",
+            "Add to an integer and print the result. A missing key counts as 0.",
+            shared,
+            terminal,
+            "diststore incr visits",
+            "diststore incr stock/apples -5",
+            "diststore incr requests/ann --ttl 60"
+        )
     {
         AddParameters(_key, _by, _ttl);
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
+    protected override async Task<int> RunAsync(
+        DiststoreClient client,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    )
     {
         string key = parsed.GetRequiredValue(_key);
-        var options = new IncrementOptions { ExpiryIfCreated = parsed.GetValue(_ttl) is { } ttl ? Durations.Parse(ttl) : null };
+        var options = new IncrementOptions
+        {
+            ExpiryIfCreated = parsed.GetValue(_ttl) is { } ttl ? Durations.Parse(ttl) : null,
+        };
         IncrementResult result = await client.IncrementAsync(key, parsed.GetValue(_by), options, cancellationToken);
         if (result.Status != IncrementStatus.Incremented)
         {
-            Terminal.Report(HasLineEnd(await client.GetAsync(key, null, cancellationToken))
-                ? $"{EscapedText.Of(key)} is not an integer: it ends with a line feed, as written by echo. Nothing was changed"
-                : $"{EscapedText.Of(key)} is not an integer, or the sum exceeds 64 bits. Nothing was changed");
+            Terminal.Report(
+                HasLineEnd(await client.GetAsync(key, null, cancellationToken))
+                    ? $"{EscapedText.Of(key)} is not an integer: it ends with a line feed, as written by echo. Nothing was changed"
+                    : $"{EscapedText.Of(key)} is not an integer, or the sum exceeds 64 bits. Nothing was changed"
+            );
             return ExitCode.Refused;
         }
 
-        await Terminal.Text.WriteLineAsync(OutputOf(parsed) == OutputKind.Json
-            ? CliJson.Line(new IncrementOutput(key, result.Number, result.Version?.ToString()))
-            : $"{result.Number}");
+        await Terminal.Text.WriteLineAsync(
+            OutputOf(parsed) == OutputKind.Json
+                ? CliJson.Line(new IncrementOutput(key, result.Number, result.Version?.ToString()))
+                : $"{result.Number}"
+        );
         return ExitCode.Success;
     }
 
     private static bool HasLineEnd(DiststoreEntry? entry) =>
-        entry is not null && entry.Value.Span is [.. var text, (byte)'\n']
+        entry is not null
+        && entry.Value.Span is [.. var text, (byte)'\n']
         && long.TryParse(text.TrimEnd("\r\n"u8), NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out _);
 }

@@ -22,14 +22,23 @@ internal sealed class MaintenanceCommand : ClusterCommand
 
     public MaintenanceCommand(SharedOptions shared, Terminal terminal)
         : base(
-            "maintenance", "Reserve the role of a master while it is stopped. It then syncs only the changes that it missed.", shared, terminal,
-            "diststore maintenance a --for 10m", "diststore maintenance a --end")
+            "maintenance",
+            "Reserve the role of a master while it is stopped. It then syncs only the changes that it missed.",
+            shared,
+            terminal,
+            "diststore maintenance a --for 10m",
+            "diststore maintenance a --end"
+        )
     {
         AddParameters(_node, _for, _end);
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
+    protected override async Task<int> RunAsync(
+        DiststoreClient client,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    )
     {
         string node = parsed.GetRequiredValue(_node);
         bool ends = parsed.GetValue(_end);

@@ -15,7 +15,8 @@ internal sealed class PutCommand : ClusterCommand
     private readonly Argument<string> _key = EntryOptions.Key();
     private readonly Argument<string?> _value = new("value")
     {
-        Description = "The value as text. Put -- before one that begins with a dash. Default: --file or standard input.",
+        Description =
+            "The value as text. Put -- before one that begins with a dash. Default: --file or standard input.",
         HelpName = "VALUE",
         Arity = ArgumentArity.ZeroOrOne,
     };
@@ -33,20 +34,33 @@ internal sealed class PutCommand : ClusterCommand
     };
 
     private readonly Option<string?> _ttl = EntryOptions.TimeToLive("Delete the key after this time");
-    private readonly Option<bool> _ifAbsent = new("--if-absent") { Description = "Write only if the key does not exist. Otherwise exit code 1." };
+    private readonly Option<bool> _ifAbsent = new("--if-absent")
+    {
+        Description = "Write only if the key does not exist. Otherwise exit code 1.",
+    };
     private readonly Option<string?> _ifVersion = EntryOptions.IfVersion();
 
     public PutCommand(SharedOptions shared, Terminal terminal)
         : base(
-            "put", "Store a value and print its version once all masters in sync have it.", shared, terminal,
-            "diststore put greeting hello", "diststore put images/logo.png --file logo.png --content-type image/png",
-            "date | diststore put started --ttl 1h", "diststore put lock me --if-absent --ttl 30")
+            "put",
+            "Store a value and print its version once all masters in sync have it.",
+            shared,
+            terminal,
+            "diststore put greeting hello",
+            "diststore put images/logo.png --file logo.png --content-type image/png",
+            "date | diststore put started --ttl 1h",
+            "diststore put lock me --if-absent --ttl 30"
+        )
     {
         AddParameters(_key, _value, _file, _type, _ttl, _ifAbsent, _ifVersion);
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
+    protected override async Task<int> RunAsync(
+        DiststoreClient client,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    )
     {
         string key = parsed.GetRequiredValue(_key);
         string? value = parsed.GetValue(_value);
@@ -64,13 +78,23 @@ internal sealed class PutCommand : ClusterCommand
         };
         if (value is not null)
         {
-            return await Results.PrintAsync(Terminal, OutputOf(parsed), key, await client.PutAsync(key, value, options, cancellationToken));
+            return await Results.PrintAsync(
+                Terminal,
+                OutputOf(parsed),
+                key,
+                await client.PutAsync(key, value, options, cancellationToken)
+            );
         }
 
         // Reads the whole value first. A slow input then does not use up the timeout, and the write can be retried.
         await using Stream stream = await FileNames.OpenInputAsync(Terminal, file, "the value", cancellationToken);
         ReadOnlyMemory<byte> bytes = await ReadAllAsync(stream, cancellationToken);
-        return await Results.PrintAsync(Terminal, OutputOf(parsed), key, await client.PutAsync(key, bytes, options, cancellationToken));
+        return await Results.PrintAsync(
+            Terminal,
+            OutputOf(parsed),
+            key,
+            await client.PutAsync(key, bytes, options, cancellationToken)
+        );
     }
 
     private static async Task<ReadOnlyMemory<byte>> ReadAllAsync(Stream from, CancellationToken cancellationToken)

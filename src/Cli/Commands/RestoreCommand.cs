@@ -8,10 +8,16 @@ namespace Diststore.Cli.Commands;
 internal sealed class RestoreCommand : ExampleCommand
 {
     private readonly SharedOptions _shared;
-    private readonly Argument<string?> _file = new("file") { Description = "The backup.", HelpName = "FILE", Arity = ArgumentArity.ZeroOrOne };
+    private readonly Argument<string?> _file = new("file")
+    {
+        Description = "The backup.",
+        HelpName = "FILE",
+        Arity = ArgumentArity.ZeroOrOne,
+    };
     private readonly Option<bool> _empty = new("--empty")
     {
-        Description = "Only delete the store of this node. Run it on all other nodes, which then sync from the restored one.",
+        Description =
+            "Only delete the store of this node. Run it on all other nodes, which then sync from the restored one.",
     };
 
     private readonly Option<string?> _source = new("--source")
@@ -25,8 +31,13 @@ internal sealed class RestoreCommand : ExampleCommand
 
     public RestoreCommand(SharedOptions shared, Terminal terminal)
         : base(
-            "restore", "Replace the data of the whole cluster with a backup. Stop all nodes first.", terminal,
-            "diststore restore monday.backup", "diststore restore --empty", "diststore restore --source a")
+            "restore",
+            "Replace the data of the whole cluster with a backup. Stop all nodes first.",
+            terminal,
+            "diststore restore monday.backup",
+            "diststore restore --empty",
+            "diststore restore --source a"
+        )
     {
         _shared = shared;
         AddParameters(_file, _empty, _source, _config, _yes);

@@ -11,18 +11,32 @@ internal sealed class ShowClusterCommand : ClusterCommand
     private const double WatchedCallSeconds = 5; // limits the age of the displayed state
     private const string ClearScreen = "\e[H\e[J"; // ECMA-48: cursor to the top, erase below
 
-    private readonly Option<bool> _watch = new("--watch", "-w") { Description = "Update the output every second until Ctrl-C." };
+    private readonly Option<bool> _watch = new("--watch", "-w")
+    {
+        Description = "Update the output every second until Ctrl-C.",
+    };
 
     public ShowClusterCommand(SharedOptions shared, Terminal terminal)
         : base(
-            "cluster", "Show the masters and all live nodes with their roles and replication lag.", shared, terminal,
-            "diststore cluster", "diststore cluster --watch", "diststore cluster -o json | jq -r '.masters.primary'") => AddParameters(_watch);
+            "cluster",
+            "Show the masters and all live nodes with their roles and replication lag.",
+            shared,
+            terminal,
+            "diststore cluster",
+            "diststore cluster --watch",
+            "diststore cluster -o json | jq -r '.masters.primary'"
+        ) => AddParameters(_watch);
 
     /// <inheritdoc/>
-    protected override double? DefaultTimeoutSeconds(ParseResult parsed) => parsed.GetValue(_watch) ? WatchedCallSeconds : null;
+    protected override double? DefaultTimeoutSeconds(ParseResult parsed) =>
+        parsed.GetValue(_watch) ? WatchedCallSeconds : null;
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
+    protected override async Task<int> RunAsync(
+        DiststoreClient client,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    )
     {
         OutputKind output = OutputOf(parsed);
         if (!parsed.GetValue(_watch))
@@ -49,12 +63,14 @@ internal sealed class ShowClusterCommand : ClusterCommand
 
     private async Task ShowAsync(OutputKind output, ClusterState state)
     {
-        await Terminal.Text.WriteLineAsync(output switch
-        {
-            OutputKind.Table => ClusterText.Table(state),
-            OutputKind.Json => ClusterText.Json(state),
-            _ => ClusterText.Plain(state),
-        });
+        await Terminal.Text.WriteLineAsync(
+            output switch
+            {
+                OutputKind.Table => ClusterText.Table(state),
+                OutputKind.Json => ClusterText.Json(state),
+                _ => ClusterText.Plain(state),
+            }
+        );
         await Terminal.Text.FlushAsync(CancellationToken.None);
     }
 }

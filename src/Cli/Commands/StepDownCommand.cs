@@ -17,11 +17,20 @@ internal sealed class StepDownCommand : ClusterCommand
 
     public StepDownCommand(SharedOptions shared, Terminal terminal)
         : base(
-            "step-down", "Move the role of a master to another node, without failed writes.", shared, terminal,
-            "diststore step-down a", "diststore step-down --url http://10.0.0.11:8181") => AddParameters(_node);
+            "step-down",
+            "Move the role of a master to another node, without failed writes.",
+            shared,
+            terminal,
+            "diststore step-down a",
+            "diststore step-down --url http://10.0.0.11:8181"
+        ) => AddParameters(_node);
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
+    protected override async Task<int> RunAsync(
+        DiststoreClient client,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    )
     {
         string? node = parsed.GetValue(_node);
         if (node is null && AddressesOf(parsed).Length > 1)
@@ -33,6 +42,10 @@ internal sealed class StepDownCommand : ClusterCommand
 
         ClusterState state = await client.Cluster.StepDownAsync(node, cancellationToken);
         return await ClusterText.PrintAsync(
-            Terminal, OutputOf(parsed), $"{node ?? "The node"} has stepped down: {ClusterText.Masters(state)}.", state);
+            Terminal,
+            OutputOf(parsed),
+            $"{node ?? "The node"} has stepped down: {ClusterText.Masters(state)}.",
+            state
+        );
     }
 }

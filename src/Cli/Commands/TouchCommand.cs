@@ -19,19 +19,33 @@ internal sealed class TouchCommand : ClusterCommand
 
     public TouchCommand(SharedOptions shared, Terminal terminal)
         : base(
-            "touch", "Change the expiry of a key. Exit code 1: the key does not exist.", shared, terminal,
-            "diststore touch sessions/ann --ttl 30m", "diststore touch sessions/ann --ttl none")
+            "touch",
+            "Change the expiry of a key. Exit code 1: the key does not exist.",
+            shared,
+            terminal,
+            "diststore touch sessions/ann --ttl 30m",
+            "diststore touch sessions/ann --ttl none"
+        )
     {
         AddParameters(_key, _ttl, _ifVersion);
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
+    protected override async Task<int> RunAsync(
+        DiststoreClient client,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    )
     {
         string key = parsed.GetRequiredValue(_key);
         string ttl = parsed.GetRequiredValue(_ttl);
         Expiry expiry = ttl == "none" ? Expiry.Never : Expiry.After(Durations.Parse(ttl));
         var options = new WriteOptions { Condition = WriteConditions.Of(ifAbsent: false, parsed.GetValue(_ifVersion)) };
-        return await Results.PrintAsync(Terminal, OutputOf(parsed), key, await client.TouchAsync(key, expiry, options, cancellationToken));
+        return await Results.PrintAsync(
+            Terminal,
+            OutputOf(parsed),
+            key,
+            await client.TouchAsync(key, expiry, options, cancellationToken)
+        );
     }
 }

@@ -12,7 +12,8 @@ internal sealed class VotersCommand : ExampleCommand
     private readonly SharedOptions _shared;
     private readonly Argument<string[]> _request = new("request")
     {
-        Description = "show (default), add HOST..., remove HOST..., replace OLD NEW, or new after the disks of all voters were lost. "
+        Description =
+            "show (default), add HOST..., remove HOST..., replace OLD NEW, or new after the disks of all voters were lost. "
             + "HOST is an entry of Cluster:Join.",
         HelpName = "REQUEST",
         Arity = ArgumentArity.ZeroOrMore,
@@ -24,8 +25,12 @@ internal sealed class VotersCommand : ExampleCommand
 
     public VotersCommand(SharedOptions shared, Terminal terminal)
         : base(
-            "voters", "Show or replace the nodes that keep the membership and the masters' view.", terminal,
-            "diststore voters", "diststore voters replace 10.0.0.13 10.0.0.14")
+            "voters",
+            "Show or replace the nodes that keep the membership and the masters' view.",
+            terminal,
+            "diststore voters",
+            "diststore voters replace 10.0.0.13 10.0.0.14"
+        )
     {
         _shared = shared;
         AddParameters(_request, _config, _yes);
@@ -38,7 +43,8 @@ internal sealed class VotersCommand : ExampleCommand
         if (request is ["new"] && !parsed.GetValue(_yes))
         {
             await Terminal.Error.WriteLineAsync(
-                "This begins a new register on the nodes of Cluster:Join. If the former voters still run elsewhere, there are two clusters then.");
+                "This begins a new register on the nodes of Cluster:Join. If the former voters still run elsewhere, there are two clusters then."
+            );
             if (!await Prompts.ConfirmByTypingAsync(Terminal, "new", "--yes", cancellationToken))
             {
                 return ExitCode.Negative;
@@ -46,14 +52,25 @@ internal sealed class VotersCommand : ExampleCommand
         }
 
         string[] settings = Daemon.SettingsOf(parsed.GetValue(_config));
-        string output = await new Daemon(Terminal).AskAsync(["--voters", string.Join(' ', request), .. settings], cancellationToken);
-        await Terminal.Text.WriteLineAsync(_shared.OutputOf(parsed, Terminal) == OutputKind.Json ? output : Text(output));
+        string output = await new Daemon(Terminal).AskAsync(
+            ["--voters", string.Join(' ', request), .. settings],
+            cancellationToken
+        );
+        await Terminal.Text.WriteLineAsync(
+            _shared.OutputOf(parsed, Terminal) == OutputKind.Json ? output : Text(output)
+        );
         return ExitCode.Success;
     }
 
     private static string Text(string output) =>
-        string.Join('\n', CliJson.Parse<VoterList>(output).Voters.Select(static voter =>
-            $"{voter.Address}  {voter.Role}  {(voter.Answers ? "answers" : "does not answer")}"));
+        string.Join(
+            '\n',
+            CliJson
+                .Parse<VoterList>(output)
+                .Voters.Select(static voter =>
+                    $"{voter.Address}  {voter.Role}  {(voter.Answers ? "answers" : "does not answer")}"
+                )
+        );
 }
 
 /// <summary>The output of <c>diststored --voters</c>.</summary>

@@ -10,7 +10,11 @@ internal sealed class WatchCommand : ClusterCommand
     // Limits the rate if the changes are lost repeatedly.
     private static readonly TimeSpan RestartDelay = TimeSpan.FromSeconds(1);
 
-    private readonly Option<string?> _prefix = new("--prefix") { Description = "Only keys that begin with this.", HelpName = "PREFIX" };
+    private readonly Option<string?> _prefix = new("--prefix")
+    {
+        Description = "Only keys that begin with this.",
+        HelpName = "PREFIX",
+    };
     private readonly Option<string?> _key = new("--key") { Description = "Only this key.", HelpName = "KEY" };
     private readonly Option<string?> _since = new("--since")
     {
@@ -18,20 +22,32 @@ internal sealed class WatchCommand : ClusterCommand
         HelpName = "ID",
     };
 
-    private readonly Option<bool> _once = new("--once") { Description = "Exit after the current changes. Requires --since." };
+    private readonly Option<bool> _once = new("--once")
+    {
+        Description = "Exit after the current changes. Requires --since.",
+    };
     private readonly Option<bool> _values = new("--values") { Description = "Include the values." };
 
     public WatchCommand(SharedOptions shared, Terminal terminal)
         : base(
-            "watch", "Show changes, one per line, until Ctrl-C.", shared, terminal,
-            "diststore watch --prefix sessions/", "diststore watch --key config --values",
-            "diststore watch --since 3-1042 --once -o json")
+            "watch",
+            "Show changes, one per line, until Ctrl-C.",
+            shared,
+            terminal,
+            "diststore watch --prefix sessions/",
+            "diststore watch --key config --values",
+            "diststore watch --since 3-1042 --once -o json"
+        )
     {
         AddParameters(_prefix, _key, _since, _once, _values);
     }
 
     /// <inheritdoc/>
-    protected override async Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken)
+    protected override async Task<int> RunAsync(
+        DiststoreClient client,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    )
     {
         string? since = parsed.GetValue(_since);
         bool isOnce = parsed.GetValue(_once);
@@ -56,7 +72,9 @@ internal sealed class WatchCommand : ClusterCommand
                     return ExitCode.Success;
                 }
 
-                Terminal.Report("the next changes are no longer available; starting over with the latest change of each key");
+                Terminal.Report(
+                    "the next changes are no longer available; starting over with the latest change of each key"
+                );
                 await Task.Delay(RestartDelay, cancellationToken);
             }
         }
@@ -69,7 +87,11 @@ internal sealed class WatchCommand : ClusterCommand
 
     /// <summary>Returns true at the end of the changes, or false if the next ones are no longer available.</summary>
     private async Task<bool> ShowAsync(
-        DiststoreClient client, WatchOptions watch, OutputKind output, CancellationToken cancellationToken)
+        DiststoreClient client,
+        WatchOptions watch,
+        OutputKind output,
+        CancellationToken cancellationToken
+    )
     {
         try
         {

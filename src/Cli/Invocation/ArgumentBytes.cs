@@ -10,7 +10,8 @@ internal static class ArgumentBytes
 
     /// <summary>Returns the error in the arguments, or null. Works only on Linux.</summary>
     public static string? Problem(string[] args) =>
-        args.Any(static arg => arg.Contains(Replacement, StringComparison.Ordinal)) && System.IO.File.Exists(File)
+        args.Any(static arg => arg.Contains(Replacement, StringComparison.Ordinal))
+        && System.IO.File.Exists(File)
         && !Utf8.IsValid(System.IO.File.ReadAllBytes(File))
             ? "an argument is not valid UTF-8; pass binary values by file or standard input"
             : null;

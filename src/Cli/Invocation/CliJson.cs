@@ -25,13 +25,15 @@ namespace Diststore.Cli.Invocation;
 internal sealed partial class CliJson : JsonSerializerContext
 {
     // An attribute cannot set the encoder. This one does not escape characters that are special only in HTML.
-    private static readonly CliJson Readable = new(new JsonSerializerOptions
-    {
-        Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
-        PropertyNamingPolicy = JsonNamingPolicy.CamelCase,
-        RespectRequiredConstructorParameters = true,
-        Converters = { new TimeConverter() },
-    });
+    private static readonly CliJson Readable = new(
+        new JsonSerializerOptions
+        {
+            Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
+            PropertyNamingPolicy = JsonNamingPolicy.CamelCase,
+            RespectRequiredConstructorParameters = true,
+            Converters = { new TimeConverter() },
+        }
+    );
 
     /// <summary>Returns a value as a line without its line feed.</summary>
     public static string Line<T>(T value) => JsonSerializer.Serialize(value, typeof(T), Readable);

@@ -12,7 +12,13 @@ internal abstract class ClusterCommand : ExampleCommand
     private readonly SharedOptions _shared;
 
     /// <inheritdoc cref="ExampleCommand(string, string, Terminal, string[])"/>
-    protected ClusterCommand(string name, string description, SharedOptions shared, Terminal terminal, params string[] examples)
+    protected ClusterCommand(
+        string name,
+        string description,
+        SharedOptions shared,
+        Terminal terminal,
+        params string[] examples
+    )
         : base(name, description, terminal, examples) => _shared = shared;
 
     /// <summary>Returns the output format.</summary>
@@ -42,19 +48,24 @@ internal abstract class ClusterCommand : ExampleCommand
                 {
                     Terminal.Report($"No node responds: {Failures.MessageOf(exception)}");
                 }
-            }
-            while (await timer.WaitForNextTickAsync(cancellationToken));
+            } while (await timer.WaitForNextTickAsync(cancellationToken));
         }
-        catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
-        {
-        }
+        catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested) { }
     }
 
     /// <summary>Runs the command and returns its exit code.</summary>
-    protected abstract Task<int> RunAsync(DiststoreClient client, ParseResult parsed, CancellationToken cancellationToken);
+    protected abstract Task<int> RunAsync(
+        DiststoreClient client,
+        ParseResult parsed,
+        CancellationToken cancellationToken
+    );
 
     /// <inheritdoc/>
-    [SuppressMessage("Reliability", "CA2000:Dispose objects before losing scope", Justification = "The process ends with it.")]
+    [SuppressMessage(
+        "Reliability",
+        "CA2000:Dispose objects before losing scope",
+        Justification = "The process ends with it."
+    )]
     protected sealed override Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken) =>
         RunAsync(_shared.ClientOf(parsed, Terminal, DefaultTimeoutSeconds(parsed)), parsed, cancellationToken);
 }

@@ -16,9 +16,12 @@ internal static class Durations
             [.. var start, 'd'] => (start, 86_400),
             _ => (text, 1d),
         };
-        return double.TryParse(number, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out double count)
+        return
+            double.TryParse(number, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out double count)
             && count * unit is > 0 and < 3_153_600_000
             ? TimeSpan.FromSeconds(count * unit)
-            : throw new UsageException($"'{text}' is not a valid time; use seconds, or a number with s, m, h or d, such as 90 or 1.5h");
+            : throw new UsageException(
+                $"'{text}' is not a valid time; use seconds, or a number with s, m, h or d, such as 90 or 1.5h"
+            );
     }
 }

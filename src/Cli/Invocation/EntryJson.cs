@@ -15,10 +15,12 @@ internal static class EntryJson
     private static readonly JsonWriterOptions Options = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
     /// <summary>Returns an entry as a line without its line feed.</summary>
-    public static string Line(DiststoreEntry entry) => Line(json => Write(json, entry.Info, entry.Value.Span, hasValue: true, withVersion: true));
+    public static string Line(DiststoreEntry entry) =>
+        Line(json => Write(json, entry.Info, entry.Value.Span, hasValue: true, withVersion: true));
 
     /// <summary>Returns an entry without its value.</summary>
-    public static string Line(EntryInfo info) => Line(json => Write(json, info, default, hasValue: false, withVersion: true));
+    public static string Line(EntryInfo info) =>
+        Line(json => Write(json, info, default, hasValue: false, withVersion: true));
 
     /// <summary>Returns an object as a line.</summary>
     public static string Line(Action<Utf8JsonWriter> write)
@@ -38,7 +40,13 @@ internal static class EntryJson
     public static Utf8JsonWriter Writer(IBufferWriter<byte> to) => new(to, Options);
 
     /// <summary>Writes the members of an entry.</summary>
-    public static void Write(Utf8JsonWriter json, EntryInfo info, ReadOnlySpan<byte> value, bool hasValue, bool withVersion)
+    public static void Write(
+        Utf8JsonWriter json,
+        EntryInfo info,
+        ReadOnlySpan<byte> value,
+        bool hasValue,
+        bool withVersion
+    )
     {
         json.WriteString("key", info.Key);
         if (withVersion && info.Version is { } version)
@@ -68,5 +76,6 @@ internal static class EntryJson
     }
 
     /// <summary>Formats a timestamp like the API.</summary>
-    public static string Timestamp(DateTimeOffset time) => time.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
+    public static string Timestamp(DateTimeOffset time) =>
+        time.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
 }

@@ -6,14 +6,16 @@ namespace Diststore.Cli.Invocation;
 internal static class EntryOptions
 {
     /// <summary>The key argument.</summary>
-    public static Argument<string> Key() => new("key") { Description = "1 to 1,024 bytes of UTF-8. Slashes are allowed.", HelpName = "KEY" };
+    public static Argument<string> Key() =>
+        new("key") { Description = "1 to 1,024 bytes of UTF-8. Slashes are allowed.", HelpName = "KEY" };
 
     /// <summary>The condition for <see cref="WriteConditions"/>.</summary>
-    public static Option<string?> IfVersion() => new("--if-version")
-    {
-        Description = "Write only if the key has this version. Otherwise exit code 1.",
-        HelpName = "VERSION",
-    };
+    public static Option<string?> IfVersion() =>
+        new("--if-version")
+        {
+            Description = "Write only if the key has this version. Otherwise exit code 1.",
+            HelpName = "VERSION",
+        };
 
     /// <summary>The time to live, parsed by <see cref="Durations"/>.</summary>
     public static Option<string?> TimeToLive(string what) =>

@@ -44,12 +44,13 @@ internal static class EscapedText
         return line.ToString();
     }
 
-    private static StringBuilder Escape(StringBuilder line, byte value) => value switch
-    {
-        (byte)'\n' => line.Append("\\n"),
-        (byte)'\r' => line.Append("\\r"),
-        (byte)'\t' => line.Append("\\t"),
-        (byte)'\\' => line.Append("\\\\"),
-        _ => line.Append("\\x").Append(value.ToString("X2", null)),
-    };
+    private static StringBuilder Escape(StringBuilder line, byte value) =>
+        value switch
+        {
+            (byte)'\n' => line.Append("\\n"),
+            (byte)'\r' => line.Append("\\r"),
+            (byte)'\t' => line.Append("\\t"),
+            (byte)'\\' => line.Append("\\\\"),
+            _ => line.Append("\\x").Append(value.ToString("X2", null)),
+        };
 }

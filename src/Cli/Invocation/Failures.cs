@@ -11,27 +11,33 @@ internal static class Failures
     private const int BrokenPipe = 32;
 
     /// <summary>Returns the exit code and the message, or null for a bug in this program.</summary>
-    public static (int Code, string Message)? Of(Exception exception) => exception switch
-    {
-        CommandFailedException failed => (failed.Code, failed.Message),
-        UsageException => (ExitCode.Usage, exception.Message),
-        OperationCanceledException => (ExitCode.Interrupted, "interrupted"),
-        DiststoreOutcomeUnknownException => (ExitCode.Unknown, $"the outcome is unknown: {MessageOf(exception)}"),
-        DiststoreUnavailableException when exception.GetBaseException() is AuthenticationException =>
-            (ExitCode.Unavailable, $"{MessageOf(exception)}; --ca-file names the CAs to trust"),
-        DiststoreUnavailableException => (ExitCode.Unavailable, MessageOf(exception)),
-        DiststoreException { Problem: DiststoreProblem.Unauthorized } =>
-            (ExitCode.Refused, "the cluster requires a valid token; check --token-file or DISTSTORE_TOKEN_FILE"),
-        // The server's reason is enough. The address and the number of attempts do not matter here.
-        DiststoreException refused => (ExitCode.Refused, refused.Detail ?? MessageOf(refused)),
-        ArgumentException or FormatException => (ExitCode.Usage, MessageOf(exception)), // for example an invalid key or media type
-        RefusedLineException => (ExitCode.Refused, exception.Message),
-        IOException or UnauthorizedAccessException => (ExitCode.File, exception.Message),
-        _ => null,
-    };
+    public static (int Code, string Message)? Of(Exception exception) =>
+        exception switch
+        {
+            CommandFailedException failed => (failed.Code, failed.Message),
+            UsageException => (ExitCode.Usage, exception.Message),
+            OperationCanceledException => (ExitCode.Interrupted, "interrupted"),
+            DiststoreOutcomeUnknownException => (ExitCode.Unknown, $"the outcome is unknown: {MessageOf(exception)}"),
+            DiststoreUnavailableException when exception.GetBaseException() is AuthenticationException => (
+                ExitCode.Unavailable,
+                $"{MessageOf(exception)}; --ca-file names the CAs to trust"
+            ),
+            DiststoreUnavailableException => (ExitCode.Unavailable, MessageOf(exception)),
+            DiststoreException { Problem: DiststoreProblem.Unauthorized } => (
+                ExitCode.Refused,
+                "the cluster requires a valid token; check --token-file or DISTSTORE_TOKEN_FILE"
+            ),
+            // The server's reason is enough. The address and the number of attempts do not matter here.
+            DiststoreException refused => (ExitCode.Refused, refused.Detail ?? MessageOf(refused)),
+            ArgumentException or FormatException => (ExitCode.Usage, MessageOf(exception)), // for example an invalid key or media type
+            RefusedLineException => (ExitCode.Refused, exception.Message),
+            IOException or UnauthorizedAccessException => (ExitCode.File, exception.Message),
+            _ => null,
+        };
 
     /// <summary>Returns whether the reader of a pipe has closed it, like <c>head</c>.</summary>
-    public static bool IsBrokenPipe(IOException exception) => exception.HResult == BrokenPipe && !OperatingSystem.IsWindows();
+    public static bool IsBrokenPipe(IOException exception) =>
+        exception.HResult == BrokenPipe && !OperatingSystem.IsWindows();
 
     /// <summary>Returns a message in the style of this program, without parameter name and final period.</summary>
     public static string MessageOf(Exception exception)

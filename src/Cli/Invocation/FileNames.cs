@@ -17,7 +17,12 @@ internal static class FileNames
     /// <param name="name">The file name, or null for standard input.</param>
     /// <param name="what">The name of the content, with its article, for a prompt.</param>
     /// <param name="cancellationToken">Cancels the wait for the writer of a pipe.</param>
-    public static async Task<Stream> OpenInputAsync(Terminal terminal, string? name, string what, CancellationToken cancellationToken) =>
+    public static async Task<Stream> OpenInputAsync(
+        Terminal terminal,
+        string? name,
+        string what,
+        CancellationToken cancellationToken
+    ) =>
         name is null || IsStandard(name, InputDescriptor) ? terminal.InputFor(what)
         : Directory.Exists(name) ? throw IsFolder(name)
         : IsRegular(name) ? File.OpenRead(name)
@@ -31,7 +36,11 @@ internal static class FileNames
     /// Opens the output of a command. Returns null for a regular or new file, which needs an <see cref="AtomicFile"/>.
     /// </summary>
     /// <exception cref="UsageException">The name is that of a folder.</exception>
-    public static async Task<Stream?> OpenOutputAsync(Terminal terminal, string? name, CancellationToken cancellationToken)
+    public static async Task<Stream?> OpenOutputAsync(
+        Terminal terminal,
+        string? name,
+        CancellationToken cancellationToken
+    )
     {
         if (name is null || IsStandard(name, OutputDescriptor))
         {
@@ -62,15 +71,24 @@ internal static class FileNames
     public static bool IsRegular(string name)
     {
         string target = Follow(name);
-        return name != Standard && !IsOfOpenFile(target)
-            && (OperatingSystem.IsLinux() && Path.Exists(target) ? FileType.IsRegular(target) : !Directory.Exists(target));
+        return name != Standard
+            && !IsOfOpenFile(target)
+            && (
+                OperatingSystem.IsLinux() && Path.Exists(target)
+                    ? FileType.IsRegular(target)
+                    : !Directory.Exists(target)
+            );
     }
 
     /// <summary>Follows symbolic links and returns the full path of the target, which need not exist.</summary>
     public static string Follow(string name)
     {
         string path = Path.GetFullPath(name);
-        for (int links = 0; links < MaxLinks && !IsOfOpenFile(path) && new FileInfo(path).LinkTarget is { } target; links++)
+        for (
+            int links = 0;
+            links < MaxLinks && !IsOfOpenFile(path) && new FileInfo(path).LinkTarget is { } target;
+            links++
+        )
         {
             path = Path.GetFullPath(target, Path.GetDirectoryName(path)!);
         }
@@ -79,13 +97,18 @@ internal static class FileNames
     }
 
     // Blocks until another process opens the other end of a pipe.
-    private static Task<FileStream> OpenAsync(string name, FileAccess access, CancellationToken cancellationToken) => Task.Run(
-        () => new FileStream(name, FileMode.Open, access, FileShare.ReadWrite, bufferSize: 0), CancellationToken.None).WaitAsync(cancellationToken);
+    private static Task<FileStream> OpenAsync(string name, FileAccess access, CancellationToken cancellationToken) =>
+        Task.Run(
+                () => new FileStream(name, FileMode.Open, access, FileShare.ReadWrite, bufferSize: 0),
+                CancellationToken.None
+            )
+            .WaitAsync(cancellationToken);
 
     private static UsageException IsFolder(string name) => new($"{name} is a folder; name a file in it");
 
     private static bool IsStandard(string name, int descriptor) =>
-        name == Standard || (Follow(name) is var path && (path == $"/proc/self/fd/{descriptor}" || path == $"/dev/fd/{descriptor}"));
+        name == Standard
+        || (Follow(name) is var path && (path == $"/proc/self/fd/{descriptor}" || path == $"/dev/fd/{descriptor}"));
 
     // The target of /dev/stdout. Such a link stands for an open file, and its text may not be a valid path.
     private static bool IsOfOpenFile(string path) =>

@@ -31,7 +31,8 @@ internal sealed record ClusterOutput(
     bool RegistryReachable,
     bool FailoverPossible,
     string? NoFailoverBecause,
-    IReadOnlyList<string> Warnings);
+    IReadOnlyList<string> Warnings
+);
 
 internal sealed record NodeOutput(
     string Name,
@@ -45,4 +46,5 @@ internal sealed record NodeOutput(
     string? Url,
     string? Version,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] long? Behind,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] double? Synced);
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] double? Synced
+);

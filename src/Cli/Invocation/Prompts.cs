@@ -9,9 +9,16 @@ internal static class Prompts
     /// <param name="option">The option that confirms without a prompt.</param>
     /// <param name="cancellationToken">Cancels the prompt.</param>
     /// <exception cref="UsageException">The input is not a terminal.</exception>
-    public static async Task<bool> ConfirmAsync(Terminal terminal, string question, string option, CancellationToken cancellationToken) =>
+    public static async Task<bool> ConfirmAsync(
+        Terminal terminal,
+        string question,
+        string option,
+        CancellationToken cancellationToken
+    ) =>
         terminal.CanPrompt
-            ? (await terminal.PromptAsync($"{question} [y/N]", cancellationToken))?.Trim().ToUpperInvariant() is "Y" or "YES"
+            ? (await terminal.PromptAsync($"{question} [y/N]", cancellationToken))?.Trim().ToUpperInvariant()
+                is "Y"
+                    or "YES"
             : throw new UsageException($"{question} Standard input is not a terminal; use {option} to confirm");
 
     /// <summary>Asks the user to type a word, as a stronger confirmation.</summary>
@@ -20,7 +27,12 @@ internal static class Prompts
     /// <param name="option">The option that confirms without a prompt.</param>
     /// <param name="cancellationToken">Cancels the prompt.</param>
     /// <exception cref="UsageException">The input is not a terminal.</exception>
-    public static async Task<bool> ConfirmByTypingAsync(Terminal terminal, string word, string option, CancellationToken cancellationToken)
+    public static async Task<bool> ConfirmByTypingAsync(
+        Terminal terminal,
+        string word,
+        string option,
+        CancellationToken cancellationToken
+    )
     {
         if (!terminal.CanPrompt)
         {

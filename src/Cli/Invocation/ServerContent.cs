@@ -9,7 +9,12 @@ internal static class ServerContent
     /// <param name="error">The message for an incomplete body, without the reason.</param>
     /// <param name="cancellationToken">Cancels the read.</param>
     /// <exception cref="CommandFailedException">The body is incomplete.</exception>
-    public static async Task<int> ReadAsync(Stream from, byte[] buffer, string error, CancellationToken cancellationToken)
+    public static async Task<int> ReadAsync(
+        Stream from,
+        byte[] buffer,
+        string error,
+        CancellationToken cancellationToken
+    )
     {
         try
         {
@@ -17,7 +22,11 @@ internal static class ServerContent
         }
         catch (IOException exception)
         {
-            throw new CommandFailedException(ExitCode.Unavailable, $"{error}: {exception.Message.TrimEnd('.')}", exception);
+            throw new CommandFailedException(
+                ExitCode.Unavailable,
+                $"{error}: {exception.Message.TrimEnd('.')}",
+                exception
+            );
         }
     }
 }

@@ -29,7 +29,8 @@ internal sealed class SharedOptions
 
     private readonly Option<string[]> _urls = new("--url")
     {
-        Description = $"Address of a node or gateway. Repeat it or use commas for several. Default: DISTSTORE_URL or {DefaultUrl}.",
+        Description =
+            $"Address of a node or gateway. Repeat it or use commas for several. Default: DISTSTORE_URL or {DefaultUrl}.",
         HelpName = "URL",
         Recursive = true,
     };
@@ -50,7 +51,8 @@ internal sealed class SharedOptions
 
     private readonly Option<string?> _certificateFile = new("--cert-file")
     {
-        Description = "PEM file with a client certificate and its key, for servers that require one. Default: DISTSTORE_CERT_FILE.",
+        Description =
+            "PEM file with a client certificate and its key, for servers that require one. Default: DISTSTORE_CERT_FILE.",
         HelpName = "FILE",
         Recursive = true,
     };
@@ -64,7 +66,8 @@ internal sealed class SharedOptions
 
     private readonly Option<string?> _timeout = new("--timeout")
     {
-        Description = $"Time limit for a call including retries, up to 5m: seconds, or a number with s or m. Default: {DefaultSeconds}s.",
+        Description =
+            $"Time limit for a call including retries, up to 5m: seconds, or a number with s or m. Default: {DefaultSeconds}s.",
         HelpName = "TIME",
         Recursive = true,
     };
@@ -83,23 +86,32 @@ internal sealed class SharedOptions
     /// <summary>Prints the daemon's report of an operation, as text or as the field <c>done</c>.</summary>
     public Task WriteDoneAsync(ParseResult parsed, Terminal terminal, string done) =>
         terminal.Text.WriteLineAsync(
-            OutputOf(parsed, terminal) == OutputKind.Json ? CliJson.Line(new DoneOutput(done)) : done);
+            OutputOf(parsed, terminal) == OutputKind.Json ? CliJson.Line(new DoneOutput(done)) : done
+        );
 
     /// <summary>Returns the output format.</summary>
-    public OutputKind OutputOf(ParseResult parsed, Terminal terminal) => parsed.GetValue(_output) switch
-    {
-        "table" => OutputKind.Table,
-        "json" => OutputKind.Json,
-        "plain" => OutputKind.Plain,
-        _ => terminal.IsOutputTerminal ? OutputKind.Table : OutputKind.Plain,
-    };
+    public OutputKind OutputOf(ParseResult parsed, Terminal terminal) =>
+        parsed.GetValue(_output) switch
+        {
+            "table" => OutputKind.Table,
+            "json" => OutputKind.Json,
+            "plain" => OutputKind.Plain,
+            _ => terminal.IsOutputTerminal ? OutputKind.Table : OutputKind.Plain,
+        };
 
     /// <summary>Returns the addresses from the command line or the environment.</summary>
     public string[] AddressesOf(ParseResult parsed, Terminal terminal)
     {
-        string[] urls = parsed.GetValue(_urls) is { Length: > 0 } named ? named : [terminal.Environment("DISTSTORE_URL") ?? DefaultUrl];
-        return [.. urls.SelectMany(static url => url.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries))
-            .Select(static url => url.Contains("://", StringComparison.Ordinal) ? url : $"http://{url}")];
+        string[] urls = parsed.GetValue(_urls) is { Length: > 0 } named
+            ? named
+            : [terminal.Environment("DISTSTORE_URL") ?? DefaultUrl];
+        return
+        [
+            .. urls.SelectMany(static url =>
+                    url.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries)
+                )
+                .Select(static url => url.Contains("://", StringComparison.Ordinal) ? url : $"http://{url}"),
+        ];
     }
 
     /// <summary>Creates the client.</summary>
@@ -122,7 +134,10 @@ internal sealed class SharedOptions
             options.Timeout = parsed.GetValue(_timeout) is { } given
                 ? Durations.Parse(given)
                 : TimeSpan.FromSeconds(defaultSeconds ?? DefaultSeconds);
-            options.AttemptTimeout = options.Timeout / MaxSilentAddresses > MinPerAddress ? options.Timeout / MaxSilentAddresses : MinPerAddress;
+            options.AttemptTimeout =
+                options.Timeout / MaxSilentAddresses > MinPerAddress
+                    ? options.Timeout / MaxSilentAddresses
+                    : MinPerAddress;
             options.AddAddresses(addresses);
             return new DiststoreClient(options);
         }

@@ -11,7 +11,8 @@ internal sealed class StandardInput(Stream stream) : ReadOnlyStream
     public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
     {
         int max = Math.Min(buffer.Length, _buffer.Length);
-        int count = await Task.Run(() => stream.Read(_buffer, 0, max), CancellationToken.None).WaitAsync(cancellationToken);
+        int count = await Task.Run(() => stream.Read(_buffer, 0, max), CancellationToken.None)
+            .WaitAsync(cancellationToken);
         _buffer.AsSpan(0, count).CopyTo(buffer.Span);
         return count;
     }

@@ -42,7 +42,8 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
             new StandardInput(Console.OpenStandardInput()),
             output,
             new StreamWriter(output, bufferSize: 16 * 1024) { AutoFlush = !Console.IsOutputRedirected },
-            new StreamWriter(Console.OpenStandardError()) { AutoFlush = true })
+            new StreamWriter(Console.OpenStandardError()) { AutoFlush = true }
+        )
         {
             CanPrompt = !Console.IsInputRedirected,
             IsOutputTerminal = !Console.IsOutputRedirected,
@@ -53,7 +54,8 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
     }
 
     /// <summary>Returns an environment variable, or null if it is missing or empty.</summary>
-    public string? Environment(string name) => Variables.TryGetValue(name, out string? value) && value.Length > 0 ? value : null;
+    public string? Environment(string name) =>
+        Variables.TryGetValue(name, out string? value) && value.Length > 0 ? value : null;
 
     /// <summary>Writes a line to standard error.</summary>
     public void Report(string sentence) => Error.WriteLine($"diststore: {sentence.ReplaceLineEndings(" ")}");

@@ -26,6 +26,8 @@ internal sealed class BackupDownload(DiststoreClient client, Action<long> progre
             progress(bytes += count);
         }
 
-        return checksum.IsComplete() ? bytes : throw new CommandFailedException(ExitCode.Unavailable, $"{Incomplete}: its end is missing");
+        return checksum.IsComplete()
+            ? bytes
+            : throw new CommandFailedException(ExitCode.Unavailable, $"{Incomplete}: its end is missing");
     }
 }

@@ -12,7 +12,10 @@ internal static partial class BackupFolder
 
     /// <summary>Returns the path of a backup that begins now.</summary>
     public static string FileAt(string folder, DateTimeOffset now) =>
-        Path.Combine(Path.GetFullPath(folder), string.Create(CultureInfo.InvariantCulture, $"diststore-{now.UtcDateTime:yyyyMMdd'T'HHmmss'Z'}.backup"));
+        Path.Combine(
+            Path.GetFullPath(folder),
+            string.Create(CultureInfo.InvariantCulture, $"diststore-{now.UtcDateTime:yyyyMMdd'T'HHmmss'Z'}.backup")
+        );
 
     /// <summary>
     /// Deletes the oldest backups, except for a number to keep, and what killed processes have left. Backups with a future date come from a
@@ -26,10 +29,16 @@ internal static partial class BackupFolder
     {
         string folder = Path.GetDirectoryName(file)!;
         string latest = FileAt(folder, now);
-        ILookup<bool, string> backups = Directory.EnumerateFiles(folder).Where(static path => Name().IsMatch(Path.GetFileName(path)))
+        ILookup<bool, string> backups = Directory
+            .EnumerateFiles(folder)
+            .Where(static path => Name().IsMatch(Path.GetFileName(path)))
             .ToLookup(path => string.CompareOrdinal(path, latest) > 0);
-        string[] old = [.. backups[false].OrderDescending(StringComparer.Ordinal).Skip(keep).Where(path => path != file)];
-        IEnumerable<string> abandoned = Directory.EnumerateFiles(folder, $"diststore-*.backup.*{AtomicFile.PartialEnding}")
+        string[] old =
+        [
+            .. backups[false].OrderDescending(StringComparer.Ordinal).Skip(keep).Where(path => path != file),
+        ];
+        IEnumerable<string> abandoned = Directory
+            .EnumerateFiles(folder, $"diststore-*.backup.*{AtomicFile.PartialEnding}")
             .Where(path => File.GetLastWriteTimeUtc(path) < now.UtcDateTime - AbandonedAfter);
         Array.ForEach([.. old, .. abandoned], File.Delete);
         return (old, backups[true].Count());

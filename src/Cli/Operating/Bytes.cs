@@ -17,7 +17,10 @@ internal static class Bytes
             amount /= 1_000;
         }
 
-        string format = unit == 0 || amount >= 99.95 ? "F0" : amount >= 9.995 ? "F1" : "F2";
+        string format =
+            unit == 0 || amount >= 99.95 ? "F0"
+            : amount >= 9.995 ? "F1"
+            : "F2";
         return $"{amount.ToString(format, CultureInfo.InvariantCulture)} {Units[unit]}";
     }
 }

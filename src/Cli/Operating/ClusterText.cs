@@ -8,13 +8,14 @@ namespace Diststore.Cli.Operating;
 internal static class ClusterText
 {
     /// <summary>Describes the masters, without a final period.</summary>
-    public static string Masters(ClusterState state) => state.Masters switch
-    {
-        null => "there are no masters yet, the first request elects them",
-        { Secondary: { } other } masters => $"{masters.Primary} is the primary, {other} the secondary",
-        { Learner: { } other } masters => $"{masters.Primary} is the primary, {other} is syncing",
-        var masters => $"{masters.Primary} is the primary and the only master",
-    };
+    public static string Masters(ClusterState state) =>
+        state.Masters switch
+        {
+            null => "there are no masters yet, the first request elects them",
+            { Secondary: { } other } masters => $"{masters.Primary} is the primary, {other} the secondary",
+            { Learner: { } other } masters => $"{masters.Primary} is the primary, {other} is syncing",
+            var masters => $"{masters.Primary} is the primary and the only master",
+        };
 
     /// <summary>Writes a sentence or, as JSON, the new state of the cluster.</summary>
     public static async Task<int> PrintAsync(Terminal terminal, OutputKind output, string sentence, ClusterState state)
@@ -36,42 +37,60 @@ internal static class ClusterText
     }
 
     /// <summary>Returns tab-separated lines with the columns that docs/cli.md lists.</summary>
-    public static string Plain(ClusterState state) => string.Join('\n', NodeRow.Of(state).Select(static row => string.Join(
-        '\t',
-        row.Name,
-        row.Role,
-        row.State,
-        Bare(row.Behind),
-        Bare(row.Node is { IsReachable: true } node ? node.Keys : null),
-        row.Last,
-        row.Node?.Version,
-        row.Node?.Url,
-        row.Missing?.Since is { } since ? EntryJson.Timestamp(since) : "")));
+    public static string Plain(ClusterState state) =>
+        string.Join(
+            '\n',
+            NodeRow
+                .Of(state)
+                .Select(static row =>
+                    string.Join(
+                        '\t',
+                        row.Name,
+                        row.Role,
+                        row.State,
+                        Bare(row.Behind),
+                        Bare(row.Node is { IsReachable: true } node ? node.Keys : null),
+                        row.Last,
+                        row.Node?.Version,
+                        row.Node?.Url,
+                        row.Missing?.Since is { } since ? EntryJson.Timestamp(since) : ""
+                    )
+                )
+        );
 
     /// <summary>Returns the members of the API with some computed ones.</summary>
-    public static string Json(ClusterState state) => CliJson.Line(new ClusterOutput(
-        state.Masters,
-        NodeRow.Of(state).Where(static row => row.Node is not null).Select(static row => OutputOf(row, row.Node!)),
-        state.WritesRefused,
-        state.WritesRefusedBecause,
-        state.IsRegistryReachable,
-        FailoverPossible: state.NoFailoverBecause is null,
-        state.NoFailoverBecause,
-        state.Warnings));
+    public static string Json(ClusterState state) =>
+        CliJson.Line(
+            new ClusterOutput(
+                state.Masters,
+                NodeRow
+                    .Of(state)
+                    .Where(static row => row.Node is not null)
+                    .Select(static row => OutputOf(row, row.Node!)),
+                state.WritesRefused,
+                state.WritesRefusedBecause,
+                state.IsRegistryReachable,
+                FailoverPossible: state.NoFailoverBecause is null,
+                state.NoFailoverBecause,
+                state.Warnings
+            )
+        );
 
-    private static NodeOutput OutputOf(NodeRow row, NodeState node) => new(
-        row.Name,
-        row.Role,
-        row.State,
-        node.IsReachable,
-        node.Keys,
-        node.Applied,
-        node.Last,
-        node.Epoch,
-        node.Url,
-        node.Version,
-        row.Behind,
-        row.Synced is { } synced ? Math.Round(synced, 3) : null);
+    private static NodeOutput OutputOf(NodeRow row, NodeState node) =>
+        new(
+            row.Name,
+            row.Role,
+            row.State,
+            node.IsReachable,
+            node.Keys,
+            node.Applied,
+            node.Last,
+            node.Epoch,
+            node.Url,
+            node.Version,
+            row.Behind,
+            row.Synced is { } synced ? Math.Round(synced, 3) : null
+        );
 
     private static string[] Cells(NodeRow row)
     {
@@ -104,14 +123,17 @@ internal static class ClusterText
         }
     }
 
-    private static string StateText(NodeRow row) => row switch
-    {
-        { Missing: { } missing } => missing.StateText(),
-        { State: "silent" } => "does not answer",
-        { State: "syncing", Synced: { } synced } =>
-            string.Create(CultureInfo.InvariantCulture, $"syncing, has {Math.Floor(synced * 100):F0} % of the keys"),
-        _ => row.State,
-    };
+    private static string StateText(NodeRow row) =>
+        row switch
+        {
+            { Missing: { } missing } => missing.StateText(),
+            { State: "silent" } => "does not answer",
+            { State: "syncing", Synced: { } synced } => string.Create(
+                CultureInfo.InvariantCulture,
+                $"syncing, has {Math.Floor(synced * 100):F0} % of the keys"
+            ),
+            _ => row.State,
+        };
 
     private static string Number(long? number) => number?.ToString("N0", CultureInfo.InvariantCulture) ?? "-";
 

@@ -24,15 +24,18 @@ internal sealed class Daemon(Terminal terminal)
     private const int MaxOutputCharacters = 64 * 1024; // characters kept of each stream
 
     /// <summary>The option that names the settings file of the local node.</summary>
-    public static Option<string?> NewConfigOption() => new("--config")
-    {
-        Description = $"The settings of the local node. Default: {PackagedSettings}.",
-        HelpName = "FILE",
-    };
+    public static Option<string?> NewConfigOption() =>
+        new("--config")
+        {
+            Description = $"The settings of the local node. Default: {PackagedSettings}.",
+            HelpName = "FILE",
+        };
 
     /// <summary>Returns the program's arguments for a settings file, by default the package's if it exists.</summary>
     public static string[] SettingsOf(string? config) =>
-        config is not null || File.Exists(PackagedSettings) ? ["--config", Path.GetFullPath(config ?? PackagedSettings)] : [];
+        config is not null || File.Exists(PackagedSettings)
+            ? ["--config", Path.GetFullPath(config ?? PackagedSettings)]
+            : [];
 
     /// <summary>Reads and verifies a whole backup.</summary>
     /// <exception cref="CommandFailedException">The backup is damaged.</exception>
@@ -44,8 +47,13 @@ internal sealed class Daemon(Terminal terminal)
             using FileStream readable = File.OpenRead(file);
         }
 
-        (int code, string output, string error) = await RunAsync(["--verify", FileNames.InputPath(file)], cancellationToken);
-        return code == 0 ? Read(output) : throw new CommandFailedException(ExitCode.Negative, LastLine(error, $"{file} is not a complete backup"));
+        (int code, string output, string error) = await RunAsync(
+            ["--verify", FileNames.InputPath(file)],
+            cancellationToken
+        );
+        return code == 0
+            ? Read(output)
+            : throw new CommandFailedException(ExitCode.Negative, LastLine(error, $"{file} is not a complete backup"));
     }
 
     /// <summary>Runs the program and returns its output.</summary>
@@ -55,14 +63,24 @@ internal sealed class Daemon(Terminal terminal)
         (int code, string output, string error) = await RunAsync(arguments, cancellationToken);
         return code == 0
             ? output.Trim()
-            : throw new CommandFailedException(ExitCode.Refused, LastLine(error, $"{Name} exited with code {code}").TrimEnd('.'));
+            : throw new CommandFailedException(
+                ExitCode.Refused,
+                LastLine(error, $"{Name} exited with code {code}").TrimEnd('.')
+            );
     }
 
-    private async Task<(int Code, string Output, string Error)> RunAsync(IEnumerable<string> arguments, CancellationToken cancellationToken)
+    private async Task<(int Code, string Output, string Error)> RunAsync(
+        IEnumerable<string> arguments,
+        CancellationToken cancellationToken
+    )
     {
         string program = Find();
         using var process = new Process();
-        process.StartInfo = new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true };
+        process.StartInfo = new ProcessStartInfo(program, arguments)
+        {
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+        };
         try
         {
             process.Start();
@@ -90,7 +108,9 @@ internal sealed class Daemon(Terminal terminal)
 
     // Returns the last line of the error output, or a default.
     private static string LastLine(string error, string defaultMessage) =>
-        error.Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries) is [.., var last] ? last : defaultMessage;
+        error.Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries) is [.., var last]
+            ? last
+            : defaultMessage;
 
     private string Find()
     {
@@ -99,10 +119,17 @@ internal sealed class Daemon(Terminal terminal)
             return named;
         }
 
-        string[] path = (terminal.Environment("PATH") ?? "").Split(Path.PathSeparator, StringSplitOptions.RemoveEmptyEntries);
-        return path.Prepend(AppContext.BaseDirectory).Select(static folder => Path.Combine(folder, Name)).FirstOrDefault(File.Exists)
+        string[] path = (terminal.Environment("PATH") ?? "").Split(
+            Path.PathSeparator,
+            StringSplitOptions.RemoveEmptyEntries
+        );
+        return path.Prepend(AppContext.BaseDirectory)
+            .Select(static folder => Path.Combine(folder, Name))
+            .FirstOrDefault(File.Exists)
             ?? throw new CommandFailedException(
-            ExitCode.File, $"{Name} is neither next to this program nor on the PATH; set {Variable} to its path");
+                ExitCode.File,
+                $"{Name} is neither next to this program nor on the PATH; set {Variable} to its path"
+            );
     }
 
     // Reads to the end. Otherwise the process would block on a full pipe.
@@ -127,11 +154,16 @@ internal sealed class Daemon(Terminal terminal)
             return new BackupContent(
                 line,
                 $"a backup of the cluster {backup.Cluster}: {backup.Entries:N0} entries up to "
-                + $"{backup.Epoch}-{backup.Sequence}, {Bytes.Text(backup.Bytes)}");
+                    + $"{backup.Epoch}-{backup.Sequence}, {Bytes.Text(backup.Bytes)}"
+            );
         }
         catch (JsonException exception)
         {
-            throw new CommandFailedException(ExitCode.File, $"{Name} has another version: cannot read its output '{line}'", exception);
+            throw new CommandFailedException(
+                ExitCode.File,
+                $"{Name} has another version: cannot read its output '{line}'",
+                exception
+            );
         }
     }
 }

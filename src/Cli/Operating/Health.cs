@@ -21,7 +21,8 @@ internal enum HealthLevel
 internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
 {
     /// <summary>One sentence that begins with the level.</summary>
-    public string Summary => $"{Level.ToString().ToUpperInvariant()}: {string.Join("; ", Findings)}.".ReplaceLineEndings(" ");
+    public string Summary =>
+        $"{Level.ToString().ToUpperInvariant()}: {string.Join("; ", Findings)}.".ReplaceLineEndings(" ");
 
     /// <summary>Evaluates the state of a cluster.</summary>
     /// <param name="state">The state.</param>
@@ -58,8 +59,13 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
     private static IEnumerable<string> FindWarnings(ClusterState state, int masters)
     {
         // A lone node has no failover. Without the registry it could not even restart.
-        bool isFailoverMissed = state.NoFailoverBecause is not null && (!state.IsRegistryReachable || (masters > 1 && state.Masters is not null));
-        if (isFailoverMissed && state.WritesRefusedBecause?.Contains(state.NoFailoverBecause!, StringComparison.Ordinal) != true)
+        bool isFailoverMissed =
+            state.NoFailoverBecause is not null
+            && (!state.IsRegistryReachable || (masters > 1 && state.Masters is not null));
+        if (
+            isFailoverMissed
+            && state.WritesRefusedBecause?.Contains(state.NoFailoverBecause!, StringComparison.Ordinal) != true
+        )
         {
             yield return $"no failover is possible: {state.NoFailoverBecause}";
         }
@@ -92,10 +98,13 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
             yield return warning;
         }
 
-        string[] releases = [.. state.Nodes
-            .Where(static node => node.Version is not null)
-            .GroupBy(static node => node.Version, static node => node.Name)
-            .Select(static release => $"{release.Key} on {string.Join(" and ", release)}")];
+        string[] releases =
+        [
+            .. state
+                .Nodes.Where(static node => node.Version is not null)
+                .GroupBy(static node => node.Version, static node => node.Name)
+                .Select(static release => $"{release.Key} on {string.Join(" and ", release)}"),
+        ];
         if (releases.Length > 1)
         {
             yield return $"versions differ, {string.Join(", ", releases)}";

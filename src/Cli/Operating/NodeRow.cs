@@ -25,13 +25,14 @@ internal sealed record NodeRow(string Name, string Role)
     public double? Synced { get; private init; }
 
     /// <summary>The state: <c>up</c>, <c>syncing</c>, <c>silent</c>, <c>maintenance</c> or <c>missing</c>.</summary>
-    public string State => this switch
-    {
-        { Missing: { } missing } => missing.IsInMaintenance ? "maintenance" : "missing",
-        { Node.IsReachable: false } => "silent",
-        { Role: "learner" } => "syncing",
-        _ => "up",
-    };
+    public string State =>
+        this switch
+        {
+            { Missing: { } missing } => missing.IsInMaintenance ? "maintenance" : "missing",
+            { Node.IsReachable: false } => "silent",
+            { Role: "learner" } => "syncing",
+            _ => "up",
+        };
 
     /// <summary>Returns a row for each live node, then for each missing master.</summary>
     public static IReadOnlyList<NodeRow> Of(ClusterState state)
@@ -45,33 +46,42 @@ internal sealed record NodeRow(string Name, string Role)
             {
                 Node = node,
                 Missing = missing.FirstOrDefault(one => one.Name == node.Name),
-                Behind = HasLog(node) && Sequence(primary?.Applied) is { } latest && Sequence(node.Applied) is { } own
-                    ? Math.Max(0, latest - own)
-                    : null,
+                Behind =
+                    HasLog(node) && Sequence(primary?.Applied) is { } latest && Sequence(node.Applied) is { } own
+                        ? Math.Max(0, latest - own)
+                        : null,
                 Last = HasLog(node) ? node.Last : null,
-                Synced = node is { Role: "learner", IsReachable: true } && primary is { Keys: > 0 and var keys }
-                    ? Math.Min(1, (double)node.Keys / keys)
-                    : null,
+                Synced =
+                    node is { Role: "learner", IsReachable: true } && primary is { Keys: > 0 and var keys }
+                        ? Math.Min(1, (double)node.Keys / keys)
+                        : null,
             }),
-            .. missing.Where(one => state.Nodes.All(node => node.Name != one.Name))
+            .. missing
+                .Where(one => state.Nodes.All(node => node.Name != one.Name))
                 .Select(one => new NodeRow(one.Name, RoleIn(state.Masters!, one.Name)) { Missing = one }),
         ];
 
         bool HasLog(NodeState node) => node.IsReachable && (primary is null || node.Role != "copies");
     }
 
-    private static string RoleIn(MastersState masters, string name) => masters switch
-    {
-        _ when masters.Primary == name => "primary",
-        _ when masters.Secondary == name => "secondary",
-        _ when masters.Learner == name => "learner",
-        _ => "none",
-    };
+    private static string RoleIn(MastersState masters, string name) =>
+        masters switch
+        {
+            _ when masters.Primary == name => "primary",
+            _ when masters.Secondary == name => "secondary",
+            _ when masters.Learner == name => "learner",
+            _ => "none",
+        };
 
     // A log position is EPOCH-SEQUENCE. Sequences continue across epochs.
     private static long? Sequence(string? position) =>
         position is not null
-        && long.TryParse(position.AsSpan(position.LastIndexOf('-') + 1), NumberStyles.None, CultureInfo.InvariantCulture, out long sequence)
+        && long.TryParse(
+            position.AsSpan(position.LastIndexOf('-') + 1),
+            NumberStyles.None,
+            CultureInfo.InvariantCulture,
+            out long sequence
+        )
             ? sequence
             : null;
 }
@@ -81,5 +91,6 @@ internal static class MissingNodeText
 {
     /// <summary>Returns its state, such as "missing since TIME".</summary>
     public static string StateText(this MissingNode missing) =>
-        (missing.IsInMaintenance ? "in maintenance" : "missing") + (missing.Since is { } since ? $" since {EntryJson.Timestamp(since)}" : "");
+        (missing.IsInMaintenance ? "in maintenance" : "missing")
+        + (missing.Since is { } since ? $" since {EntryJson.Timestamp(since)}" : "");
 }

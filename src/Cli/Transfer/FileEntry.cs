@@ -36,7 +36,9 @@ internal sealed record FileEntry(string Key, byte[] Value, string? ContentType, 
         }
         catch (JsonException e)
         {
-            throw new UsageException($"invalid JSON{(e.BytePositionInLine is { } position ? $" at byte {position}" : "")}, or a duplicate member");
+            throw new UsageException(
+                $"invalid JSON{(e.BytePositionInLine is { } position ? $" at byte {position}" : "")}, or a duplicate member"
+            );
         }
         catch (Exception e) when (e is InvalidOperationException or ArgumentException)
         {
@@ -63,15 +65,21 @@ internal sealed record FileEntry(string Key, byte[] Value, string? ContentType, 
                     type = member.Value.GetString() is { Length: > 0 } named ? named : null;
                     break;
                 case "expiresAt":
-                    end = member.Value.TryGetDateTimeOffset(out DateTimeOffset time) ? time : throw new UsageException("expiresAt is not a time");
+                    end = member.Value.TryGetDateTimeOffset(out DateTimeOffset time)
+                        ? time
+                        : throw new UsageException("expiresAt is not a time");
                     break;
                 case "text" or "value" when value is not null:
                     throw new UsageException("text and value cannot be combined");
                 case "text":
-                    value = Encoding.UTF8.GetBytes(member.Value.GetString() ?? throw new UsageException("text is null"));
+                    value = Encoding.UTF8.GetBytes(
+                        member.Value.GetString() ?? throw new UsageException("text is null")
+                    );
                     break;
                 case "value":
-                    value = member.Value.TryGetBytesFromBase64(out byte[]? bytes) ? bytes : throw new UsageException("value is not valid Base64");
+                    value = member.Value.TryGetBytesFromBase64(out byte[]? bytes)
+                        ? bytes
+                        : throw new UsageException("value is not valid Base64");
                     break;
                 case "version" or "size":
                     break;

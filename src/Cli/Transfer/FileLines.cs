@@ -21,7 +21,7 @@ internal sealed class FileLines(Stream stream)
     /// <exception cref="UsageException">The line is too long.</exception>
     public async ValueTask<ReadOnlyMemory<byte>?> ReadAsync(CancellationToken cancellationToken)
     {
-        for (int seen = _start; ;)
+        for (int seen = _start; ; )
         {
             int length = _buffer.AsSpan(seen, _end - seen).IndexOf((byte)'\n');
             if (length >= 0)
@@ -69,7 +69,8 @@ internal sealed class FileLines(Stream stream)
 
         int buffered = _end - _start;
         // Releases the large buffer of a long line.
-        byte[] to = buffered == _buffer.Length ? new byte[2 * _buffer.Length]
+        byte[] to =
+            buffered == _buffer.Length ? new byte[2 * _buffer.Length]
             : buffered < InitialBufferBytes && _buffer.Length > InitialBufferBytes ? new byte[InitialBufferBytes]
             : _buffer;
         _buffer.AsSpan(_start, buffered).CopyTo(to);

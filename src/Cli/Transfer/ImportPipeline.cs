@@ -30,6 +30,7 @@ internal sealed class ImportPipeline(DiststoreClient client, int connections) : 
 
     private readonly CancellationTokenSource _stop = new();
     private readonly Queue<(Batch Batch, Task Stored)> _pending = new();
+
     // The keys of pending entries. A second value for a key must be stored later.
     private readonly HashSet<string> _keys = new(StringComparer.Ordinal);
     private Batch _next = new();
@@ -48,7 +49,8 @@ internal sealed class ImportPipeline(DiststoreClient client, int connections) : 
     /// <exception cref="DiststoreException">An earlier entry could not be stored.</exception>
     public async Task AddAsync(ImportLine line, CancellationToken cancellationToken)
     {
-        bool isFull = _next.Lines.Count == DiststoreTransaction.MaxOperations
+        bool isFull =
+            _next.Lines.Count == DiststoreTransaction.MaxOperations
             || _next.Bytes + line.Bytes > Interlocked.Read(ref _batchBytes);
         if (isFull && _next.Lines.Count > 0)
         {
@@ -126,7 +128,9 @@ internal sealed class ImportPipeline(DiststoreClient client, int connections) : 
     {
         try
         {
-            await (lines is [var only] && only.Bytes > MaxTransactionBytes ? PutAsync(only.Entry) : TransactAsync(lines));
+            await (
+                lines is [var only] && only.Bytes > MaxTransactionBytes ? PutAsync(only.Entry) : TransactAsync(lines)
+            );
         }
         catch (DiststoreRequestException e) when (e.Problem is DiststoreProblem.TooLarge or DiststoreProblem.BadRequest)
         {
@@ -157,8 +161,13 @@ internal sealed class ImportPipeline(DiststoreClient client, int connections) : 
         await client.TransactAsync(transaction, null, _stop.Token);
     }
 
-    private async Task PutAsync(FileEntry entry) => await client.PutAsync(
-        entry.Key, entry.Value, new PutOptions { ContentType = entry.ContentType, Expiry = ExpiryOf(entry) }, _stop.Token);
+    private async Task PutAsync(FileEntry entry) =>
+        await client.PutAsync(
+            entry.Key,
+            entry.Value,
+            new PutOptions { ContentType = entry.ContentType, Expiry = ExpiryOf(entry) },
+            _stop.Token
+        );
 
     private static Expiry ExpiryOf(FileEntry entry) => entry.ExpiresAt is { } end ? Expiry.At(end) : Expiry.Never;
 

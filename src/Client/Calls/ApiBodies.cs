@@ -22,7 +22,11 @@ internal sealed record ReadResponse(EntryBody?[] Entries, long? Next = null);
 internal sealed record TransactionRequest(List<ConditionBody> Conditions, List<OperationBody> Operations);
 
 internal sealed record ConditionBody(
-    string Key, string? Version = null, bool? Exists = null, ReadOnlyMemory<byte>? Value = null);
+    string Key,
+    string? Version = null,
+    bool? Exists = null,
+    ReadOnlyMemory<byte>? Value = null
+);
 
 // Exactly one of the first four members has the key. Ttl is a number of seconds, or "none".
 internal sealed record OperationBody(
@@ -34,14 +38,16 @@ internal sealed record OperationBody(
     string? ContentType = null,
     long? By = null,
     object? Ttl = null,
-    string? ExpiresAt = null);
+    string? ExpiresAt = null
+);
 
 internal sealed record TransactionResponse(ResultBody[] Results);
 
 internal sealed record ResultBody(
     string Key,
     string? Version = null,
-    [property: JsonNumberHandling(JsonNumberHandling.AllowReadingFromString)] long? Number = null);
+    [property: JsonNumberHandling(JsonNumberHandling.AllowReadingFromString)] long? Number = null
+);
 
 /// <summary>An entry in a response, or a line of a watch. Only such a line has the last three members.</summary>
 internal sealed record EntryBody(
@@ -53,18 +59,20 @@ internal sealed record EntryBody(
     byte[]? Value = null,
     string? Id = null,
     bool Deleted = false,
-    bool Gone = false)
+    bool Gone = false
+)
 {
     /// <summary>Returns the metadata of the entry.</summary>
-    public EntryInfo ToInfo(string? node) => new()
-    {
-        Key = Key ?? throw Missing("key"),
-        Version = EntryVersion.OfText(Version),
-        ContentType = ContentType ?? throw Missing("contentType"),
-        Size = Size,
-        ExpiresAt = ExpiresAt,
-        Node = node,
-    };
+    public EntryInfo ToInfo(string? node) =>
+        new()
+        {
+            Key = Key ?? throw Missing("key"),
+            Version = EntryVersion.OfText(Version),
+            ContentType = ContentType ?? throw Missing("contentType"),
+            Size = Size,
+            ExpiresAt = ExpiresAt,
+            Node = node,
+        };
 
     /// <summary>Returns the entry with its value.</summary>
     public DiststoreEntry ToEntry(string? node, TimeSpan? age = null)
@@ -78,7 +86,14 @@ internal sealed record EntryBody(
     {
         DiststoreEntry? entry = Value is null ? null : ToEntry(node);
         EntryInfo info = entry?.Info ?? ToInfo(node);
-        return new Change { Kind = ChangeKind.Put, Key = info.Key, Version = info.Version, Info = info, Entry = entry };
+        return new Change
+        {
+            Kind = ChangeKind.Put,
+            Key = info.Key,
+            Version = info.Version,
+            Info = info,
+            Entry = entry,
+        };
     }
 
     /// <summary>Returns the error for a missing member.</summary>

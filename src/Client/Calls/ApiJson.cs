@@ -10,7 +10,8 @@ namespace Diststore.Client;
     PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase,
     DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull,
     RespectNullableAnnotations = true,
-    RespectRequiredConstructorParameters = true)]
+    RespectRequiredConstructorParameters = true
+)]
 [JsonSerializable(typeof(ClusterState))]
 [JsonSerializable(typeof(CountResponse))]
 [JsonSerializable(typeof(DeleteResponse))]

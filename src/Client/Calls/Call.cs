@@ -47,7 +47,8 @@ internal sealed record Call(string Operation, HttpMethod Method, string Target, 
 
     public TimeSpan? Timeout { get; init; }
 
-    public Call WithCondition(WriteCondition? condition) => condition is null ? this : WithHeader(condition.Header, condition.Value);
+    public Call WithCondition(WriteCondition? condition) =>
+        condition is null ? this : WithHeader(condition.Header, condition.Value);
 
     public Call WithHeader(string name, string? value)
     {

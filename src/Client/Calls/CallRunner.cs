@@ -40,7 +40,12 @@ internal sealed partial class CallRunner : IDisposable
     private readonly RecentPosition _position;
     private volatile bool _isDisposed;
 
-    public CallRunner(DiststoreClientOptions options, HttpMessageHandler handler, ClientInstruments instruments, ILogger logger)
+    public CallRunner(
+        DiststoreClientOptions options,
+        HttpMessageHandler handler,
+        ClientInstruments instruments,
+        ILogger logger
+    )
     {
         _options = options;
         _http = new HttpMessageInvoker(handler);
@@ -66,7 +71,10 @@ internal sealed partial class CallRunner : IDisposable
     /// <param name="cancellationToken">Cancels the call.</param>
     /// <exception cref="DiststoreException">The call failed.</exception>
     public async Task<T> RunAsync<T>(
-        Call call, Func<ServerResponse, Problem?, CancellationToken, ValueTask<ParsedResponse<T>>> parse, CancellationToken cancellationToken)
+        Call call,
+        Func<ServerResponse, Problem?, CancellationToken, ValueTask<ParsedResponse<T>>> parse,
+        CancellationToken cancellationToken
+    )
     {
         TimeSpan timeout = call.Timeout ?? _options.Timeout;
         DiststoreClientOptions.CheckTimeout(timeout);
@@ -85,8 +93,16 @@ internal sealed partial class CallRunner : IDisposable
             {
                 int current = address;
                 TimeSpan limit = remaining < attemptTime ? remaining : attemptTime;
-                (ParsedResponse<T> result, Failure? failure, int status) =
-                    await TryAsync(call, token, current, limit, parse, cancellationToken, remaining - limit).ConfigureAwait(false);
+                (ParsedResponse<T> result, Failure? failure, int status) = await TryAsync(
+                        call,
+                        token,
+                        current,
+                        limit,
+                        parse,
+                        cancellationToken,
+                        remaining - limit
+                    )
+                    .ConfigureAwait(false);
                 if (failure is null)
                 {
                     _endpoints.Succeeded(current);
@@ -108,9 +124,18 @@ internal sealed partial class CallRunner : IDisposable
                 {
                     operation.Retried(failure);
                     long elapsed = (long)clock.Elapsed.TotalMilliseconds;
-                    LogRetry(call.Operation, (long)delay.TotalMilliseconds, attempt, _endpoints[current], elapsed, failure.Text);
+                    LogRetry(
+                        call.Operation,
+                        (long)delay.TotalMilliseconds,
+                        attempt,
+                        _endpoints[current],
+                        elapsed,
+                        failure.Text
+                    );
                     _options.OnRetry?.Invoke(new RetryInfo { Elapsed = clock.Elapsed, Reason = failure.Text });
-                    await Task.Delay(delay, Time, CancellationToken.None).WaitAsync(cancellationToken).ConfigureAwait(false); // ends on the canceling thread
+                    await Task.Delay(delay, Time, CancellationToken.None)
+                        .WaitAsync(cancellationToken)
+                        .ConfigureAwait(false); // ends on the canceling thread
                     remaining = timeout - clock.Elapsed;
 
                     // The request may be slow at every address.
@@ -125,7 +150,10 @@ internal sealed partial class CallRunner : IDisposable
 
                 // The last attempt gets only the remaining time. If it timed out, an earlier failure says more.
                 bool isCutShort = limit < attemptTime && failure.IsLate;
-                (failure, Uri failedAt) = (isCutShort || isOutweighed) && lastReason is { } earlier ? earlier : (failure, _endpoints[current]);
+                (failure, Uri failedAt) =
+                    (isCutShort || isOutweighed) && lastReason is { } earlier
+                        ? earlier
+                        : (failure, _endpoints[current]);
                 LogFailure(call.Operation, attempt, failedAt, failure.Text);
                 operation.Ended(failedAt, failure.Status, failure.ErrorType, failure.Text);
                 throw CreateException(call, failure, mayBeApplied, attempt, failedAt);
@@ -134,7 +162,12 @@ internal sealed partial class CallRunner : IDisposable
         catch (Exception e) when (e is not DiststoreException)
         {
             // The caller canceled the call, or an argument is invalid.
-            operation.Ended(_endpoints[address], null, e is OperationCanceledException ? "cancelled" : e.GetType().FullName, e.Message);
+            operation.Ended(
+                _endpoints[address],
+                null,
+                e is OperationCanceledException ? "cancelled" : e.GetType().FullName,
+                e.Message
+            );
             throw;
         }
     }
@@ -147,7 +180,8 @@ internal sealed partial class CallRunner : IDisposable
         TimeSpan limit,
         Func<ServerResponse, Problem?, CancellationToken, ValueTask<ParsedResponse<T>>> parse,
         CancellationToken cancellationToken,
-        TimeSpan bodyTime = default)
+        TimeSpan bodyTime = default
+    )
     {
         ObjectDisposedException.ThrowIf(_isDisposed, typeof(DiststoreClient));
         cancellationToken.ThrowIfCancellationRequested();
@@ -161,25 +195,36 @@ internal sealed partial class CallRunner : IDisposable
             // A write whose position was outdated is sent once more, within the same attempt.
             for (bool mayRenew = true; ; mayRenew = false)
             {
-                using HttpRequestMessage request = await CreateRequestAsync(call, token, address, linked.Token).ConfigureAwait(false);
+                using HttpRequestMessage request = await CreateRequestAsync(call, token, address, linked.Token)
+                    .ConfigureAwait(false);
                 (isSent, body) = (true, request.Content as SendTrackingContent);
                 HttpResponseMessage message = await _http.SendAsync(request, linked.Token).ConfigureAwait(false);
                 var response = new ServerResponse(message, _options.MaxResponseBytes);
                 try
                 {
-                    Problem? problem = response.Status >= 400 ? await response.ReadProblemAsync(linked.Token).ConfigureAwait(false) : null;
+                    Problem? problem =
+                        response.Status >= 400
+                            ? await response.ReadProblemAsync(linked.Token).ConfigureAwait(false)
+                            : null;
                     if (call.Position?.TryRenew(response, problem) == true && mayRenew)
                     {
                         continue;
                     }
 
-                    if (bodyTime > TimeSpan.Zero && limit + bodyTime - Time.GetElapsedTime(began) is { Ticks: > 0 } left)
+                    if (
+                        bodyTime > TimeSpan.Zero
+                        && limit + bodyTime - Time.GetElapsedTime(began) is { Ticks: > 0 } left
+                    )
                     {
                         deadline.CancelAfter(left);
                     }
 
                     ParsedResponse<T> result = await parse(response, problem, linked.Token).ConfigureAwait(false);
-                    return new Attempt<T>(result, result.IsResult ? null : Failure.Of(response, problem), response.Status);
+                    return new Attempt<T>(
+                        result,
+                        result.IsResult ? null : Failure.Of(response, problem),
+                        response.Status
+                    );
                 }
                 finally
                 {
@@ -195,7 +240,11 @@ internal sealed partial class CallRunner : IDisposable
                 throw new OperationCanceledException("The operation was canceled.", e, cancellationToken);
             }
 
-            return new Attempt<T>(ParsedResponse<T>.None, Failure.Of(e, isSent && body?.IsBegun != false, deadline.IsCancellationRequested), 0);
+            return new Attempt<T>(
+                ParsedResponse<T>.None,
+                Failure.Of(e, isSent && body?.IsBegun != false, deadline.IsCancellationRequested),
+                0
+            );
         }
     }
 
@@ -206,11 +255,17 @@ internal sealed partial class CallRunner : IDisposable
     }
 
     // Indicates whether another address may succeed.
-    private static bool IsTransient(FailureKind kind) => kind is FailureKind.NotSent or FailureKind.NothingDone or FailureKind.Unknown;
+    private static bool IsTransient(FailureKind kind) =>
+        kind is FailureKind.NotSent or FailureKind.NothingDone or FailureKind.Unknown;
 
     // A body that can be sent only once cannot be sent again with a new position. The server then sets the position.
     private Call WithPosition(Call call) =>
-        call.IdempotencyKey is null || call.HasSingleUseBody ? call : call with { Position = new CallPosition(_position) };
+        call.IdempotencyKey is null || call.HasSingleUseBody
+            ? call
+            : call with
+            {
+                Position = new CallPosition(_position),
+            };
 
     // An early end helps only if the call can then go to another address.
     private TimeSpan GetAttemptTime(Call call, TimeSpan timeout) =>
@@ -218,15 +273,23 @@ internal sealed partial class CallRunner : IDisposable
         : _endpoints.Count > 1 && timeout / 2 < _options.AttemptTimeout ? timeout / 2
         : _options.AttemptTimeout;
 
-    private static bool CanRetry(Call call, FailureKind kind) => kind switch
-    {
-        FailureKind.NotSent => true,
-        FailureKind.NothingDone => call.RetryCondition != RetryCondition.IfNotSent && !call.HasSingleUseBody,
-        FailureKind.Unknown => call.RetryCondition is RetryCondition.Always or RetryCondition.WithKey && !call.HasSingleUseBody,
-        _ => false,
-    };
+    private static bool CanRetry(Call call, FailureKind kind) =>
+        kind switch
+        {
+            FailureKind.NotSent => true,
+            FailureKind.NothingDone => call.RetryCondition != RetryCondition.IfNotSent && !call.HasSingleUseBody,
+            FailureKind.Unknown => call.RetryCondition is RetryCondition.Always or RetryCondition.WithKey
+                && !call.HasSingleUseBody,
+            _ => false,
+        };
 
-    private static DiststoreException CreateException(Call call, Failure failure, bool mayBeApplied, int attempts, Uri address)
+    private static DiststoreException CreateException(
+        Call call,
+        Failure failure,
+        bool mayBeApplied,
+        int attempts,
+        Uri address
+    )
     {
         string count = attempts == 1 ? "1 attempt" : $"{attempts} attempts";
         string message = $"The operation '{call.Operation}' failed after {count}, at {address}: {failure.Text}";
@@ -237,21 +300,35 @@ internal sealed partial class CallRunner : IDisposable
             _ when mayBeApplied => new DiststoreOutcomeUnknownException(
                 $"{message.TrimEnd('.')}. One of the attempts may have been applied, or may still be.",
                 call.HasShortLivedKey ? null : call.IdempotencyKey,
-                failure.Cause),
+                failure.Cause
+            ),
             FailureKind.NotEvaluated => new DiststoreRequestException(message, failure.Cause),
-            FailureKind.ResponseTooLarge or FailureKind.InvalidResponse => new DiststoreResponseException(message, failure.Cause),
+            FailureKind.ResponseTooLarge or FailureKind.InvalidResponse => new DiststoreResponseException(
+                message,
+                failure.Cause
+            ),
             _ => new DiststoreUnavailableException(message, failure.Cause),
         };
         (exception.Failure, exception.Address, exception.Attempts) = (failure, address, attempts);
         return exception;
     }
 
-    [SuppressMessage("Reliability", "CA2000:Dispose objects before losing scope", Justification = "The request disposes of its content.")]
-    private async ValueTask<HttpRequestMessage> CreateRequestAsync(Call call, CallToken token, int address, CancellationToken cancellationToken)
+    [SuppressMessage(
+        "Reliability",
+        "CA2000:Dispose objects before losing scope",
+        Justification = "The request disposes of its content."
+    )]
+    private async ValueTask<HttpRequestMessage> CreateRequestAsync(
+        Call call,
+        CallToken token,
+        int address,
+        CancellationToken cancellationToken
+    )
     {
         // SocketsHttpHandler resends a request without a body when a pooled connection breaks, whatever the method. An
         // empty body prevents that for writes.
-        HttpContent? content = call.Content?.Invoke() ?? (call.RetryCondition == RetryCondition.Always ? null : new ByteArrayContent([]));
+        HttpContent? content = call.Content?.Invoke()
+            ?? (call.RetryCondition == RetryCondition.Always ? null : new ByteArrayContent([]));
         var request = new HttpRequestMessage(call.Method, _endpoints.Resolve(address, call.Target))
         {
             Version = HttpVersion.Version11,
@@ -277,7 +354,10 @@ internal sealed partial class CallRunner : IDisposable
         if (call.HasShortLivedKey)
         {
             double seconds = Math.Ceiling((call.Timeout ?? _options.Timeout).TotalSeconds);
-            request.Headers.TryAddWithoutValidation("Idempotency-Lifetime", seconds.ToString(CultureInfo.InvariantCulture));
+            request.Headers.TryAddWithoutValidation(
+                "Idempotency-Lifetime",
+                seconds.ToString(CultureInfo.InvariantCulture)
+            );
         }
 
         if (await token.GetAsync(_options, cancellationToken).ConfigureAwait(false) is { } bearer)
@@ -288,7 +368,11 @@ internal sealed partial class CallRunner : IDisposable
         return request;
     }
 
-    [LoggerMessage(1, LogLevel.Debug, "Retrying {Operation} in {Delay} ms. Attempt {Attempt} at {Address} failed after {Elapsed} ms: {Failure}")]
+    [LoggerMessage(
+        1,
+        LogLevel.Debug,
+        "Retrying {Operation} in {Delay} ms. Attempt {Attempt} at {Address} failed after {Elapsed} ms: {Failure}"
+    )]
     private partial void LogRetry(string operation, long delay, int attempt, Uri address, long elapsed, string failure);
 
     [LoggerMessage(2, LogLevel.Warning, "{Operation} failed after {Attempts} attempts, at {Address}: {Failure}")]

@@ -10,7 +10,9 @@ internal sealed class CallToken
     {
         if (!_isKnown)
         {
-            _token = options.TokenProvider is { } provider ? await provider(cancellationToken).ConfigureAwait(false) : options.Token;
+            _token = options.TokenProvider is { } provider
+                ? await provider(cancellationToken).ConfigureAwait(false)
+                : options.Token;
             _isKnown = true;
         }
 

@@ -35,8 +35,13 @@ internal sealed class ClientInstruments : IDisposable
             "s",
             "Duration of database client operations, including retries.",
             tags: null,
-            new InstrumentAdvice<double> { HistogramBucketBoundaries = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10] }); // by the conventions
-        _retries = _meter.CreateCounter<long>("diststore.client.retries", "{retry}", "Attempts that were followed by another one.");
+            new InstrumentAdvice<double> { HistogramBucketBoundaries = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10] }
+        ); // by the conventions
+        _retries = _meter.CreateCounter<long>(
+            "diststore.client.retries",
+            "{retry}",
+            "Attempts that were followed by another one."
+        );
     }
 
     public Operation Start(string name)
@@ -61,8 +66,15 @@ internal sealed class ClientInstruments : IDisposable
     {
         public void Retried(Failure failure)
         {
-            instruments._retries?.Add(1, new("db.system.name", System), new("db.operation.name", name), new("error.type", failure.ErrorType));
-            activity?.AddEvent(new ActivityEvent("retry", tags: new ActivityTagsCollection { ["error.type"] = failure.ErrorType }));
+            instruments._retries?.Add(
+                1,
+                new("db.system.name", System),
+                new("db.operation.name", name),
+                new("error.type", failure.ErrorType)
+            );
+            activity?.AddEvent(
+                new ActivityEvent("retry", tags: new ActivityTagsCollection { ["error.type"] = failure.ErrorType })
+            );
         }
 
         public void Ended(Uri address, int? status, string? errorType, string? error = null)

@@ -36,7 +36,9 @@ internal sealed class EndpointSelector
         bool isDue = _prefersFirst && current != 0 && _time.GetElapsedTime(failed) >= ReturnDelay;
 
         // Only one call may wait for the first address. The others continue with the current one.
-        return isDue && Interlocked.CompareExchange(ref _firstFailed, _time.GetTimestamp(), failed) == failed ? 0 : current;
+        return isDue && Interlocked.CompareExchange(ref _firstFailed, _time.GetTimestamp(), failed) == failed
+            ? 0
+            : current;
     }
 
     /// <summary>Reports that an address responded.</summary>
@@ -66,5 +68,8 @@ internal sealed class EndpointSelector
         new(_addresses[index].GetLeftPart(UriPartial.Path).TrimEnd('/') + target, RawTarget);
 
     // Otherwise Uri would remove dot segments, also encoded ones, and decode unreserved characters.
-    private static readonly UriCreationOptions RawTarget = new() { DangerousDisablePathAndQueryCanonicalization = true };
+    private static readonly UriCreationOptions RawTarget = new()
+    {
+        DangerousDisablePathAndQueryCanonicalization = true,
+    };
 }

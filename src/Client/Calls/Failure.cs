@@ -47,7 +47,8 @@ internal sealed record Failure(FailureKind Kind, string Text)
     public TimeSpan? RetryAfter { get; init; }
 
     /// <summary>Indicates whether a write that failed in this way may have been applied.</summary>
-    public bool MayBeApplied => Kind is FailureKind.Unknown or FailureKind.InvalidResponse or FailureKind.ResponseTooLarge;
+    public bool MayBeApplied =>
+        Kind is FailureKind.Unknown or FailureKind.InvalidResponse or FailureKind.ResponseTooLarge;
 
     /// <summary>A value of low cardinality for the <c>error.type</c> tag.</summary>
     public string ErrorType => Problem ?? Status?.ToString(provider: null) ?? Cause?.GetType().FullName ?? "lost";
@@ -57,19 +58,26 @@ internal sealed record Failure(FailureKind Kind, string Text)
     {
         FailureKind kind = problem?.Code switch
         {
-            DiststoreProblem.NothingDone or DiststoreProblem.Busy or DiststoreProblem.NotKnown => FailureKind.NothingDone,
+            DiststoreProblem.NothingDone or DiststoreProblem.Busy or DiststoreProblem.NotKnown =>
+                FailureKind.NothingDone,
             DiststoreProblem.OutcomeUnknown or DiststoreProblem.Failed => FailureKind.Unknown,
-            DiststoreProblem.ConditionFailed or DiststoreProblem.NoSuchKey or DiststoreProblem.Conflict or DiststoreProblem.OverQuota
-                => FailureKind.RejectedByPrimary,
+            DiststoreProblem.ConditionFailed
+            or DiststoreProblem.NoSuchKey
+            or DiststoreProblem.Conflict
+            or DiststoreProblem.OverQuota => FailureKind.RejectedByPrimary,
             // Includes key-reused: an earlier attempt may have been applied, if its stream has changed since.
             not null => FailureKind.NotEvaluated,
             // A proxy responded, or a node responded to HEAD. If a node sends Retry-After, it applied nothing.
-            null when response.Status >= 500 && response.Node is not null && response.RetryAfter is not null => FailureKind.NothingDone,
+            null when response.Status >= 500 && response.Node is not null && response.RetryAfter is not null =>
+                FailureKind.NothingDone,
             null when response.Status is >= 500 or < 300 => FailureKind.Unknown,
             null => FailureKind.NotEvaluated,
         };
         string detail = problem is { Detail.Length: > 0 } ? $": {problem.Detail}" : "";
-        return new Failure(kind, $"{response.Status} {problem?.Code ?? ((HttpStatusCode)response.Status).ToString()}{detail}")
+        return new Failure(
+            kind,
+            $"{response.Status} {problem?.Code ?? ((HttpStatusCode)response.Status).ToString()}{detail}"
+        )
         {
             Problem = problem?.Code,
             Detail = problem is { Detail.Length: > 0 } ? problem.Detail : null,
@@ -82,25 +90,60 @@ internal sealed record Failure(FailureKind Kind, string Text)
     /// <param name="error">The exception.</param>
     /// <param name="isSent">Indicates whether the request may have been sent.</param>
     /// <param name="isLate">Indicates whether the attempt timed out.</param>
-    public static Failure Of(Exception error, bool isSent, bool isLate) => Classify(error, isSent, isLate) with { IsLate = isLate };
-
-    private static Failure Classify(Exception error, bool isSent, bool isLate) => error switch
-    {
-        ResponseTooLargeException => new Failure(FailureKind.ResponseTooLarge, error.Message) { Cause = error },
-        _ when !isSent => new Failure(FailureKind.NotSent, isLate ? "The request could not be sent in time." : TextOf(error)) { Cause = error },
-        _ when isLate => new Failure(FailureKind.Unknown, TimedOut) { Cause = new TimeoutException(TimedOut, error) },
-        // SocketsHttpHandler throws this when its ConnectTimeout expires.
-        OperationCanceledException { InnerException: TimeoutException late } => new Failure(FailureKind.NotSent, late.Message) { Cause = error },
-        HttpRequestException
+    public static Failure Of(Exception error, bool isSent, bool isLate) =>
+        Classify(error, isSent, isLate) with
         {
-            HttpRequestError: HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError or HttpRequestError.SecureConnectionError
-                or HttpRequestError.ProxyTunnelError
-        } => new Failure(FailureKind.NotSent, TextOf(error)) { Cause = error },
-        JsonException or FormatException => new Failure(FailureKind.InvalidResponse, $"The response is not valid: {error.Message}") { Cause = error },
-        _ => new Failure(FailureKind.Unknown, error.Message) { Cause = error },
-    };
+            IsLate = isLate,
+        };
+
+    private static Failure Classify(Exception error, bool isSent, bool isLate) =>
+        error switch
+        {
+            ResponseTooLargeException => new Failure(FailureKind.ResponseTooLarge, error.Message) { Cause = error },
+            _ when !isSent => new Failure(
+                FailureKind.NotSent,
+                isLate ? "The request could not be sent in time." : TextOf(error)
+            )
+            {
+                Cause = error,
+            },
+            _ when isLate => new Failure(FailureKind.Unknown, TimedOut)
+            {
+                Cause = new TimeoutException(TimedOut, error),
+            },
+            // SocketsHttpHandler throws this when its ConnectTimeout expires.
+            OperationCanceledException { InnerException: TimeoutException late } => new Failure(
+                FailureKind.NotSent,
+                late.Message
+            )
+            {
+                Cause = error,
+            },
+            HttpRequestException
+            {
+                HttpRequestError: HttpRequestError.ConnectionError
+                    or HttpRequestError.NameResolutionError
+                    or HttpRequestError.SecureConnectionError
+                    or HttpRequestError.ProxyTunnelError
+            } => new Failure(FailureKind.NotSent, TextOf(error)) { Cause = error },
+            JsonException or FormatException => new Failure(
+                FailureKind.InvalidResponse,
+                $"The response is not valid: {error.Message}"
+            )
+            {
+                Cause = error,
+            },
+            _ => new Failure(FailureKind.Unknown, error.Message) { Cause = error },
+        };
 
     // The message of a failed TLS handshake only refers to the inner exception.
     private static string TextOf(Exception error) =>
-        error is HttpRequestException { HttpRequestError: HttpRequestError.SecureConnectionError, InnerException: { } inner } ? inner.Message : error.Message;
+        error
+            is HttpRequestException
+            {
+                HttpRequestError: HttpRequestError.SecureConnectionError,
+                InnerException: { } inner
+            }
+            ? inner.Message
+            : error.Message;
 }

@@ -13,18 +13,25 @@ internal static class IdempotencyKeys
     {
         if (options?.IdempotencyKey is not { } key)
         {
-            return options?.IsRetryable is false ? null : Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(RandomBytes));
+            return options?.IsRetryable is false
+                ? null
+                : Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(RandomBytes));
         }
 
         if (!options.IsRetryable)
         {
             throw new ArgumentException(
-                $"{nameof(options.IdempotencyKey)} requires that {nameof(options.IsRetryable)} is true.", nameof(options));
+                $"{nameof(options.IdempotencyKey)} requires that {nameof(options.IsRetryable)} is true.",
+                nameof(options)
+            );
         }
 
         return key.Length is > 0 and <= MaxCharacters && key.All(static c => c is >= ' ' and <= '~')
             ? key
-            : throw new ArgumentException($"The idempotency key must be 1 to {MaxCharacters} printable ASCII characters.", nameof(options));
+            : throw new ArgumentException(
+                $"The idempotency key must be 1 to {MaxCharacters} printable ASCII characters.",
+                nameof(options)
+            );
     }
 
     /// <summary>Formats the key as a string of RFC 9651, section 4.1.6.</summary>

@@ -8,7 +8,10 @@ internal static class Keys
     public const int MaxBytes = 1_024;
 
     // Throws on unpaired surrogates, which have no UTF-8 encoding.
-    private static readonly UTF8Encoding StrictUtf8 = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
+    private static readonly UTF8Encoding StrictUtf8 = new(
+        encoderShouldEmitUTF8Identifier: false,
+        throwOnInvalidBytes: true
+    );
 
     /// <summary>Throws if a key is invalid.</summary>
     /// <exception cref="ArgumentException">The key is empty, too long or has invalid characters.</exception>
@@ -18,7 +21,10 @@ internal static class Keys
         int bytes = CountBytes(key, nameof(key));
         if (bytes is 0 or > MaxBytes)
         {
-            throw new ArgumentException($"The key must be 1 to {MaxBytes} bytes of UTF-8, but has {bytes}.", nameof(key));
+            throw new ArgumentException(
+                $"The key must be 1 to {MaxBytes} bytes of UTF-8, but has {bytes}.",
+                nameof(key)
+            );
         }
 
         CheckNoNul(key, nameof(key));

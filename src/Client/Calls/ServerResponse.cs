@@ -51,15 +51,20 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
     /// <summary>Returns the first value of a header, or null.</summary>
     public string? Header(string name) =>
         response.Headers.NonValidated.TryGetValues(name, out HeaderStringValues values)
-            || response.Content.Headers.NonValidated.TryGetValues(name, out values) ? values.First() : null;
+        || response.Content.Headers.NonValidated.TryGetValues(name, out values)
+            ? values.First()
+            : null;
 
     /// <summary>Reads the whole body.</summary>
     /// <exception cref="ResponseTooLargeException">The body is larger than the client accepts.</exception>
     public async ValueTask<byte[]> ReadAsync(CancellationToken cancellationToken)
     {
         (byte[] body, bool isComplete) = await ReadAsync(maxBytes, cancellationToken).ConfigureAwait(false);
-        return isComplete ? body : throw new ResponseTooLargeException(
-            $"The response exceeds {nameof(DiststoreClientOptions.MaxResponseBytes)} ({maxBytes} bytes). Read a large value as a stream.");
+        return isComplete
+            ? body
+            : throw new ResponseTooLargeException(
+                $"The response exceeds {nameof(DiststoreClientOptions.MaxResponseBytes)} ({maxBytes} bytes). Read a large value as a stream."
+            );
     }
 
     /// <summary>Reads the body as JSON.</summary>
@@ -124,7 +129,7 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
         await using var _ = stream.ConfigureAwait(false);
         // One extra byte, to see the end of the stream without another buffer.
         byte[] body = new byte[Length is { } length ? length + 1 : InitialBufferBytes];
-        for (int filled = 0; ;)
+        for (int filled = 0; ; )
         {
             int read = await stream.ReadAsync(body.AsMemory(filled), cancellationToken).ConfigureAwait(false);
             filled += read;
@@ -148,5 +153,6 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
     private long? Number(string name) =>
         long.TryParse(Header(name), NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : null;
 
-    private TimeSpan? Seconds(string name) => Number(name) is { } seconds and < int.MaxValue ? TimeSpan.FromSeconds(seconds) : null;
+    private TimeSpan? Seconds(string name) =>
+        Number(name) is { } seconds and < int.MaxValue ? TimeSpan.FromSeconds(seconds) : null;
 }

@@ -28,7 +28,11 @@ internal static class TlsFiles
         {
             X509Certificate2Collection chain = ReadCertificates(nameof(options.CertificateFile), certificate);
             chain.RemoveAt(0);
-            tls.ClientCertificateContext = SslStreamCertificateContext.Create(ReadOwn(certificate, options.KeyFile ?? certificate), chain, offline: true);
+            tls.ClientCertificateContext = SslStreamCertificateContext.Create(
+                ReadOwn(certificate, options.KeyFile ?? certificate),
+                chain,
+                offline: true
+            );
         }
     }
 
@@ -44,7 +48,9 @@ internal static class TlsFiles
             throw new ArgumentException($"{option} names {path}, which has a damaged certificate.", exception);
         }
 
-        return certificates.Count > 0 ? certificates : throw new ArgumentException($"{option} names {path}, which has no certificate in PEM format.");
+        return certificates.Count > 0
+            ? certificates
+            : throw new ArgumentException($"{option} names {path}, which has no certificate in PEM format.");
     }
 
     private static X509Certificate2 ReadOwn(string certificate, string key)
@@ -55,7 +61,10 @@ internal static class TlsFiles
         }
         catch (CryptographicException exception)
         {
-            throw new ArgumentException($"{key} has no key without a passphrase that fits the certificate in {certificate}.", exception);
+            throw new ArgumentException(
+                $"{key} has no key without a passphrase that fits the certificate in {certificate}.",
+                exception
+            );
         }
     }
 }

@@ -21,7 +21,11 @@ public sealed record ClusterState(MastersState? Masters, IReadOnlyList<NodeState
     public string? NoFailoverBecause { get; init; }
 
     /// <summary>The problems that operators should act on, such as a certificate that expires soon.</summary>
-    public IReadOnlyList<string> Warnings { get => field ?? []; init; }
+    public IReadOnlyList<string> Warnings
+    {
+        get => field ?? [];
+        init;
+    }
 }
 
 /// <summary>The state of the masters.</summary>
@@ -43,14 +47,22 @@ public sealed record MastersState
     public string? Learner { get; init; }
 
     /// <summary>The names of the live masters that hold every acknowledged write.</summary>
-    public IReadOnlyList<string> InSync { get => field ?? []; init; }
+    public IReadOnlyList<string> InSync
+    {
+        get => field ?? [];
+        init;
+    }
 
     /// <summary>Indicates whether writes are accepted.</summary>
     [JsonPropertyName("writable")]
     public bool IsWritable { get; init; }
 
     /// <summary>The masters in sync that are missing.</summary>
-    public IReadOnlyList<MissingNode> Missing { get => field ?? []; init; }
+    public IReadOnlyList<MissingNode> Missing
+    {
+        get => field ?? [];
+        init;
+    }
 }
 
 /// <summary>A master that is missing.</summary>

@@ -30,21 +30,43 @@ public sealed class NodeOperations
 
     /// <summary>Stores bytes as a local-only entry. See <see cref="DiststoreClient.GetAnywhereAsync"/>.</summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
-    public Task PutAsync(string key, ReadOnlyMemory<byte> value, string? contentType = null, CancellationToken cancellationToken = default)
+    public Task PutAsync(
+        string key,
+        ReadOnlyMemory<byte> value,
+        string? contentType = null,
+        CancellationToken cancellationToken = default
+    )
     {
         MediaTypeHeaderValue type = MediaTypeHeaderValue.Parse(contentType ?? MediaTypes.Bytes);
-        var call = new Call("put_local", HttpMethod.Post, $"/local/{Keys.ToSegment(key)}{_query}", RetryCondition.IfNotSent)
+        var call = new Call(
+            "put_local",
+            HttpMethod.Post,
+            $"/local/{Keys.ToSegment(key)}{_query}",
+            RetryCondition.IfNotSent
+        )
         {
             Content = () => new ReadOnlyMemoryContent(value) { Headers = { ContentType = type } },
         };
         return _runner.RunAsync<bool>(
-            call, static (response, _, _) => new(
-                response is { Status: 200, Node: not null } ? new ParsedResponse<bool>(true) : ParsedResponse<bool>.None), cancellationToken);
+            call,
+            static (response, _, _) =>
+                new(
+                    response is { Status: 200, Node: not null }
+                        ? new ParsedResponse<bool>(true)
+                        : ParsedResponse<bool>.None
+                ),
+            cancellationToken
+        );
     }
 
     /// <summary>Stores text as a local-only entry.</summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
-    public Task PutAsync(string key, string text, string? contentType = null, CancellationToken cancellationToken = default)
+    public Task PutAsync(
+        string key,
+        string text,
+        string? contentType = null,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(text);
         return PutAsync(key, Encoding.UTF8.GetBytes(text), contentType ?? MediaTypes.Text, cancellationToken);
@@ -53,25 +75,50 @@ public sealed class NodeOperations
     /// <summary>Deletes a local-only entry.</summary>
     /// <returns>True if the entry existed.</returns>
     /// <exception cref="DiststoreOutcomeUnknownException">The delete may have been applied.</exception>
-    public Task<bool> DeleteAsync(string key, CancellationToken cancellationToken = default) => _runner.RunAsync<bool>(
-        new Call("delete_local", HttpMethod.Delete, $"/local/{Keys.ToSegment(key)}{_query}", RetryCondition.IfNotSent),
-        static (response, problem, _) => new(
-            response is { Status: 204, Node: not null } ? new ParsedResponse<bool>(true)
-            : problem?.Code == DiststoreProblem.NoSuchKey ? new ParsedResponse<bool>(false) : ParsedResponse<bool>.None),
-        cancellationToken);
+    public Task<bool> DeleteAsync(string key, CancellationToken cancellationToken = default) =>
+        _runner.RunAsync<bool>(
+            new Call(
+                "delete_local",
+                HttpMethod.Delete,
+                $"/local/{Keys.ToSegment(key)}{_query}",
+                RetryCondition.IfNotSent
+            ),
+            static (response, problem, _) =>
+                new(
+                    response is { Status: 204, Node: not null } ? new ParsedResponse<bool>(true)
+                    : problem?.Code == DiststoreProblem.NoSuchKey ? new ParsedResponse<bool>(false)
+                    : ParsedResponse<bool>.None
+                ),
+            cancellationToken
+        );
 
     /// <summary>Streams the keys of the node in order.</summary>
     /// <exception cref="DiststoreException">The node did not respond, or the list is incomplete.</exception>
-    public async IAsyncEnumerable<string> ListKeysAsync([EnumeratorCancellation] CancellationToken cancellationToken = default)
+    public async IAsyncEnumerable<string> ListKeysAsync(
+        [EnumeratorCancellation] CancellationToken cancellationToken = default
+    )
     {
         ServerResponse? listing = null;
         var call = new Call("list_local", HttpMethod.Get, $"/list{_query}", RetryCondition.Always);
-        Stream stream = await _runner.RunAsync<Stream>(call, async (response, _, token) =>
-        {
-            listing = response;
-            return response.Status != 200 ? ParsedResponse<Stream>.None
-                : new(new TimedStream(await response.OpenAsync(token).ConfigureAwait(false), _readTimeout, _runner.Time));
-        }, cancellationToken).ConfigureAwait(false);
+        Stream stream = await _runner
+            .RunAsync<Stream>(
+                call,
+                async (response, _, token) =>
+                {
+                    listing = response;
+                    return response.Status != 200
+                        ? ParsedResponse<Stream>.None
+                        : new(
+                            new TimedStream(
+                                await response.OpenAsync(token).ConfigureAwait(false),
+                                _readTimeout,
+                                _runner.Time
+                            )
+                        );
+                },
+                cancellationToken
+            )
+            .ConfigureAwait(false);
         using ServerResponse? ended = listing;
         await using var _ = stream.ConfigureAwait(false);
         var lines = new LineReader(stream, MaxLineBytes);

@@ -15,10 +15,14 @@ internal static class ConfigurationValues
         var values = new Dictionary<string, string?>(StringComparer.OrdinalIgnoreCase);
         foreach (DiststoreEntry entry in entries)
         {
-            string key = entry.Key[prefix.Length..].Replace("/", ConfigurationPath.KeyDelimiter, StringComparison.Ordinal);
+            string key = entry
+                .Key[prefix.Length..]
+                .Replace("/", ConfigurationPath.KeyDelimiter, StringComparison.Ordinal);
 
             // Editors on Windows begin a file with a byte order mark.
-            ReadOnlyMemory<byte> value = entry.Value.Span.StartsWith(Encoding.UTF8.Preamble) ? entry.Value[Encoding.UTF8.Preamble.Length..] : entry.Value;
+            ReadOnlyMemory<byte> value = entry.Value.Span.StartsWith(Encoding.UTF8.Preamble)
+                ? entry.Value[Encoding.UTF8.Preamble.Length..]
+                : entry.Value;
             if (!IsJson(entry.ContentType))
             {
                 values[key] = Encoding.UTF8.GetString(value.Span);
@@ -27,17 +31,19 @@ internal static class ConfigurationValues
 
             try
             {
-                using JsonDocument json = JsonDocument.Parse(value, new JsonDocumentOptions
-                {
-                    AllowTrailingCommas = true,
-                    CommentHandling = JsonCommentHandling.Skip,
-                });
+                using JsonDocument json = JsonDocument.Parse(
+                    value,
+                    new JsonDocumentOptions { AllowTrailingCommas = true, CommentHandling = JsonCommentHandling.Skip }
+                );
                 Add(values, key, json.RootElement);
             }
             catch (Exception e) when (e is JsonException or InvalidOperationException)
             {
                 // The latter means a text with half of a surrogate pair.
-                throw new FormatException($"The value of '{entry.Key}' has the media type {entry.ContentType}, but is not valid JSON: {e.Message}", e);
+                throw new FormatException(
+                    $"The value of '{entry.Key}' has the media type {entry.ContentType}, but is not valid JSON: {e.Message}",
+                    e
+                );
             }
         }
 
@@ -45,9 +51,12 @@ internal static class ConfigurationValues
     }
 
     // Not a prefix: application/jsonl is another type.
-    private static bool IsJson(string contentType) => MediaTypeHeaderValue.TryParse(contentType, out MediaTypeHeaderValue? type)
-        && (string.Equals(type.MediaType, "application/json", StringComparison.OrdinalIgnoreCase)
-            || type.MediaType!.EndsWith("+json", StringComparison.OrdinalIgnoreCase));
+    private static bool IsJson(string contentType) =>
+        MediaTypeHeaderValue.TryParse(contentType, out MediaTypeHeaderValue? type)
+        && (
+            string.Equals(type.MediaType, "application/json", StringComparison.OrdinalIgnoreCase)
+            || type.MediaType!.EndsWith("+json", StringComparison.OrdinalIgnoreCase)
+        );
 
     private static void Add(Dictionary<string, string?> values, string key, JsonElement json)
     {
@@ -82,5 +91,6 @@ internal static class ConfigurationValues
     }
 
     // The key that equals the prefix holds the members at the top.
-    private static string Child(string key, string name) => key.Length == 0 ? name : ConfigurationPath.Combine(key, name);
+    private static string Child(string key, string name) =>
+        key.Length == 0 ? name : ConfigurationPath.Combine(key, name);
 }

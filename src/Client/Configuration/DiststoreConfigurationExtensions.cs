@@ -24,7 +24,10 @@ public static class DiststoreConfigurationExtensions
     /// <see cref="ConfigurationManager"/> does that at once.
     /// </exception>
     public static IConfigurationBuilder AddDiststore(
-        this IConfigurationBuilder builder, string prefix, Action<DiststoreConfigurationOptions>? configure = null)
+        this IConfigurationBuilder builder,
+        string prefix,
+        Action<DiststoreConfigurationOptions>? configure = null
+    )
     {
         ArgumentNullException.ThrowIfNull(builder);
         ArgumentException.ThrowIfNullOrEmpty(prefix);
@@ -68,8 +71,10 @@ public static class DiststoreConfigurationExtensions
         client.KeyFile = section[nameof(client.KeyFile)];
     }
 
-    private sealed class DiststoreConfigurationSource(string prefix, DiststoreConfigurationOptions options) : IConfigurationSource
+    private sealed class DiststoreConfigurationSource(string prefix, DiststoreConfigurationOptions options)
+        : IConfigurationSource
     {
-        public IConfigurationProvider Build(IConfigurationBuilder builder) => new DiststoreConfigurationProvider(prefix, options);
+        public IConfigurationProvider Build(IConfigurationBuilder builder) =>
+            new DiststoreConfigurationProvider(prefix, options);
     }
 }

@@ -59,8 +59,9 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
             string addresses = string.Join(", ", _options.Client.Addresses);
             throw new InvalidOperationException(
                 $"The configuration '{_prefix}' could not be read from {addresses} within {_options.StartTimeout}: {e.Message} "
-                + $"To start without it, set {nameof(_options.Optional)}.",
-                e);
+                    + $"To start without it, set {nameof(_options.Optional)}.",
+                e
+            );
         }
     }
 
@@ -130,7 +131,9 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
         bool isWhole = false;
         long? changed = null;
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(_stop.Token);
-        IAsyncEnumerator<Change> changes = _client.FollowAsync(new WatchOptions { Prefix = _prefix }, stop.Token).GetAsyncEnumerator();
+        IAsyncEnumerator<Change> changes = _client
+            .FollowAsync(new WatchOptions { Prefix = _prefix }, stop.Token)
+            .GetAsyncEnumerator();
         await using var _ = changes.ConfigureAwait(false);
         for (; ; )
         {

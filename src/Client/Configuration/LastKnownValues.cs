@@ -34,7 +34,10 @@ internal static partial class LastKnownValues
         }
 
         using FileStream file = File.OpenRead(path);
-        return new(JsonSerializer.Deserialize(file, ValuesContext.Default.DictionaryStringString) ?? [], StringComparer.OrdinalIgnoreCase);
+        return new(
+            JsonSerializer.Deserialize(file, ValuesContext.Default.DictionaryStringString) ?? [],
+            StringComparer.OrdinalIgnoreCase
+        );
     }
 
     [JsonSerializable(typeof(Dictionary<string, string?>))]

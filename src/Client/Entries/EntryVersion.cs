@@ -17,9 +17,11 @@ public readonly record struct EntryVersion
     {
         get
         {
-            if (_text?.Split('-') is [string first, string second]
+            if (
+                _text?.Split('-') is [string first, string second]
                 && long.TryParse(first, NumberStyles.None, CultureInfo.InvariantCulture, out long epoch)
-                && long.TryParse(second, NumberStyles.None, CultureInfo.InvariantCulture, out long sequence))
+                && long.TryParse(second, NumberStyles.None, CultureInfo.InvariantCulture, out long sequence)
+            )
             {
                 return (epoch, sequence);
             }
@@ -31,12 +33,16 @@ public readonly record struct EntryVersion
     /// <summary>Parses the result of <see cref="ToString"/>.</summary>
     /// <exception cref="FormatException">The text is not a version.</exception>
     public static EntryVersion Parse(string text) =>
-        TryParse(text, out EntryVersion version) ? version : throw new FormatException($"'{text}' is not a valid version.");
+        TryParse(text, out EntryVersion version)
+            ? version
+            : throw new FormatException($"'{text}' is not a valid version.");
 
     /// <summary>Tries to parse the result of <see cref="ToString"/>.</summary>
     public static bool TryParse(string? text, out EntryVersion version)
     {
-        bool isVersion = text is { Length: > 0 and <= MaxCharacters } && text.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.');
+        bool isVersion =
+            text is { Length: > 0 and <= MaxCharacters }
+            && text.All(static c => char.IsAsciiLetterOrDigit(c) || c is '-' or '.');
         version = isVersion ? new EntryVersion(text!) : default;
         return isVersion;
     }
@@ -45,8 +51,8 @@ public readonly record struct EntryVersion
     public override string ToString() => _text ?? "";
 
     // RFC 9110, section 8.8.3.
-    internal string ToEntityTag() => _text is null
-        ? throw new ArgumentException("The default value is not a valid version.") : $"\"{_text}\"";
+    internal string ToEntityTag() =>
+        _text is null ? throw new ArgumentException("The default value is not a valid version.") : $"\"{_text}\"";
 
     internal static EntryVersion? OfText(string? text) => TryParse(text, out EntryVersion version) ? version : null;
 

@@ -16,9 +16,14 @@ public readonly record struct Expiry
     public static Expiry Never => default;
 
     /// <summary>Expires a value some time after the write is applied, up to 100 years of 365 days.</summary>
-    public static Expiry After(TimeSpan timeToLive) => timeToLive > TimeSpan.Zero && timeToLive <= MaxTimeToLive
-        ? new Expiry(timeToLive, null)
-        : throw new ArgumentOutOfRangeException(nameof(timeToLive), timeToLive, "The time to live must be above zero and at most 100 years.");
+    public static Expiry After(TimeSpan timeToLive) =>
+        timeToLive > TimeSpan.Zero && timeToLive <= MaxTimeToLive
+            ? new Expiry(timeToLive, null)
+            : throw new ArgumentOutOfRangeException(
+                nameof(timeToLive),
+                timeToLive,
+                "The time to live must be above zero and at most 100 years."
+            );
 
     /// <summary>Expires a value at a time of the primary's clock.</summary>
     public static Expiry At(DateTimeOffset time) => new(null, time);
@@ -29,8 +34,11 @@ public readonly record struct Expiry
     /// <summary>Converts a time to live, like <see cref="After"/>.</summary>
     public static Expiry FromTimeSpan(TimeSpan timeToLive) => After(timeToLive);
 
-    internal string? Seconds => _after is { } timeToLive
-        ? ((decimal)timeToLive.Ticks / TimeSpan.TicksPerSecond).ToString("0.#######", CultureInfo.InvariantCulture) : null;
+    internal string? Seconds =>
+        _after is { } timeToLive
+            ? ((decimal)timeToLive.Ticks / TimeSpan.TicksPerSecond).ToString("0.#######", CultureInfo.InvariantCulture)
+            : null;
 
-    internal string? Timestamp => _at?.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
+    internal string? Timestamp =>
+        _at?.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
 }

@@ -7,9 +7,9 @@ internal static class ReadHeaders
 {
     public static Call WithConsistency(this Call call, ReadOptions? options, Session? session)
     {
-        long? sequence = session is { Sequence: > 0 and var own } && !(options?.MinSequence > own) ? own : options?.MinSequence;
-        return call
-            .WithHeader("Cache-Control", options is null ? null : Directives(options))
+        long? sequence =
+            session is { Sequence: > 0 and var own } && !(options?.MinSequence > own) ? own : options?.MinSequence;
+        return call.WithHeader("Cache-Control", options is null ? null : Directives(options))
             .WithHeader("Diststore-Min-Sequence", sequence?.ToString(CultureInfo.InvariantCulture));
     }
 
@@ -44,7 +44,10 @@ internal static class ReadHeaders
         return directives.Count == 0 ? null : string.Join(", ", directives);
     }
 
-    private static string Seconds(TimeSpan time) => time >= TimeSpan.Zero
-        ? ((long)time.TotalSeconds).ToString(CultureInfo.InvariantCulture)
-        : throw new ArgumentException($"The {nameof(ReadOptions.MaxAge)} and {nameof(ReadOptions.MaxStale)} of a read must not be negative.");
+    private static string Seconds(TimeSpan time) =>
+        time >= TimeSpan.Zero
+            ? ((long)time.TotalSeconds).ToString(CultureInfo.InvariantCulture)
+            : throw new ArgumentException(
+                $"The {nameof(ReadOptions.MaxAge)} and {nameof(ReadOptions.MaxStale)} of a read must not be negative."
+            );
 }

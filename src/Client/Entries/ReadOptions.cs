@@ -13,9 +13,7 @@ public enum Consistency
 /// <summary>Options of all calls.</summary>
 public abstract record CallOptions
 {
-    private protected CallOptions()
-    {
-    }
+    private protected CallOptions() { }
 
     /// <summary>The maximum duration of the call, instead of <see cref="DiststoreClientOptions.Timeout"/>.</summary>
     public TimeSpan? Timeout { get; init; }

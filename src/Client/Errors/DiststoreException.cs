@@ -4,9 +4,7 @@ namespace Diststore.Client;
 public abstract class DiststoreException : Exception
 {
     private protected DiststoreException(string message, Exception? cause)
-        : base(message, cause)
-    {
-    }
+        : base(message, cause) { }
 
     /// <summary>The <see cref="DiststoreProblem"/> in the last response, or null.</summary>
     public string? Problem => Failure?.Problem;
@@ -30,9 +28,7 @@ public abstract class DiststoreException : Exception
 public sealed class DiststoreRequestException : DiststoreException
 {
     internal DiststoreRequestException(string message, Exception? cause = null)
-        : base(message, cause)
-    {
-    }
+        : base(message, cause) { }
 }
 
 /// <summary>No server could handle the request in time. Nothing was applied, so the call can be retried.</summary>
@@ -40,9 +36,7 @@ public sealed class DiststoreUnavailableException : DiststoreException
 {
     /// <summary>Creates the exception for a call that was not sent, for example while a circuit breaker is open.</summary>
     public DiststoreUnavailableException(string message, Exception? innerException = null)
-        : base(message, innerException)
-    {
-    }
+        : base(message, innerException) { }
 }
 
 /// <summary>The outcome of a write is unknown. It was applied once or not at all, or may still be applied.</summary>
@@ -66,9 +60,7 @@ public sealed class DiststoreOutcomeUnknownException : DiststoreException
 public sealed class DiststoreResponseException : DiststoreException
 {
     internal DiststoreResponseException(string message, Exception? cause = null)
-        : base(message, cause)
-    {
-    }
+        : base(message, cause) { }
 }
 
 /// <summary>

@@ -13,7 +13,9 @@ public static class DiststoreClientServiceCollectionExtensions
     /// <summary>Adds a singleton client. Its options are validated when the host starts.</summary>
     /// <returns>A builder to configure the options further.</returns>
     public static OptionsBuilder<DiststoreClientOptions> AddDiststoreClient(
-        this IServiceCollection services, Action<DiststoreClientOptions>? configure = null)
+        this IServiceCollection services,
+        Action<DiststoreClientOptions>? configure = null
+    )
     {
         ArgumentNullException.ThrowIfNull(services);
         services.TryAddSingleton(static provider => Make(provider, Options.Options.DefaultName));
@@ -23,7 +25,10 @@ public static class DiststoreClientServiceCollectionExtensions
     /// <summary>Adds a keyed singleton client. The key is also the name of its options.</summary>
     /// <returns>A builder to configure the options further.</returns>
     public static OptionsBuilder<DiststoreClientOptions> AddKeyedDiststoreClient(
-        this IServiceCollection services, string serviceKey, Action<DiststoreClientOptions>? configure = null)
+        this IServiceCollection services,
+        string serviceKey,
+        Action<DiststoreClientOptions>? configure = null
+    )
     {
         ArgumentNullException.ThrowIfNull(services);
         ArgumentException.ThrowIfNullOrEmpty(serviceKey);
@@ -32,18 +37,31 @@ public static class DiststoreClientServiceCollectionExtensions
     }
 
     private static OptionsBuilder<DiststoreClientOptions> Configured(
-        IServiceCollection services, string name, Action<DiststoreClientOptions>? configure)
+        IServiceCollection services,
+        string name,
+        Action<DiststoreClientOptions>? configure
+    )
     {
-        services.TryAddEnumerable(ServiceDescriptor.Singleton<IValidateOptions<DiststoreClientOptions>, OptionsValidator>());
-        OptionsBuilder<DiststoreClientOptions> options = services.AddOptions<DiststoreClientOptions>(name).ValidateOnStart();
+        services.TryAddEnumerable(
+            ServiceDescriptor.Singleton<IValidateOptions<DiststoreClientOptions>, OptionsValidator>()
+        );
+        OptionsBuilder<DiststoreClientOptions> options = services
+            .AddOptions<DiststoreClientOptions>(name)
+            .ValidateOnStart();
         return configure is null ? options : options.Configure(configure);
     }
 
-    [SuppressMessage("Reliability", "CA2000:Dispose objects before losing scope", Justification = "The provider disposes of its services.")]
-    private static DiststoreClient Make(IServiceProvider provider, string name) => new(
-        provider.GetRequiredService<IOptionsMonitor<DiststoreClientOptions>>().Get(name),
-        provider.GetService<ILoggerFactory>(),
-        provider.GetService<IMeterFactory>());
+    [SuppressMessage(
+        "Reliability",
+        "CA2000:Dispose objects before losing scope",
+        Justification = "The provider disposes of its services."
+    )]
+    private static DiststoreClient Make(IServiceProvider provider, string name) =>
+        new(
+            provider.GetRequiredService<IOptionsMonitor<DiststoreClientOptions>>().Get(name),
+            provider.GetService<ILoggerFactory>(),
+            provider.GetService<IMeterFactory>()
+        );
 
     private sealed class OptionsValidator : IValidateOptions<DiststoreClientOptions>
     {

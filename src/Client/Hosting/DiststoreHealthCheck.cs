@@ -9,7 +9,10 @@ internal sealed class DiststoreHealthCheck(DiststoreClient client, string key, T
     private static readonly TimeSpan MaxCallTime = TimeSpan.FromSeconds(2);
     private static readonly ReadOptions Read = ReadOptions.Strong with { Timeout = MaxCallTime };
 
-    public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+    public async Task<HealthCheckResult> CheckHealthAsync(
+        HealthCheckContext context,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(context);
         try
@@ -18,7 +21,11 @@ internal sealed class DiststoreHealthCheck(DiststoreClient client, string key, T
         }
         catch (DiststoreException e)
         {
-            return new HealthCheckResult(context.Registration.FailureStatus, $"Strong reads do not work: {e.Message}", e);
+            return new HealthCheckResult(
+                context.Registration.FailureStatus,
+                $"Strong reads do not work: {e.Message}",
+                e
+            );
         }
 
         using var deadline = new CancellationTokenSource(MaxCallTime, time);
@@ -28,9 +35,14 @@ internal sealed class DiststoreHealthCheck(DiststoreClient client, string key, T
             ClusterState cluster = await client.Cluster.GetAsync(end.Token).ConfigureAwait(false);
             return cluster.WritesRefused is null
                 ? HealthCheckResult.Healthy("Reads and writes work.")
-                : HealthCheckResult.Degraded($"Reads work, but writes are refused ({cluster.WritesRefused}): {cluster.WritesRefusedBecause}.");
+                : HealthCheckResult.Degraded(
+                    $"Reads work, but writes are refused ({cluster.WritesRefused}): {cluster.WritesRefusedBecause}."
+                );
         }
-        catch (Exception e) when (e is DiststoreException || (e is OperationCanceledException && !cancellationToken.IsCancellationRequested))
+        catch (Exception e)
+            when (e is DiststoreException
+                || (e is OperationCanceledException && !cancellationToken.IsCancellationRequested)
+            )
         {
             return HealthCheckResult.Degraded($"Reads work, but it is unknown whether writes do: {e.Message}", e);
         }

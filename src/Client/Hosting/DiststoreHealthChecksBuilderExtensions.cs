@@ -24,17 +24,22 @@ public static class DiststoreHealthChecksBuilderExtensions
         HealthStatus? failureStatus = null,
         IEnumerable<string>? tags = null,
         TimeSpan? timeout = null,
-        string key = "health-check")
+        string key = "health-check"
+    )
     {
         ArgumentNullException.ThrowIfNull(builder);
-        return builder.Add(new HealthCheckRegistration(
-            name,
-            provider => new DiststoreHealthCheck(
-                provider.GetRequiredService<DiststoreClient>(),
-                key,
-                provider.GetService<TimeProvider>() ?? TimeProvider.System),
-            failureStatus,
-            tags,
-            timeout ?? DefaultTimeout));
+        return builder.Add(
+            new HealthCheckRegistration(
+                name,
+                provider => new DiststoreHealthCheck(
+                    provider.GetRequiredService<DiststoreClient>(),
+                    key,
+                    provider.GetService<TimeProvider>() ?? TimeProvider.System
+                ),
+                failureStatus,
+                tags,
+                timeout ?? DefaultTimeout
+            )
+        );
     }
 }

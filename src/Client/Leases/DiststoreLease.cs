@@ -22,7 +22,13 @@ public sealed class DiststoreLease : IAsyncDisposable
     private long _renewed;
     private int _isDisposed;
 
-    internal DiststoreLease(DiststoreClient client, TimeProvider time, LeaseValue value, EntryVersion version, long sent)
+    internal DiststoreLease(
+        DiststoreClient client,
+        TimeProvider time,
+        LeaseValue value,
+        EntryVersion version,
+        long sent
+    )
     {
         (_client, _time, _value, _version, _renewed) = (client, time, value, version, sent);
         FencingToken = FencingToken.Of(version);
@@ -125,7 +131,12 @@ public sealed class DiststoreLease : IAsyncDisposable
 
         _version = null;
         long sent = _time.GetTimestamp();
-        var options = new PutOptions { Condition = WriteCondition.IfVersion(version), ContentType = MediaTypes.Json, Timeout = _value.WriteTimeout };
+        var options = new PutOptions
+        {
+            Condition = WriteCondition.IfVersion(version),
+            ContentType = MediaTypes.Json,
+            Timeout = _value.WriteTimeout,
+        };
         WriteResult result = await _client.PutAsync(Key, Value, options, Lost).ConfigureAwait(false);
         if (!result.IsApplied)
         {

@@ -23,7 +23,16 @@ internal sealed class KeySignal : IAsyncDisposable
         _time = time;
         if (isWatched)
         {
-            _changes = client.WatchAsync(new WatchOptions { Key = key, Since = position, IncludeValues = false }, _stop.Token)
+            _changes = client
+                .WatchAsync(
+                    new WatchOptions
+                    {
+                        Key = key,
+                        Since = position,
+                        IncludeValues = false,
+                    },
+                    _stop.Token
+                )
                 .GetAsyncEnumerator(CancellationToken.None);
             _next = _changes.MoveNextAsync().AsTask();
         }
@@ -34,7 +43,9 @@ internal sealed class KeySignal : IAsyncDisposable
     {
         if (_next is { IsFaulted: false })
         {
-            await ((Task)_next).WaitAsync(max, _time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await ((Task)_next)
+                .WaitAsync(max, _time, cancellationToken)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellationToken.ThrowIfCancellationRequested();
             _next = _next.IsCompletedSuccessfully ? _changes!.MoveNextAsync().AsTask() : _next;
         }

@@ -17,7 +17,11 @@ internal sealed class LeaseValue
         Keys.Check(key);
         if (term < MinTerm || term > MaxTerm)
         {
-            throw new ArgumentOutOfRangeException(nameof(term), term, $"The term of a lease must be {MinTerm} to {MaxTerm}.");
+            throw new ArgumentOutOfRangeException(
+                nameof(term),
+                term,
+                $"The term of a lease must be {MinTerm} to {MaxTerm}."
+            );
         }
 
         (Key, Term) = (key, term);
@@ -51,7 +55,10 @@ internal sealed class LeaseValue
         }
         catch (JsonException e)
         {
-            throw new InvalidOperationException($"The key '{entry.Key}' has a value that is not a lease. Use another key, or delete this one.", e);
+            throw new InvalidOperationException(
+                $"The key '{entry.Key}' has a value that is not a lease. Use another key, or delete this one.",
+                e
+            );
         }
     }
 
@@ -74,13 +81,18 @@ internal sealed class LeaseValue
             // A write that was canceled can still change the version.
             for (int attempt = 0; attempt < MaxDeleteAttempts; attempt++)
             {
-                if ((version ??= await ReadVersionAsync(client, CancellationToken.None).ConfigureAwait(false)) is not { } own)
+                if (
+                    (version ??= await ReadVersionAsync(client, CancellationToken.None).ConfigureAwait(false))
+                    is not { } own
+                )
                 {
                     return;
                 }
 
                 var options = new WriteOptions { Condition = WriteCondition.IfVersion(own), Timeout = WriteTimeout };
-                if ((await client.DeleteAsync(Key, options).ConfigureAwait(false)).Status != WriteStatus.ConditionFailed)
+                if (
+                    (await client.DeleteAsync(Key, options).ConfigureAwait(false)).Status != WriteStatus.ConditionFailed
+                )
                 {
                     return;
                 }

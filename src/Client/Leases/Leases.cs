@@ -39,7 +39,8 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
             catch (DiststoreException e) when (e is DiststoreOutcomeUnknownException or DiststoreUnavailableException)
             {
                 // The next read shows the outcome of a write.
-                await Task.Delay(backoff.GetDelay(attempt, addresses: 1, retryAfter: null), time, cancellationToken).ConfigureAwait(false);
+                await Task.Delay(backoff.GetDelay(attempt, addresses: 1, retryAfter: null), time, cancellationToken)
+                    .ConfigureAwait(false);
             }
         }
     }
@@ -51,7 +52,8 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
         {
             for (; ; )
             {
-                (WriteCondition? condition, TimeSpan wait) = await ReadAsync(value, cancellationToken).ConfigureAwait(false);
+                (WriteCondition? condition, TimeSpan wait) = await ReadAsync(value, cancellationToken)
+                    .ConfigureAwait(false);
                 if (condition is not null)
                 {
                     if (await WriteAsync(value, condition, cancellationToken).ConfigureAwait(false) is { } lease)
@@ -63,7 +65,13 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
                 {
                     string position = await client.GetPositionAsync(cancellationToken).ConfigureAwait(false);
                     // The next read shows what changed before this position.
-                    signal = new KeySignal(client, value.Key, position, time, isWatched: Interlocked.Increment(ref _signals) <= MaxWatches);
+                    signal = new KeySignal(
+                        client,
+                        value.Key,
+                        position,
+                        time,
+                        isWatched: Interlocked.Increment(ref _signals) <= MaxWatches
+                    );
                 }
                 else
                 {
@@ -82,9 +90,14 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
     }
 
     /// <summary>Returns the condition under which the lease can be written now, or the time to wait.</summary>
-    private async Task<(WriteCondition? Condition, TimeSpan Wait)> ReadAsync(LeaseValue value, CancellationToken cancellationToken)
+    private async Task<(WriteCondition? Condition, TimeSpan Wait)> ReadAsync(
+        LeaseValue value,
+        CancellationToken cancellationToken
+    )
     {
-        DiststoreEntry? entry = await client.GetAsync(value.Key, ReadOptions.Strong, cancellationToken).ConfigureAwait(false);
+        DiststoreEntry? entry = await client
+            .GetAsync(value.Key, ReadOptions.Strong, cancellationToken)
+            .ConfigureAwait(false);
         if (entry is null)
         {
             return (WriteCondition.IfAbsent, default);
@@ -96,10 +109,19 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
         return wait > TimeSpan.Zero ? (null, wait) : (WriteCondition.IfVersion(entry.Version!.Value), default);
     }
 
-    private async Task<DiststoreLease?> WriteAsync(LeaseValue value, WriteCondition condition, CancellationToken cancellationToken)
+    private async Task<DiststoreLease?> WriteAsync(
+        LeaseValue value,
+        WriteCondition condition,
+        CancellationToken cancellationToken
+    )
     {
         long sent = time.GetTimestamp();
-        var options = new PutOptions { Condition = condition, ContentType = MediaTypes.Json, Timeout = value.WriteTimeout };
+        var options = new PutOptions
+        {
+            Condition = condition,
+            ContentType = MediaTypes.Json,
+            Timeout = value.WriteTimeout,
+        };
         WriteResult result;
         try
         {

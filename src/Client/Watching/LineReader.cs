@@ -17,7 +17,7 @@ internal sealed class LineReader(Stream stream, int maxBytes)
     /// <exception cref="LineTooLongException">The line exceeds the maximum length.</exception>
     public async ValueTask<ReadOnlyMemory<byte>?> ReadAsync(CancellationToken cancellationToken)
     {
-        for (int seen = _start; ;)
+        for (int seen = _start; ; )
         {
             int length = _buffer.AsSpan(seen, _end - seen).IndexOf((byte)'\n');
             if (length >= 0)
@@ -29,7 +29,9 @@ internal sealed class LineReader(Stream stream, int maxBytes)
 
             if (_end - _start > maxBytes)
             {
-                throw new LineTooLongException($"The line exceeds {nameof(DiststoreClientOptions.MaxChangeBytes)} ({maxBytes} bytes).");
+                throw new LineTooLongException(
+                    $"The line exceeds {nameof(DiststoreClientOptions.MaxChangeBytes)} ({maxBytes} bytes)."
+                );
             }
 
             EnsureSpace();
@@ -50,7 +52,10 @@ internal sealed class LineReader(Stream stream, int maxBytes)
         if (_start > 0)
         {
             // Releases the large buffer of a long line.
-            byte[] to = buffered < InitialBufferBytes && _buffer.Length > InitialBufferBytes ? new byte[InitialBufferBytes] : _buffer;
+            byte[] to =
+                buffered < InitialBufferBytes && _buffer.Length > InitialBufferBytes
+                    ? new byte[InitialBufferBytes]
+                    : _buffer;
             _buffer.AsSpan(_start, buffered).CopyTo(to);
             (_buffer, _start, _end) = (to, 0, buffered);
         }

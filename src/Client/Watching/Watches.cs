@@ -18,9 +18,13 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         Broken = 5,
     }
 
-    private TimeSpan WatchTimeout => options.WatchTimeout == Timeout.InfiniteTimeSpan ? TimeSpan.MaxValue : options.WatchTimeout;
+    private TimeSpan WatchTimeout =>
+        options.WatchTimeout == Timeout.InfiniteTimeSpan ? TimeSpan.MaxValue : options.WatchTimeout;
 
-    public async IAsyncEnumerable<Change> WatchAsync(WatchOptions watch, [EnumeratorCancellation] CancellationToken cancellationToken)
+    public async IAsyncEnumerable<Change> WatchAsync(
+        WatchOptions watch,
+        [EnumeratorCancellation] CancellationToken cancellationToken
+    )
     {
         string query = Query(watch);
         string? since = watch.Since;
@@ -28,13 +32,22 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         long lastReceived = runner.Time.GetTimestamp();
         for (int attempt = 1; ; attempt++)
         {
-            (Connection? opened, Failure? failure) = await ConnectAsync(query, since, address, attempt, cancellationToken).ConfigureAwait(false);
+            (Connection? opened, Failure? failure) = await ConnectAsync(
+                    query,
+                    since,
+                    address,
+                    attempt,
+                    cancellationToken
+                )
+                .ConfigureAwait(false);
             if (opened is { } connection)
             {
                 await using var _ = connection.ConfigureAwait(false);
-                for (LineKind kind = default; kind is not (LineKind.End or LineKind.Broken);)
+                for (LineKind kind = default; kind is not (LineKind.End or LineKind.Broken); )
                 {
-                    (kind, Change? change, failure) = await connection.NextAsync(since, cancellationToken).ConfigureAwait(false);
+                    (kind, Change? change, failure) = await connection
+                        .NextAsync(since, cancellationToken)
+                        .ConfigureAwait(false);
                     if (kind is LineKind.End && !watch.Live)
                     {
                         yield break;
@@ -75,7 +88,10 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
     }
 
     /// <summary>Streams the current entries, then changes. Starts over if the position is lost.</summary>
-    public async IAsyncEnumerable<Change> FollowAsync(WatchOptions watch, [EnumeratorCancellation] CancellationToken cancellationToken)
+    public async IAsyncEnumerable<Change> FollowAsync(
+        WatchOptions watch,
+        [EnumeratorCancellation] CancellationToken cancellationToken
+    )
     {
         Check(watch);
         if (!watch.Live)
@@ -101,12 +117,12 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
                     }
 
                     after = page.Next;
-                }
-                while (after is not null);
+                } while (after is not null);
                 yield return new Change { Kind = ChangeKind.Ready, Id = since };
             }
 
-            IAsyncEnumerator<Change> changes = WatchAsync(watch with { Since = since }, cancellationToken).GetAsyncEnumerator(cancellationToken);
+            IAsyncEnumerator<Change> changes = WatchAsync(watch with { Since = since }, cancellationToken)
+                .GetAsyncEnumerator(cancellationToken);
             await using var _ = changes.ConfigureAwait(false);
             while (await HasNextAsync(changes).ConfigureAwait(false))
             {
@@ -120,18 +136,24 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         }
     }
 
-    public Task<bool> CanResumeAsync(string id, CancellationToken cancellationToken) => runner.RunAsync<bool>(
-        new Call("head_changes", HttpMethod.Head, $"{Path}?since={Keys.Escape(id)}", RetryCondition.Always),
-        // A response to HEAD has no body with a problem, only a status.
-        static (response, _, _) => new(response is { Status: 200 or 410, Node: not null }
-            ? new ParsedResponse<bool>(response.Status == 200)
-            : ParsedResponse<bool>.None),
-        cancellationToken);
+    public Task<bool> CanResumeAsync(string id, CancellationToken cancellationToken) =>
+        runner.RunAsync<bool>(
+            new Call("head_changes", HttpMethod.Head, $"{Path}?since={Keys.Escape(id)}", RetryCondition.Always),
+            // A response to HEAD has no body with a problem, only a status.
+            static (response, _, _) =>
+                new(
+                    response is { Status: 200 or 410, Node: not null }
+                        ? new ParsedResponse<bool>(response.Status == 200)
+                        : ParsedResponse<bool>.None
+                ),
+            cancellationToken
+        );
 
     private static string Query(WatchOptions watch)
     {
         Check(watch);
-        return (watch.Live ? "" : "&live=false") + (watch.IncludeValues ? "" : "&values=false")
+        return (watch.Live ? "" : "&live=false")
+            + (watch.IncludeValues ? "" : "&values=false")
             + (watch.Key is { } key ? $"&key={Keys.Escape(key)}" : "")
             + (watch.Prefix is { Length: > 0 } prefix ? $"&prefix={Keys.Escape(prefix)}" : "");
     }
@@ -140,7 +162,10 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
     {
         if (watch is { Prefix: not null, Key: not null })
         {
-            throw new ArgumentException($"{nameof(WatchOptions.Key)} and {nameof(WatchOptions.Prefix)} cannot be combined.", nameof(watch));
+            throw new ArgumentException(
+                $"{nameof(WatchOptions.Key)} and {nameof(WatchOptions.Prefix)} cannot be combined.",
+                nameof(watch)
+            );
         }
 
         if (watch.Key is not null)
@@ -166,18 +191,34 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
     }
 
     private static DiststoreChangesGoneException Gone(string? since) =>
-        new($"The changes after '{since}' are no longer available. Read the current entries and watch from there.", since);
+        new(
+            $"The changes after '{since}' are no longer available. Read the current entries and watch from there.",
+            since
+        );
 
-    private static DiststoreUnavailableException Silent(TimeSpan silence, Failure? failure, Uri? address, int attempts) =>
+    private static DiststoreUnavailableException Silent(
+        TimeSpan silence,
+        Failure? failure,
+        Uri? address,
+        int attempts
+    ) =>
         new($"The watch received nothing for {silence}: {failure?.Text ?? "The responses end early."}", failure?.Cause)
-        { Failure = failure, Address = address, Attempts = attempts };
+        {
+            Failure = failure,
+            Address = address,
+            Attempts = attempts,
+        };
 
     /// <summary>Reads a page of the current entries. Tries for as long as a watch does, which can be longer than a call may take.</summary>
-    private async Task<ListPage<Change>> ListAsync(WatchOptions watch, string? after, CancellationToken cancellationToken)
+    private async Task<ListPage<Change>> ListAsync(
+        WatchOptions watch,
+        string? after,
+        CancellationToken cancellationToken
+    )
     {
         long started = runner.Time.GetTimestamp();
         TimeSpan remaining = WatchTimeout;
-        for (int attempts = 0; ;)
+        for (int attempts = 0; ; )
         {
             try
             {
@@ -201,35 +242,66 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
     }
 
     private async Task<(Connection? Connection, Failure? Failure)> ConnectAsync(
-        string query, string? since, int address, int attempt, CancellationToken cancellationToken)
+        string query,
+        string? since,
+        int address,
+        int attempt,
+        CancellationToken cancellationToken
+    )
     {
         // The server may be slow for a reason that all addresses share.
-        TimeSpan limit = TimeSpan.FromTicks(Math.Min(options.Timeout.Ticks, options.AttemptTimeout.Ticks * Math.Clamp(attempt, 1, 1000)));
+        TimeSpan limit = TimeSpan.FromTicks(
+            Math.Min(options.Timeout.Ticks, options.AttemptTimeout.Ticks * Math.Clamp(attempt, 1, 1000))
+        );
         string parameters = (since is null ? "" : $"&since={Keys.Escape(since)}") + query;
-        Call call = new Call("watch", HttpMethod.Get, parameters.Length == 0 ? Path : $"{Path}?{parameters[1..]}", RetryCondition.Always)
-            .WithHeader("Accept", MediaTypes.JsonLines);
+        Call call = new Call(
+            "watch",
+            HttpMethod.Get,
+            parameters.Length == 0 ? Path : $"{Path}?{parameters[1..]}",
+            RetryCondition.Always
+        ).WithHeader("Accept", MediaTypes.JsonLines);
         ClientInstruments.Operation operation = runner.Start(call);
         (ParsedResponse<Connection> result, Failure? failure, int status) = await runner
-            .TryAsync<Connection>(call, new CallToken(), address, limit, ParseAsync, cancellationToken).ConfigureAwait(false);
+            .TryAsync<Connection>(call, new CallToken(), address, limit, ParseAsync, cancellationToken)
+            .ConfigureAwait(false);
         operation.Ended(runner.Endpoints[address], status == 0 ? null : status, failure?.ErrorType, failure?.Text);
         return failure?.Kind is FailureKind.NotEvaluated or FailureKind.RejectedByPrimary
-            ? throw new DiststoreRequestException($"The watch at {runner.Endpoints[address]} was rejected: {failure.Text}", failure.Cause)
-            { Failure = failure, Address = runner.Endpoints[address], Attempts = 1 }
+            ? throw new DiststoreRequestException(
+                $"The watch at {runner.Endpoints[address]} was rejected: {failure.Text}",
+                failure.Cause
+            )
+            {
+                Failure = failure,
+                Address = runner.Endpoints[address],
+                Attempts = 1,
+            }
             : (result.Value, failure);
 
-        async ValueTask<ParsedResponse<Connection>> ParseAsync(ServerResponse response, Problem? problem, CancellationToken token)
+        async ValueTask<ParsedResponse<Connection>> ParseAsync(
+            ServerResponse response,
+            Problem? problem,
+            CancellationToken token
+        )
         {
             if (problem?.Code == DiststoreProblem.Gone)
             {
                 throw Gone(since);
             }
 
-            if (response.Status != 200 || response.ContentType?.StartsWith(MediaTypes.JsonLines, StringComparison.OrdinalIgnoreCase) is not true)
+            if (
+                response.Status != 200
+                || response.ContentType?.StartsWith(MediaTypes.JsonLines, StringComparison.OrdinalIgnoreCase)
+                    is not true
+            )
             {
                 return ParsedResponse<Connection>.None;
             }
 
-            var stream = new TimedStream(await response.OpenAsync(token).ConfigureAwait(false), options.WatchIdleTimeout, runner.Time);
+            var stream = new TimedStream(
+                await response.OpenAsync(token).ConfigureAwait(false),
+                options.WatchIdleTimeout,
+                runner.Time
+            );
             return new(new Connection(stream, new LineReader(stream, options.MaxChangeBytes), response));
         }
     }
@@ -237,11 +309,16 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
     /// <summary>A response that is read line by line.</summary>
     private sealed class Connection(Stream stream, LineReader lines, ServerResponse response) : IAsyncDisposable
     {
-        public async ValueTask<(LineKind Kind, Change? Change, Failure? Failure)> NextAsync(string? since, CancellationToken cancellationToken)
+        public async ValueTask<(LineKind Kind, Change? Change, Failure? Failure)> NextAsync(
+            string? since,
+            CancellationToken cancellationToken
+        )
         {
             try
             {
-                return await lines.ReadAsync(cancellationToken).ConfigureAwait(false) is { } line ? Read(line) : (LineKind.End, null, null);
+                return await lines.ReadAsync(cancellationToken).ConfigureAwait(false) is { } line
+                    ? Read(line)
+                    : (LineKind.End, null, null);
             }
             catch (Exception e) when (e is LineTooLongException or JsonException or FormatException)
             {
@@ -284,7 +361,12 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
             }
 
             Change change = body.Deleted
-                ? new Change { Kind = ChangeKind.Delete, Key = key, Version = EntryVersion.OfText(body.Version) }
+                ? new Change
+                {
+                    Kind = ChangeKind.Delete,
+                    Key = key,
+                    Version = EntryVersion.OfText(body.Version),
+                }
                 : body.ToPut(node: null);
             return (LineKind.Change, change with { Id = id }, null);
         }

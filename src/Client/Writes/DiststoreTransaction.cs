@@ -49,8 +49,12 @@ public sealed class DiststoreTransaction
     public DiststoreTransaction IfAbsent(string key) => Condition(new ConditionBody(key, Exists: false));
 
     /// <summary>Stores bytes.</summary>
-    public DiststoreTransaction Put(string key, ReadOnlyMemory<byte> value, string? contentType = null, Expiry expiry = default) =>
-        Operation(key, new OperationBody(Put: key, Value: value, ContentType: contentType), expiry);
+    public DiststoreTransaction Put(
+        string key,
+        ReadOnlyMemory<byte> value,
+        string? contentType = null,
+        Expiry expiry = default
+    ) => Operation(key, new OperationBody(Put: key, Value: value, ContentType: contentType), expiry);
 
     /// <summary>Stores text as UTF-8.</summary>
     public DiststoreTransaction Put(string key, string text, string? contentType = null, Expiry expiry = default)
@@ -107,12 +111,17 @@ public sealed class DiststoreTransaction
         Keys.Check(key);
         if (parts.Count == max)
         {
-            throw new InvalidOperationException($"A transaction can have at most {MaxConditions} conditions and {MaxOperations} operations.");
+            throw new InvalidOperationException(
+                $"A transaction can have at most {MaxConditions} conditions and {MaxOperations} operations."
+            );
         }
 
         if (!keys.Add(key))
         {
-            throw new ArgumentException($"The transaction already has a condition or an operation of this kind for the key '{key}'.", nameof(key));
+            throw new ArgumentException(
+                $"The transaction already has a condition or an operation of this kind for the key '{key}'.",
+                nameof(key)
+            );
         }
 
         parts.Add(part);

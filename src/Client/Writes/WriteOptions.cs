@@ -3,9 +3,7 @@ namespace Diststore.Client;
 /// <summary>Options of all writes.</summary>
 public abstract record WriteCallOptions : CallOptions
 {
-    private protected WriteCallOptions()
-    {
-    }
+    private protected WriteCallOptions() { }
 
     /// <summary>
     /// Up to 255 printable ASCII characters that identify the write. If you choose a key, you can repeat the call with it

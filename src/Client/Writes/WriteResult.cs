@@ -69,7 +69,10 @@ public sealed record IncrementResult
     /// <exception cref="InvalidOperationException">The increment was not applied.</exception>
     public long Number
     {
-        get => Status == IncrementStatus.Incremented ? _number : throw new InvalidOperationException($"The increment was not applied: {Status}.");
+        get =>
+            Status == IncrementStatus.Incremented
+                ? _number
+                : throw new InvalidOperationException($"The increment was not applied: {Status}.");
         init => _number = value;
     }
 

@@ -96,7 +96,10 @@ internal sealed class CacheTable
 
         // If an entry expires at an unknown time, report the copy's own time to live.
         long now = _time.GetTimestamp();
-        long entryExpiresAt = timeToLive is { } known ? now + Timestamps(known) : entry.ExpiresAt is null ? Never : now + _timeToLive;
+        long entryExpiresAt =
+            timeToLive is { } known ? now + Timestamps(known)
+            : entry.ExpiresAt is null ? Never
+            : now + _timeToLive;
         _copies.Set(new Copy(entry, Math.Min(now + _timeToLive, entryExpiresAt), entryExpiresAt));
         return true;
     }
@@ -122,7 +125,8 @@ internal sealed class CacheTable
     public void Clear() => _copies.Clear();
 
     // At most half of the range, so that adding it to a timestamp never overflows.
-    private long Timestamps(TimeSpan span) => (long)Math.Min(span.TotalSeconds * _time.TimestampFrequency, long.MaxValue / 2.0);
+    private long Timestamps(TimeSpan span) =>
+        (long)Math.Min(span.TotalSeconds * _time.TimestampFrequency, long.MaxValue / 2.0);
 
     private sealed class Copy(Entry entry, long expiresAt, long entryExpiresAt) : SieveSlot(entry)
     {

@@ -44,12 +44,15 @@ internal sealed class CopyAdmission(CacheTable copies)
             return false;
         }
 
-        bool isCovered = CompleteThrough is { } through && (currentAt.Sequence >= through.Sequence || currentAt.Sequence >= _changesSince);
+        bool isCovered =
+            CompleteThrough is { } through
+            && (currentAt.Sequence >= through.Sequence || currentAt.Sequence >= _changesSince);
         return isCovered && !IsOutdated(entry) && copies.TryAdd(entry, timeToLive);
     }
 
     /// <summary>Returns whether a newer change of the key is known.</summary>
-    public bool IsOutdated(Entry entry) => (_latest.TryGetValue(entry.Key, out LogPosition latest) && latest > entry.Version)
+    public bool IsOutdated(Entry entry) =>
+        (_latest.TryGetValue(entry.Key, out LogPosition latest) && latest > entry.Version)
         || _deletes.Any(deleted => entry.Version <= deleted.DeletedThrough && deleted.Holds(entry.Key));
 
     /// <summary>Records a change. Removes an older copy, and rejects older entries that arrive later.</summary>

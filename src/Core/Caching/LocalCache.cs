@@ -51,7 +51,13 @@ internal sealed class LocalCache
         // The state is from before the look-up, so the copy is at least that fresh.
         CopyState state = _state;
         _table.TryGet(key, out Entry? copy, out TimeSpan? timeToLive);
-        return new LookupResult(copy, state.CurrentAsOf.Age(_time), state.CompleteThrough ?? LogPosition.Zero, state.History, timeToLive);
+        return new LookupResult(
+            copy,
+            state.CurrentAsOf.Age(_time),
+            state.CompleteThrough ?? LogPosition.Zero,
+            state.History,
+            timeToLive
+        );
     }
 
     /// <inheritdoc cref="CacheTable.Contains"/>
@@ -75,7 +81,9 @@ internal sealed class LocalCache
 
             bool wasReset = _admission.Advance(page);
             FreshnessTimestamp before = wasReset ? FreshnessTimestamp.Never : _state.CurrentAsOf;
-            FreshnessTimestamp after = page.IsComplete ? FreshnessTimestamp.Later(before, sent.Minus(page.Age, _time)) : before;
+            FreshnessTimestamp after = page.IsComplete
+                ? FreshnessTimestamp.Later(before, sent.Minus(page.Age, _time))
+                : before;
             _state = new CopyState(page.History, _admission.CompleteThrough, after);
             return wasReset ? AdvanceResult.Reset : AdvanceResult.Advanced;
         }
@@ -165,9 +173,20 @@ internal sealed class LocalCache
 
             // Only the masters know the result of a touch or an addition. Only the primary's clock is compared with ExpiresAt.
             // A replayed write may be old, and its time to live has begun then.
-            bool isKnown = !result.IsReplay && write is { Kind: WriteKind.PutOrDelete, Value: not null, ExpiresAt: null };
-            if (version != LogPosition.Zero
-                && !(isKnown && TryAdd(new Entry(write.Key, write.Value, write.ContentType, version), result.History, version, write.TimeToLive - elapsed)))
+            bool isKnown =
+                !result.IsReplay && write is { Kind: WriteKind.PutOrDelete, Value: not null, ExpiresAt: null };
+            if (
+                version != LogPosition.Zero
+                && !(
+                    isKnown
+                    && TryAdd(
+                        new Entry(write.Key, write.Value, write.ContentType, version),
+                        result.History,
+                        version,
+                        write.TimeToLive - elapsed
+                    )
+                )
+            )
             {
                 OnChanged(new ChangedKey(write.Key, version));
             }

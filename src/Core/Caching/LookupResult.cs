@@ -11,16 +11,29 @@ namespace Diststore.Core.Caching;
 /// <param name="RemainingTimeToLive">A lower bound of the entry's remaining time to live, if it expires.</param>
 /// <param name="IsExpiryUnknown">Whether an entry expires, but there is no estimate of the primary's clock.</param>
 [StructLayout(LayoutKind.Auto)]
-internal readonly record struct LookupResult(Entry? Entry, TimeSpan Age, LogPosition CompleteThrough,
-    Guid History, TimeSpan? RemainingTimeToLive = null, bool IsExpiryUnknown = false)
+internal readonly record struct LookupResult(
+    Entry? Entry,
+    TimeSpan Age,
+    LogPosition CompleteThrough,
+    Guid History,
+    TimeSpan? RemainingTimeToLive = null,
+    bool IsExpiryUnknown = false
+)
 {
     /// <summary>Returns whether the entry is fresh enough for a read, given the node's default limit.</summary>
     public bool Satisfies(in ReadOptions options, TimeSpan bound) =>
         Entry is not null && Age <= options.EffectiveBound(bound) && CompleteThrough.Sequence >= options.MinSequence;
 
     /// <summary>Returns the result of a read that this process answers; <see langword="null"/> if it cannot.</summary>
-    public ReadResult? ToResult(in ReadOptions options, TimeSpan bound, string name) => Satisfies(options, bound)
-        ? new ReadResult(ReadOutcome.Found, Entry, name, Age: Age, RemainingTimeToLive: RemainingTimeToLive,
-            Origin: options.IncludesOrigin ? new Origin(History, CompleteThrough) : null)
-        : null;
+    public ReadResult? ToResult(in ReadOptions options, TimeSpan bound, string name) =>
+        Satisfies(options, bound)
+            ? new ReadResult(
+                ReadOutcome.Found,
+                Entry,
+                name,
+                Age: Age,
+                RemainingTimeToLive: RemainingTimeToLive,
+                Origin: options.IncludesOrigin ? new Origin(History, CompleteThrough) : null
+            )
+            : null;
 }

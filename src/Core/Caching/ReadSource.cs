@@ -30,7 +30,12 @@ internal enum ReadSourceKind
 /// freshness of copies.
 /// </param>
 /// <param name="Clock">An estimate of the primary's clock, for a secondary.</param>
-internal sealed record ReadSource(ReadSourceKind Kind, Guid History, FreshnessTimestamp CurrentAsOf, PrimaryClockEstimate? Clock = null)
+internal sealed record ReadSource(
+    ReadSourceKind Kind,
+    Guid History,
+    FreshnessTimestamp CurrentAsOf,
+    PrimaryClockEstimate? Clock = null
+)
 {
     /// <summary>The source before the first view.</summary>
     public static ReadSource None { get; } = new(ReadSourceKind.None, Guid.Empty, FreshnessTimestamp.Never);
@@ -44,7 +49,8 @@ internal sealed record ReadSource(ReadSourceKind Kind, Guid History, FreshnessTi
     /// The primary's clock or an upper bound of it; <see langword="null"/> if it is unknown. Entries that expire cannot
     /// be served without it.
     /// </summary>
-    public DateTimeOffset? PrimaryNow(TimeProvider time) => Kind == ReadSourceKind.StoreAsPrimary ? time.GetUtcNow() : Clock?.UpperBound(time);
+    public DateTimeOffset? PrimaryNow(TimeProvider time) =>
+        Kind == ReadSourceKind.StoreAsPrimary ? time.GetUtcNow() : Clock?.UpperBound(time);
 }
 
 /// <summary>
@@ -56,5 +62,7 @@ internal sealed record ReadSource(ReadSourceKind Kind, Guid History, FreshnessTi
 internal sealed record PrimaryClockEstimate(DateTimeOffset PrimaryClock, FreshnessTimestamp Sent)
 {
     public DateTimeOffset UpperBound(TimeProvider time) =>
-        Sent.Age(time) is var since && since < DateTimeOffset.MaxValue - PrimaryClock ? PrimaryClock + since : DateTimeOffset.MaxValue;
+        Sent.Age(time) is var since && since < DateTimeOffset.MaxValue - PrimaryClock
+            ? PrimaryClock + since
+            : DateTimeOffset.MaxValue;
 }

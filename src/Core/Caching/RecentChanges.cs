@@ -86,7 +86,11 @@ internal sealed class RecentChanges
         long first = FirstAfter(position.Sequence);
         ImmutableArray<ChangedKey>.Builder page = ImmutableArray.CreateBuilder<ChangedKey>();
         int characters = 0;
-        for (long number = first; number < _end && page.Count < MaxPageChanges && characters < MaxPageCharacters; number++)
+        for (
+            long number = first;
+            number < _end && page.Count < MaxPageChanges && characters < MaxPageCharacters;
+            number++
+        )
         {
             page.Add(At(number));
             characters += At(number).Key.Length;
@@ -94,7 +98,10 @@ internal sealed class RecentChanges
 
         ImmutableArray<ChangedKey> changes = page.DrainToImmutable();
         bool isComplete = first + changes.Length == _end;
-        LogPosition through = !isComplete ? changes[^1].Version : position.Sequence > End.Sequence ? position : End;
+        LogPosition through =
+            !isComplete ? changes[^1].Version
+            : position.Sequence > End.Sequence ? position
+            : End;
         return new InvalidationPage(History, changes, through, isComplete, RequiresReset: false, age);
     }
 

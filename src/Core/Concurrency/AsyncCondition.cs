@@ -26,7 +26,9 @@ internal sealed class AsyncCondition
 
         // Timeouts are common, and an exception for each would cost more than the work that follows.
         Task notified = WaitAsync().WaitAsync(timeout, time, stopping);
-        await notified.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        await notified.ConfigureAwait(
+            ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
+        );
         stopping.ThrowIfCancellationRequested();
         return notified.IsCompletedSuccessfully;
     }

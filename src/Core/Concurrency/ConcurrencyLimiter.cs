@@ -14,8 +14,13 @@ namespace Diststore.Core.Concurrency;
 /// Callers without one need <see cref="TaskCreationOptions.RunContinuationsAsynchronously"/>, or they would run inside
 /// <see cref="Release"/>.
 /// </param>
-public sealed class ConcurrencyLimiter(long limit, int maxWaiting, TimeSpan timeout,
-    TimeProvider time, TaskCreationOptions options = TaskCreationOptions.None)
+public sealed class ConcurrencyLimiter(
+    long limit,
+    int maxWaiting,
+    TimeSpan timeout,
+    TimeProvider time,
+    TaskCreationOptions options = TaskCreationOptions.None
+)
 {
     private readonly Lock _lock = new();
     private readonly LinkedList<Waiter> _waiting = new(); // guarded by _lock

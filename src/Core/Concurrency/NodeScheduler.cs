@@ -39,7 +39,9 @@ public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
         bool before = LendThread(scheduler is NodeScheduler);
         try
         {
-            return Task.Factory.StartNew(work, CancellationToken.None, TaskCreationOptions.DenyChildAttach, scheduler).Unwrap();
+            return Task
+                .Factory.StartNew(work, CancellationToken.None, TaskCreationOptions.DenyChildAttach, scheduler)
+                .Unwrap();
         }
         finally
         {
@@ -86,8 +88,12 @@ public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
     void IThreadPoolWorkItem.Execute() => Run(MaxTasksPerRun);
 
     // A task that was queued without an execution context would take the one of this thread, and with it the caller's activity.
-    private static bool CanRunHere() => _isLent && Current == Default && SynchronizationContext.Current is null
-        && !ExecutionContext.IsFlowSuppressed() && ThreadPool.PendingWorkItemCount == 0;
+    private static bool CanRunHere() =>
+        _isLent
+        && Current == Default
+        && SynchronizationContext.Current is null
+        && !ExecutionContext.IsFlowSuppressed()
+        && ThreadPool.PendingWorkItemCount == 0;
 
     private void Run(int maxTasks)
     {

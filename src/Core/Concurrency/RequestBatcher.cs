@@ -15,7 +15,11 @@ namespace Diststore.Core.Concurrency;
 /// <param name="timeout">The maximum wait of a batch before it is sent.</param>
 /// <param name="time">The clock.</param>
 public sealed class RequestBatcher<TRequest, TResponse>(
-    Func<TRequest[], Task<TResponse[]>> send, TResponse rejection, TimeSpan timeout, TimeProvider time)
+    Func<TRequest[], Task<TResponse[]>> send,
+    TResponse rejection,
+    TimeSpan timeout,
+    TimeProvider time
+)
     where TRequest : notnull
 {
     private readonly Lock _lock = new();
@@ -84,10 +88,13 @@ public sealed class RequestBatcher<TRequest, TResponse>(
     {
         while (batch is not null)
         {
-            Task<TResponse[]> call = batch.Age > timeout
-                ? Task.FromResult<TResponse[]>([.. Enumerable.Repeat(rejection, batch.Count)])
-                : StartCall(batch);
-            await ((Task)call).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+            Task<TResponse[]> call =
+                batch.Age > timeout
+                    ? Task.FromResult<TResponse[]>([.. Enumerable.Repeat(rejection, batch.Count)])
+                    : StartCall(batch);
+            await ((Task)call).ConfigureAwait(
+                ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
+            );
 
             // Without a scheduler, the callers continue here, before the next batch is sent. Requests that arrive
             // meanwhile join that batch: fewer and larger calls have a higher throughput.

@@ -42,7 +42,10 @@ internal class SingleFlight<TKey, T>
     {
         // Always yields. Otherwise the call could end before it is in the dictionary. A failure of the previous call goes to its own callers.
         await (previous ?? Task.CompletedTask).ConfigureAwait(
-            ConfigureAwaitOptions.ForceYielding | ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+            ConfigureAwaitOptions.ForceYielding
+                | ConfigureAwaitOptions.SuppressThrowing
+                | ConfigureAwaitOptions.ContinueOnCapturedContext
+        );
         try
         {
             return await call();

@@ -24,13 +24,14 @@ public enum NodeRole
 public static class NodeRoles
 {
     /// <summary>Returns the name of a role.</summary>
-    public static string ToName(this NodeRole role) => role switch
-    {
-        NodeRole.Primary => "primary",
-        NodeRole.Secondary => "secondary",
-        NodeRole.Learner => "learner",
-        _ => "copies",
-    };
+    public static string ToName(this NodeRole role) =>
+        role switch
+        {
+            NodeRole.Primary => "primary",
+            NodeRole.Secondary => "secondary",
+            NodeRole.Learner => "learner",
+            _ => "copies",
+        };
 }
 
 /// <summary>The state of one live node.</summary>
@@ -55,7 +56,8 @@ public sealed record NodeStatus(
     [property: Id(6)] long Epoch,
     [property: Id(7)] string? Url = null,
     [property: Id(8)] string? Version = null,
-    [property: Id(9)] bool RequiresToken = false);
+    [property: Id(9)] bool RequiresToken = false
+);
 
 /// <summary>A missing master that the cluster waits for: one in sync, or one with a reserved place.</summary>
 /// <param name="Name">Its name.</param>
@@ -63,7 +65,10 @@ public sealed record NodeStatus(
 /// <param name="IsInMaintenance">Whether an operator announced that it stops for a while.</param>
 [GenerateSerializer, Immutable, Alias("diststore.missingmaster")]
 public sealed record MissingMaster(
-    [property: Id(0)] string Name, [property: Id(1)] DateTimeOffset Since, [property: Id(2)] bool IsInMaintenance = false);
+    [property: Id(0)] string Name,
+    [property: Id(1)] DateTimeOffset Since,
+    [property: Id(2)] bool IsInMaintenance = false
+);
 
 /// <summary>The state of the masters, as one node sees it.</summary>
 /// <param name="View">The newest view that the node knows.</param>
@@ -76,7 +81,11 @@ public sealed record MastersStatus([property: Id(0)] MasterView View, [property:
 /// <param name="Answers">Whether it answered the last call.</param>
 /// <param name="Name">The name of its node, if it is known.</param>
 [GenerateSerializer, Immutable, Alias("diststore.voterstatus")]
-public sealed record VoterStatus([property: Id(0)] string Address, [property: Id(1)] bool Answers, [property: Id(2)] string? Name = null)
+public sealed record VoterStatus(
+    [property: Id(0)] string Address,
+    [property: Id(1)] bool Answers,
+    [property: Id(2)] string? Name = null
+)
 {
     /// <summary>Returns the name, or else the address.</summary>
     public override string ToString() => Name ?? Address;
@@ -93,7 +102,11 @@ public sealed record DownNode([property: Id(0)] string Name, [property: Id(1)] D
 /// <param name="Voters">The voters; none if the node is no voter.</param>
 /// <param name="Own">The address of the voter that reports.</param>
 [GenerateSerializer, Immutable, Alias("diststore.voterreport")]
-public sealed record VoterReport([property: Id(0)] long Number, [property: Id(1)] VoterStatus[] Voters, [property: Id(2)] string? Own = null)
+public sealed record VoterReport(
+    [property: Id(0)] long Number,
+    [property: Id(1)] VoterStatus[] Voters,
+    [property: Id(2)] string? Own = null
+)
 {
     /// <summary>The report of a node that is no voter.</summary>
     public static VoterReport None { get; } = new(0, []);
@@ -102,11 +115,20 @@ public sealed record VoterReport([property: Id(0)] long Number, [property: Id(1)
     public static VoterReport Merge(IReadOnlyCollection<VoterReport> reports)
     {
         long number = reports.Select(static report => report.Number).DefaultIfEmpty().Max();
-        return new VoterReport(number, [.. reports
-            .Where(report => report.Number == number)
-            .SelectMany(static report => report.Voters)
-            .GroupBy(static voter => voter.Address)
-            .Select(static seen => new VoterStatus(seen.Key, seen.Any(static voter => voter.Answers), seen.Max(static voter => voter.Name)))]);
+        return new VoterReport(
+            number,
+            [
+                .. reports
+                    .Where(report => report.Number == number)
+                    .SelectMany(static report => report.Voters)
+                    .GroupBy(static voter => voter.Address)
+                    .Select(static seen => new VoterStatus(
+                        seen.Key,
+                        seen.Any(static voter => voter.Answers),
+                        seen.Max(static voter => voter.Name)
+                    )),
+            ]
+        );
     }
 }
 
@@ -126,4 +148,5 @@ public sealed record ClusterStatus(
     [property: Id(3)] Availability Availability,
     [property: Id(4)] string[]? Warnings = null,
     [property: Id(5)] VoterStatus[]? Voters = null,
-    [property: Id(6)] DownNode[]? Down = null);
+    [property: Id(6)] DownNode[]? Down = null
+);

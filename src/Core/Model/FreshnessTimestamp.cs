@@ -33,21 +33,25 @@ internal readonly record struct FreshnessTimestamp
     public static FreshnessTimestamp Now(TimeProvider time) => new(Kind.Moment, time.GetTimestamp());
 
     /// <summary>Returns the later one.</summary>
-    public static FreshnessTimestamp Later(FreshnessTimestamp one, FreshnessTimestamp other) => other.IsLaterThan(one) ? other : one;
+    public static FreshnessTimestamp Later(FreshnessTimestamp one, FreshnessTimestamp other) =>
+        other.IsLaterThan(one) ? other : one;
 
     /// <summary>Adds two ages. <see cref="TimeSpan.MaxValue"/> means unknown, and so is the sum.</summary>
-    public static TimeSpan Sum(TimeSpan age, TimeSpan other) => age >= TimeSpan.MaxValue - other ? TimeSpan.MaxValue : age + other;
+    public static TimeSpan Sum(TimeSpan age, TimeSpan other) =>
+        age >= TimeSpan.MaxValue - other ? TimeSpan.MaxValue : age + other;
 
     /// <summary>Returns whether this is later than <paramref name="other"/>; false if they are equal.</summary>
-    public bool IsLaterThan(FreshnessTimestamp other) => _kind == other._kind ? _timestamp > other._timestamp : _kind > other._kind;
+    public bool IsLaterThan(FreshnessTimestamp other) =>
+        _kind == other._kind ? _timestamp > other._timestamp : _kind > other._kind;
 
     /// <summary>The time since then: <see cref="TimeSpan.MaxValue"/> for never, zero for always.</summary>
-    public TimeSpan Age(TimeProvider time) => _kind switch
-    {
-        Kind.Never => TimeSpan.MaxValue,
-        Kind.Always => TimeSpan.Zero,
-        _ => time.GetElapsedTime(_timestamp) is var age && age > TimeSpan.Zero ? age : TimeSpan.Zero,
-    };
+    public TimeSpan Age(TimeProvider time) =>
+        _kind switch
+        {
+            Kind.Never => TimeSpan.MaxValue,
+            Kind.Always => TimeSpan.Zero,
+            _ => time.GetElapsedTime(_timestamp) is var age && age > TimeSpan.Zero ? age : TimeSpan.Zero,
+        };
 
     /// <summary>Subtracts an age. Returns <see cref="Never"/> if it is unknown or out of range.</summary>
     public FreshnessTimestamp Minus(TimeSpan age, TimeProvider time)

@@ -47,7 +47,8 @@ public sealed record ClusterEvent(
     [property: Id(3)] string Kind,
     [property: Id(4)] EventLevel Level,
     [property: Id(5)] string Text,
-    [property: Id(6)] string? Detail = null);
+    [property: Id(6)] string? Detail = null
+);
 
 /// <summary>The latest events.</summary>
 /// <param name="Node">The node that answered the caller; empty if none did.</param>
@@ -78,4 +79,8 @@ public enum OperatorAction
 /// <param name="Duration">The length of a maintenance.</param>
 [GenerateSerializer, Immutable, Alias("diststore.operatorrequest")]
 public sealed record OperatorRequest(
-    [property: Id(0)] OperatorAction Action, [property: Id(1)] string Node, [property: Id(2)] string? Token, [property: Id(3)] TimeSpan Duration = default);
+    [property: Id(0)] OperatorAction Action,
+    [property: Id(1)] string Node,
+    [property: Id(2)] string? Token,
+    [property: Id(3)] TimeSpan Duration = default
+);

@@ -13,7 +13,11 @@ public interface IDiststore
     bool HasLostPrimary { get; }
 
     /// <summary>Reads a key from this node if its entry is fresh enough, otherwise from another node.</summary>
-    ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellationToken = default);
+    ValueTask<ReadResult> GetAsync(
+        string key,
+        ReadOptions options = default,
+        CancellationToken cancellationToken = default
+    );
 
     /// <summary>Reads many keys, each like <see cref="GetAsync"/>. A strong read returns all from one state.</summary>
     ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellationToken = default);
@@ -43,14 +47,21 @@ public interface IDiststore
     /// Returns changed keys to a gateway or to <c>CLIENT TRACKING</c>. Waits a while for the first change. Returns
     /// <see langword="null"/> if no node serves data now.
     /// </summary>
-    ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellationToken = default);
+    ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(
+        GatewayInvalidationRequest request,
+        CancellationToken cancellationToken = default
+    );
 }
 
 /// <summary>Extensions of <see cref="IDiststore"/>.</summary>
 public static class DiststoreExtensions
 {
     /// <summary>Writes one key. Returns when every in-sync master has persisted it.</summary>
-    public static ValueTask<WriteResult> WriteAsync(this IDiststore diststore, Write write, CancellationToken cancellationToken = default)
+    public static ValueTask<WriteResult> WriteAsync(
+        this IDiststore diststore,
+        Write write,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(diststore);
         return diststore.WriteAsync(Transaction.Of(write), cancellationToken);
@@ -64,7 +75,13 @@ public interface INodeAccess
     ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellationToken = default);
 
     /// <summary>Writes an entry on the node only. Returns when reads on all nodes find it.</summary>
-    ValueTask<WriteResult> PutLocalAsync(string? node, string key, byte[] value, string? contentType, CancellationToken cancellationToken = default);
+    ValueTask<WriteResult> PutLocalAsync(
+        string? node,
+        string key,
+        byte[] value,
+        string? contentType,
+        CancellationToken cancellationToken = default
+    );
 
     /// <summary>Deletes a local-only entry of the node.</summary>
     ValueTask<WriteResult> DeleteLocalAsync(string? node, string key, CancellationToken cancellationToken = default);
@@ -94,13 +111,21 @@ public interface INodeAccess
     /// Makes the named node the primary of a new history, which begins with its data. Only allowed if no master that
     /// was in sync is left. Acknowledged writes may be lost, which <paramref name="acceptsDataLoss"/> must permit.
     /// </summary>
-    ValueTask<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss, CancellationToken cancellationToken = default);
+    ValueTask<RoleResult> ForceElectionAsync(
+        string node,
+        bool acceptsDataLoss,
+        CancellationToken cancellationToken = default
+    );
 
     /// <summary>
     /// Reserves the place of a master that stops within <paramref name="time"/>, at most a day,
     /// and returns soon. Zero ends this.
     /// </summary>
-    ValueTask<RoleResult> StartMaintenanceAsync(string node, TimeSpan time, CancellationToken cancellationToken = default);
+    ValueTask<RoleResult> StartMaintenanceAsync(
+        string node,
+        TimeSpan time,
+        CancellationToken cancellationToken = default
+    );
 
     /// <summary>Whether writes can be acknowledged, as far as this node knows.</summary>
     Availability Availability { get; }
@@ -188,10 +213,12 @@ public readonly record struct WriteResult(
     [property: Id(6)] int[]? Failed = null,
     [property: Id(7)] bool IsReplay = false,
     [property: Id(8)] RunResult? Run = null,
-    [property: Id(9)] CommittedPosition? Committed = null)
+    [property: Id(9)] CommittedPosition? Committed = null
+)
 {
     /// <summary>Whether the write is acknowledged.</summary>
-    public bool IsAcknowledged => Outcome is WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done;
+    public bool IsAcknowledged =>
+        Outcome is WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done;
 }
 
 /// <summary>Selects the keys to delete.</summary>
@@ -220,20 +247,26 @@ public sealed record PrefixDeleteResult(
     [property: Id(3)] string Node,
     [property: Id(4)] string? Detail = null,
     [property: Id(5)] DeletedKeys? DeletedRange = null,
-    [property: Id(6)] LogPosition Last = default);
+    [property: Id(6)] LogPosition Last = default
+);
 
 /// <summary>A range of keys that were deleted together.</summary>
 /// <param name="Prefix">The prefix of the keys.</param>
 /// <param name="Through">The last key of the range; <see langword="null"/> for all with the prefix.</param>
 /// <param name="DeletedThrough">No entry of the range that was written through this position is left.</param>
 [GenerateSerializer, Immutable, Alias("diststore.deletedkeys")]
-public sealed record DeletedKeys([property: Id(0)] string Prefix, [property: Id(1)] string? Through, [property: Id(2)] LogPosition DeletedThrough)
+public sealed record DeletedKeys(
+    [property: Id(0)] string Prefix,
+    [property: Id(1)] string? Through,
+    [property: Id(2)] LogPosition DeletedThrough
+)
 {
     /// <summary>Whether the range includes the key.</summary>
     public bool Holds(string key)
     {
         ArgumentNullException.ThrowIfNull(key);
-        return key.StartsWith(Prefix, StringComparison.Ordinal) && (Through is null || KeyOrder.Instance.Compare(key, Through) <= 0);
+        return key.StartsWith(Prefix, StringComparison.Ordinal)
+            && (Through is null || KeyOrder.Instance.Compare(key, Through) <= 0);
     }
 }
 
@@ -253,7 +286,8 @@ public sealed record ListQuery(
     [property: Id(3)] bool IsStrong = false,
     [property: Id(4)] ListFields Fields = ListFields.Keys,
     [property: Id(5)] long? Cursor = null,
-    [property: Id(6)] Guid? Snapshot = null)
+    [property: Id(6)] Guid? Snapshot = null
+)
 {
     /// <summary>Keys of one page.</summary>
     public const int MaxLimit = 1000;
@@ -289,7 +323,8 @@ public sealed record ListedKey(
     [property: Id(2)] int SizeBytes,
     [property: Id(3)] string? ContentType,
     [property: Id(4)] DateTimeOffset? ExpiresAt = null,
-    [property: Id(5)] byte[]? Value = null);
+    [property: Id(5)] byte[]? Value = null
+);
 
 /// <summary>A page of a listing.</summary>
 /// <param name="IsAvailable">Whether a primary answered. If not, <paramref name="Detail"/> says why.</param>
@@ -313,7 +348,8 @@ public sealed record ListResult(
     [property: Id(6)] bool IsBusy = false,
     [property: Id(7)] long Count = 0,
     [property: Id(8)] long ValueBytes = 0,
-    [property: Id(9)] long? NextCursor = null);
+    [property: Id(9)] long? NextCursor = null
+);
 
 /// <summary>The outcome of listing a node's keys.</summary>
 public enum KeysOutcome
@@ -343,7 +379,8 @@ public sealed record KeysResult(
     [property: Id(1)] string[] Keys,
     [property: Id(2)] string? Next,
     [property: Id(3)] string Node,
-    [property: Id(4)] string? Detail = null);
+    [property: Id(4)] string? Detail = null
+);
 
 /// <summary>The outcome of an operator's request to change roles.</summary>
 public enum RoleOutcome
@@ -366,4 +403,8 @@ public enum RoleOutcome
 /// <param name="Node">The node that answered the caller.</param>
 /// <param name="Detail">A text for the operator, if the request was not done.</param>
 [GenerateSerializer, Immutable, Alias("diststore.roleresult")]
-public sealed record RoleResult([property: Id(0)] RoleOutcome Outcome, [property: Id(1)] string Node, [property: Id(2)] string? Detail = null);
+public sealed record RoleResult(
+    [property: Id(0)] RoleOutcome Outcome,
+    [property: Id(1)] string Node,
+    [property: Id(2)] string? Detail = null
+);

@@ -24,7 +24,10 @@ internal sealed class ActiveRequests(NodeContext context)
         {
             return await context.OnSchedulerAsync(request).WaitAsync(cancellationToken);
         }
-        catch (Exception e) when (e is StoreFailedException || (e is OperationCanceledException && context.Stopping.IsCancellationRequested))
+        catch (Exception e)
+            when (e is StoreFailedException
+                || (e is OperationCanceledException && context.Stopping.IsCancellationRequested)
+            )
         {
             return whenStopped;
         }

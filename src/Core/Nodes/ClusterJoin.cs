@@ -27,7 +27,8 @@ internal sealed class ClusterJoin(NodeContext context)
         if (view is null)
         {
             // If the node was the only master and has no data, no other store has data of its cluster either.
-            bool wasAlone = state.View is not null && state.View.InSyncSet.All(master => master.StoreId == context.Self.StoreId);
+            bool wasAlone =
+                state.View is not null && state.View.InSyncSet.All(master => master.StoreId == context.Self.StoreId);
             if (wasAlone && state.Last == LogPosition.Zero)
             {
                 await ForgetAsync(state);
@@ -93,9 +94,7 @@ internal sealed class ClusterJoin(NodeContext context)
         {
             await store.StartSyncAsync(former.HighestEpoch, SyncKind.Full, Guid.Empty);
             var emptyPage = new KeyPage([], HasMore: false, LogPosition.Zero, CompactedThrough: 0);
-            while (await store.WritePageAsync(former.HighestEpoch, after: null, emptyPage) == PageOutcome.Partial)
-            {
-            }
+            while (await store.WritePageAsync(former.HighestEpoch, after: null, emptyPage) == PageOutcome.Partial) { }
         }
 
         await store.ForgetViewAsync(former.HighestEpoch, Guid.Empty);

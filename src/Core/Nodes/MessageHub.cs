@@ -44,19 +44,26 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
     }
 
     /// <summary>Sends a request of this process to the primary.</summary>
-    public async Task<MessageReply> SendAsync(MessageRequest request) => await locator.CallPrimaryAsync<MessageReply>(async view =>
-    {
-        MessageReply? reply = roleManager.Primary is not null
-            ? await HandleAsync(request)
-            : await context.CallAsync(view.Primary.Name, peer => peer.ExchangeOnPrimaryAsync(request), PublishWait + context.Settings.ReplyTimeout);
-        if (reply is null && !request.IsRepeatable)
+    public async Task<MessageReply> SendAsync(MessageRequest request) =>
+        await locator.CallPrimaryAsync<MessageReply>(async view =>
         {
-            locator.OnPrimaryFailed(view, null);
-            return new MessageReply(MessageOutcome.Unknown);
-        }
+            MessageReply? reply = roleManager.Primary is not null
+                ? await HandleAsync(request)
+                : await context.CallAsync(
+                    view.Primary.Name,
+                    peer => peer.ExchangeOnPrimaryAsync(request),
+                    PublishWait + context.Settings.ReplyTimeout
+                );
+            if (reply is null && !request.IsRepeatable)
+            {
+                locator.OnPrimaryFailed(view, null);
+                return new MessageReply(MessageOutcome.Unknown);
+            }
 
-        return reply is null or { Outcome: MessageOutcome.Unavailable } ? PrimaryAttempt<MessageReply>.Failed(reply?.View) : reply;
-    }) ?? new MessageReply(MessageOutcome.Unavailable);
+            return reply is null or { Outcome: MessageOutcome.Unavailable }
+                ? PrimaryAttempt<MessageReply>.Failed(reply?.View)
+                : reply;
+        }) ?? new MessageReply(MessageOutcome.Unavailable);
 
     /// <summary>Handles a request, on the primary.</summary>
     public async Task<MessageReply> HandleAsync(MessageRequest request)
@@ -96,7 +103,10 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
         CloseSilentLinks();
         Guid id = RandomIds.Create(context.Random);
         return _links.Count < MaxProcesses && _links.TryAdd(id, new Link { PolledAt = context.Time.GetTimestamp() })
-            ? Done with { Link = id }
+            ? Done with
+            {
+                Link = id,
+            }
             : new MessageReply(MessageOutcome.Refused);
     }
 
@@ -135,7 +145,10 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
             CloseSilentLinks();
         }
 
-        return Done with { Receivers = [.. delivery.Receivers] };
+        return Done with
+        {
+            Receivers = [.. delivery.Receivers],
+        };
     }
 
     // A poll is repeated if its reply was lost. It then gets the same messages again.
@@ -162,13 +175,22 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
         if (link.Sent.Count == 0 && link.Waiting.Count > 0)
         {
             link.Number++;
-            for (int bytes = 0; bytes < MaxReplyBytes && link.Waiting.TryDequeue(out Delivery? next); bytes += next.Bytes)
+            for (
+                int bytes = 0;
+                bytes < MaxReplyBytes && link.Waiting.TryDequeue(out Delivery? next);
+                bytes += next.Bytes
+            )
             {
                 link.Sent.Add(next);
             }
         }
 
-        return link.Sent.Count == 0 ? Done : Done with { Messages = [.. link.Sent.SelectMany(static delivery => delivery.Messages)] };
+        return link.Sent.Count == 0
+            ? Done
+            : Done with
+            {
+                Messages = [.. link.Sent.SelectMany(static delivery => delivery.Messages)],
+            };
     }
 
     private void Confirm(Delivery[] deliveries, int[] receivers)
@@ -189,8 +211,15 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
         }
     }
 
-    private void CloseSilentLinks() => Array.ForEach(
-        [.. _links.Where(one => one.Value.Polls == 0 && context.Time.GetElapsedTime(one.Value.PolledAt) > MaxSilence).Select(static one => one.Key)], Close);
+    private void CloseSilentLinks() =>
+        Array.ForEach(
+            [
+                .. _links
+                    .Where(one => one.Value.Polls == 0 && context.Time.GetElapsedTime(one.Value.PolledAt) > MaxSilence)
+                    .Select(static one => one.Key),
+            ],
+            Close
+        );
 
     private void Close(Guid id)
     {

@@ -13,7 +13,11 @@ internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answe
     private readonly ConcurrencyLimiter _slots = new(MaxRunning, MaxWaiting, answerTimeout / 2, context.Time); // node scheduler only
 
     /// <summary>Runs a request on the named node, or with null on this one. A failure has an unknown outcome.</summary>
-    public async Task<(CallOutcome Outcome, T? Result)> CallAsync<T>(string? node, Func<IPeer, Task<T>> request, CancellationToken cancellationToken)
+    public async Task<(CallOutcome Outcome, T? Result)> CallAsync<T>(
+        string? node,
+        Func<IPeer, Task<T>> request,
+        CancellationToken cancellationToken
+    )
     {
         if (node is null || node == context.Settings.Name)
         {
@@ -24,7 +28,11 @@ internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answe
 
         // The caller may have cancelled before the call ends. Observe its exception anyway.
         _ = answer.ContinueWith(
-            static ended => ended.Exception, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+            static ended => ended.Exception,
+            CancellationToken.None,
+            TaskContinuationOptions.ExecuteSynchronously,
+            TaskScheduler.Default
+        );
         try
         {
             return (CallOutcome.Answered, await answer.WaitAsync(cancellationToken));

@@ -82,7 +82,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         Random random,
         ILogger<Node> logger,
         IMeterFactory? meters = null,
-        EventRecorder? events = null)
+        EventRecorder? events = null
+    )
     {
         ArgumentNullException.ThrowIfNull(settings);
         ArgumentNullException.ThrowIfNull(store);
@@ -106,7 +107,11 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
         // The parts call each other in cycles. These callbacks close them, and run only after this constructor.
         _locals = new LocalOnlyEntries(_context) { OnReportNeeded = RefreshNow };
-        _roleManager = new RoleManager(_context, copies, _locals, channel.SendInvalidation) { OnViewEntered = OnViewEntered, OnDataChanged = OnDataChanged };
+        _roleManager = new RoleManager(_context, copies, _locals, channel.SendInvalidation)
+        {
+            OnViewEntered = OnViewEntered,
+            OnDataChanged = OnDataChanged,
+        };
         _localLookup = new LocalLookup(_context, _roleManager, copies);
         _keys = new NodeKeys(_context, _roleManager, copies);
         var locator = new PrimaryLocator(_context, _roleManager.Views);
@@ -137,9 +142,15 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         _status = new StatusReporter(_context, _roleManager, copies, _observer, _roles);
         if (_context.Instruments.Meter is { } meter)
         {
-            new NodeGauges(meter, settings.Name).Observe(this, store, settings.DataMaxBytes, copies, _roleManager, settings.Voters);
+            new NodeGauges(meter, settings.Name).Observe(
+                this,
+                store,
+                settings.DataMaxBytes,
+                copies,
+                _roleManager,
+                settings.Voters
+            );
         }
-
     }
 
     /// <summary>Raised once when the node ends because of an error, for instance a failed store. Any thread.</summary>
@@ -152,10 +163,14 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public string Name => _context.Settings.Name;
 
     /// <inheritdoc/>
-    public string? NotReadyReason => _notReadyReason
+    public string? NotReadyReason =>
+        _notReadyReason
         ?? (_observer.IsIsolated ? "the node reaches no other node" : null)
-        ?? (_roleManager.Views.ConflictingView is null ? null
-            : "its data has another history than the masters' view; an operator must force an election");
+        ?? (
+            _roleManager.Views.ConflictingView is null
+                ? null
+                : "its data has another history than the masters' view; an operator must force an election"
+        );
 
     /// <inheritdoc/>
     public Availability Availability => _observer.Now;
@@ -179,9 +194,10 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     /// The progress of a learner's sync; <see langword="null"/> in any other role, or if the primary does not answer.
     /// Thread-safe.
     /// </summary>
-    public SyncEstimate? Sync => _roleManager.Learner is { } learner && _observer.Primary is { } primary
-        ? learner.Progress.Estimate(primary.Keys, primary.Applied.Sequence)
-        : null;
+    public SyncEstimate? Sync =>
+        _roleManager.Learner is { } learner && _observer.Primary is { } primary
+            ? learner.Progress.Estimate(primary.Keys, primary.Applied.Sequence)
+            : null;
 
     private ReadResult StoppedResult => new(ReadOutcome.Unavailable, null, Name, Stopped);
 
@@ -238,7 +254,11 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     // Requests of users and gateways: keys.
 
     /// <inheritdoc/>
-    public ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellationToken = default)
+    public ValueTask<ReadResult> GetAsync(
+        string key,
+        ReadOptions options = default,
+        CancellationToken cancellationToken = default
+    )
     {
         if (options.IsStrong)
         {
@@ -259,42 +279,98 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     /// <inheritdoc/>
     public ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default) =>
-        new(_requests.ServeAsync(
-            () => _writes.WriteAsync(transaction, cancellationToken), new WriteResult(WriteOutcome.Unavailable, default, Name, Stopped), CancellationToken.None));
+        new(
+            _requests.ServeAsync(
+                () => _writes.WriteAsync(transaction, cancellationToken),
+                new WriteResult(WriteOutcome.Unavailable, default, Name, Stopped),
+                CancellationToken.None
+            )
+        );
 
     /// <inheritdoc/>
-    public ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete asked, CancellationToken cancellationToken = default) =>
-        new(_requests.ServeAsync(() => _deletes.DeleteAsync(asked), new PrefixDeleteResult(WriteOutcome.Unavailable, 0, true, Name, Stopped), cancellationToken));
+    public ValueTask<PrefixDeleteResult> DeleteAsync(
+        PrefixDelete asked,
+        CancellationToken cancellationToken = default
+    ) =>
+        new(
+            _requests.ServeAsync(
+                () => _deletes.DeleteAsync(asked),
+                new PrefixDeleteResult(WriteOutcome.Unavailable, 0, true, Name, Stopped),
+                cancellationToken
+            )
+        );
 
     /// <inheritdoc/>
     public ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default) =>
-        new(_requests.ServeAsync(() => _scans.ListAsync(query, cancellationToken), new ListResult(false, [], null, default, Name, Stopped), cancellationToken));
+        new(
+            _requests.ServeAsync(
+                () => _scans.ListAsync(query, cancellationToken),
+                new ListResult(false, [], null, default, Name, Stopped),
+                cancellationToken
+            )
+        );
 
     /// <inheritdoc/>
-    public ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken = default) =>
-        new(_requests.ServeAsync(
-            () => _scans.ReadChangesAsync(query, cancellationToken), new ChangesResult(ChangesOutcome.Unavailable, [], Name, Stopped), cancellationToken));
+    public ValueTask<ChangesResult> ReadChangesAsync(
+        ChangesQuery query,
+        CancellationToken cancellationToken = default
+    ) =>
+        new(
+            _requests.ServeAsync(
+                () => _scans.ReadChangesAsync(query, cancellationToken),
+                new ChangesResult(ChangesOutcome.Unavailable, [], Name, Stopped),
+                cancellationToken
+            )
+        );
 
     /// <inheritdoc/>
     public ValueTask<MessageReply> ExchangeAsync(MessageRequest request) =>
-        new(_requests.ServeAsync(() => _messages.SendAsync(request), new MessageReply(MessageOutcome.Unknown), CancellationToken.None));
+        new(
+            _requests.ServeAsync(
+                () => _messages.SendAsync(request),
+                new MessageReply(MessageOutcome.Unknown),
+                CancellationToken.None
+            )
+        );
 
     /// <inheritdoc/>
     public ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellationToken = default) =>
-        new(_requests.ServeAsync(_scans.StartBackupAsync, new BackupStart(BackupOutcome.Unavailable, Name, default), cancellationToken));
+        new(
+            _requests.ServeAsync(
+                _scans.StartBackupAsync,
+                new BackupStart(BackupOutcome.Unavailable, Name, default),
+                cancellationToken
+            )
+        );
 
     /// <inheritdoc/>
     public ValueTask<ClusterStatus> GetStatusAsync(CancellationToken cancellationToken = default) =>
-        new(_requests.ServeAsync(_status.CollectAsync, new ClusterStatus(null, [], Name, Availability), cancellationToken));
+        new(
+            _requests.ServeAsync(
+                _status.CollectAsync,
+                new ClusterStatus(null, [], Name, Availability),
+                cancellationToken
+            )
+        );
 
     /// <inheritdoc/>
-    public async ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellationToken = default)
+    public async ValueTask<MultiGetResult> ReadManyAsync(
+        MultiGetRequest query,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(query);
         return query.Options.IsStrong && query.Keys.Length > 0
-            ? await _requests.ServeAsync(() => _snapshotReads.ReadAsync(query), MultiGetResult.Failed(StoppedResult), cancellationToken)
+            ? await _requests.ServeAsync(
+                () => _snapshotReads.ReadAsync(query),
+                MultiGetResult.Failed(StoppedResult),
+                cancellationToken
+            )
             : MultiGetResult.Of(
-                await GetManyAsync(query, MultiGetRequest.MaxValueBytes, cancellationToken), Name, query.Keys.Length);
+                await GetManyAsync(query, MultiGetRequest.MaxValueBytes, cancellationToken),
+                Name,
+                query.Keys.Length
+            );
     }
 
     /// <summary>
@@ -306,12 +382,18 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         ArgumentNullException.ThrowIfNull(query);
         query = query with { Options = query.Options with { IncludesOrigin = true } };
         ReadResult[] results = await GetManyAsync(query, BatchLimits.MaxResponseBytes, CancellationToken.None);
-        return results[..MultiGetResult.Fit(results.Select(static result => result.Entry), BatchLimits.MaxResponseBytes)];
+        return results[
+            ..MultiGetResult.Fit(results.Select(static result => result.Entry), BatchLimits.MaxResponseBytes)
+        ];
     }
 
     /// <summary>Reads many keys for a gateway from one state. The gateway fetches the other parts itself.</summary>
     public Task<SnapshotReply> BeginSnapshotAsync(MultiGetRequest query) =>
-        _requests.ServeAsync(() => _snapshotReads.BeginAsync(query), SnapshotReply.Without(SnapshotStatus.Unknown, Name), CancellationToken.None);
+        _requests.ServeAsync(
+            () => _snapshotReads.BeginAsync(query),
+            SnapshotReply.Without(SnapshotStatus.Unknown, Name),
+            CancellationToken.None
+        );
 
     /// <summary>
     /// Finds replicated keys on this node without any call. Results end at <paramref name="maxBytes"/>, after at least
@@ -322,25 +404,42 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     {
         ArgumentNullException.ThrowIfNull(keys);
         IReadOnlyList<LookupResult> found = await _localLookup.FindManyAsync(keys, maxBytes);
-        return [.. keys.Select((_, i) => i < found.Count ? Hit(found[i], new ReadOptions(IncludesOrigin: true)) : null)];
+        return
+        [
+            .. keys.Select((_, i) => i < found.Count ? Hit(found[i], new ReadOptions(IncludesOrigin: true)) : null),
+        ];
     }
 
     // Returns the first results that fill the answer. All are known, except perhaps the last. If this node holds all
     // keys, the read completes on the caller's thread.
-    private async ValueTask<ReadResult[]> GetManyAsync(MultiGetRequest query, long maxValueBytes, CancellationToken cancellationToken)
+    private async ValueTask<ReadResult[]> GetManyAsync(
+        MultiGetRequest query,
+        long maxValueBytes,
+        CancellationToken cancellationToken
+    )
     {
         ReadResult[] results;
         try
         {
-            IReadOnlyList<LookupResult> lookups = await _localLookup.FindManyAsync(query.Keys, query.EntryBytes(maxValueBytes));
-            results = [.. lookups.Select(found =>
-                !query.Options.IsStrong && Hit(found, query.Options) is { } hit && !MultiGet.LacksExpiry(hit)
-                    ? hit
-                    : ReadPath.NotCached(Name, ForwardingReason(found)))];
+            IReadOnlyList<LookupResult> lookups = await _localLookup.FindManyAsync(
+                query.Keys,
+                query.EntryBytes(maxValueBytes)
+            );
+            results =
+            [
+                .. lookups.Select(found =>
+                    !query.Options.IsStrong && Hit(found, query.Options) is { } hit && !MultiGet.LacksExpiry(hit)
+                        ? hit
+                        : ReadPath.NotCached(Name, ForwardingReason(found))
+                ),
+            ];
         }
         catch (StoreFailedException)
         {
-            return [new ReadResult(ReadOutcome.Unavailable, null, Name, "this node's store has failed; try another node")];
+            return
+            [
+                new ReadResult(ReadOutcome.Unavailable, null, Name, "this node's store has failed; try another node"),
+            ];
         }
 
         int missing = Array.FindIndex(results, static result => result.Outcome == ReadOutcome.NotCached);
@@ -350,22 +449,45 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
             return results[..(missing + 1)];
         }
 
-        return missing < 0 ? results : await _requests.ServeAsync(
-            () => _multiGet.FillAsync(query, maxValueBytes, () => results, keys => _reads.GetManyAsync(keys, query.Options)), [StoppedResult], cancellationToken);
+        return missing < 0
+            ? results
+            : await _requests.ServeAsync(
+                () =>
+                    _multiGet.FillAsync(
+                        query,
+                        maxValueBytes,
+                        () => results,
+                        keys => _reads.GetManyAsync(keys, query.Options)
+                    ),
+                [StoppedResult],
+                cancellationToken
+            );
     }
 
     // The primary reads from memory without the node's scheduler. What is not in memory,
     // has expired or may not exist takes the general way.
-    private async ValueTask<ReadResult> GetStrongAsync(string key, ReadOptions options, CancellationToken cancellationToken)
+    private async ValueTask<ReadResult> GetStrongAsync(
+        string key,
+        ReadOptions options,
+        CancellationToken cancellationToken
+    )
     {
         _requests.Begin();
         try
         {
             // The view must be the same before and after the look-up. Otherwise the value could be a copy or a secondary's.
             MasterView? view = _roleManager.Views.Active;
-            return !options.OnlyIfCached && IsReadyPrimaryIn(view) && await _verification.VerifyPrimaryAsync().WaitAsync(cancellationToken)
-                && _localLookup.Find(key) is { RemainingTimeToLive: null } found && IsReadyPrimaryIn(view) && Hit(found, options) is { } hit
-                ? hit with { Forwarding = Forwarding.Request }
+            return
+                !options.OnlyIfCached
+                && IsReadyPrimaryIn(view)
+                && await _verification.VerifyPrimaryAsync().WaitAsync(cancellationToken)
+                && _localLookup.Find(key) is { RemainingTimeToLive: null } found
+                && IsReadyPrimaryIn(view)
+                && Hit(found, options) is { } hit
+                ? hit with
+                {
+                    Forwarding = Forwarding.Request,
+                }
                 : await ForwardReadAsync(key, options, Forwarding.Request, cancellationToken);
         }
         finally
@@ -375,30 +497,52 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     }
 
     private bool IsReadyPrimaryIn(MasterView? view) =>
-        _roleManager.ReadSource.Kind == ReadSourceKind.StoreAsPrimary && ReferenceEquals(_roleManager.Views.Active, view);
+        _roleManager.ReadSource.Kind == ReadSourceKind.StoreAsPrimary
+        && ReferenceEquals(_roleManager.Views.Active, view);
 
     private Forwarding ForwardingReason(in LookupResult found) =>
         found.Entry is null ? Forwarding.Miss
         : found.Age > _context.Settings.MaxStaleness ? Forwarding.Stale
         : Forwarding.Request;
 
-    private ReadResult? Hit(in LookupResult found, in ReadOptions options) => found.ToResult(options, _context.Settings.MaxStaleness, Name);
+    private ReadResult? Hit(in LookupResult found, in ReadOptions options) =>
+        found.ToResult(options, _context.Settings.MaxStaleness, Name);
 
-    private async Task<ReadResult> AwaitLookupAsync(ValueTask<LookupResult> lookup, string key, ReadOptions options, CancellationToken cancellationToken)
+    private async Task<ReadResult> AwaitLookupAsync(
+        ValueTask<LookupResult> lookup,
+        string key,
+        ReadOptions options,
+        CancellationToken cancellationToken
+    )
     {
         try
         {
             LookupResult found = await lookup;
-            return Hit(found, options) ?? await ForwardReadAsync(key, options, ForwardingReason(found), cancellationToken);
+            return Hit(found, options)
+                ?? await ForwardReadAsync(key, options, ForwardingReason(found), cancellationToken);
         }
         catch (StoreFailedException)
         {
-            return new ReadResult(ReadOutcome.Unavailable, null, Name, "this node's store has failed; try another node");
+            return new ReadResult(
+                ReadOutcome.Unavailable,
+                null,
+                Name,
+                "this node's store has failed; try another node"
+            );
         }
     }
 
-    private Task<ReadResult> ForwardReadAsync(string key, ReadOptions options, Forwarding reason, CancellationToken cancellationToken) =>
-        _requests.ServeAsync(() => _reads.GetAsync(key, options, reason), new ReadResult(ReadOutcome.Unavailable, null, Name, Stopped), cancellationToken);
+    private Task<ReadResult> ForwardReadAsync(
+        string key,
+        ReadOptions options,
+        Forwarding reason,
+        CancellationToken cancellationToken
+    ) =>
+        _requests.ServeAsync(
+            () => _reads.GetAsync(key, options, reason),
+            new ReadResult(ReadOutcome.Unavailable, null, Name, Stopped),
+            cancellationToken
+        );
 
     // Requests of operators, and those for a named node.
 
@@ -413,71 +557,143 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     /// <inheritdoc/>
     public async ValueTask<RoleResult> StepDownAsync(string? node, CancellationToken cancellationToken = default)
     {
-        (CallOutcome outcome, RoleResult? result) = await _named.CallAsync(node, static peer => peer.StepDownAsync(), cancellationToken);
-        return result ?? (outcome == CallOutcome.NoSuchNode
-            ? new RoleResult(RoleOutcome.UnknownNode, Name, $"no live node has the name {node}")
-            : new RoleResult(RoleOutcome.Unavailable, Name, $"{node} did not answer; check the cluster status"));
+        (CallOutcome outcome, RoleResult? result) = await _named.CallAsync(
+            node,
+            static peer => peer.StepDownAsync(),
+            cancellationToken
+        );
+        return result
+            ?? (
+                outcome == CallOutcome.NoSuchNode
+                    ? new RoleResult(RoleOutcome.UnknownNode, Name, $"no live node has the name {node}")
+                    : new RoleResult(RoleOutcome.Unavailable, Name, $"{node} did not answer; check the cluster status")
+            );
     }
 
     /// <inheritdoc/>
-    public ValueTask<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss, CancellationToken cancellationToken = default) =>
-        new(_requests.ServeAsync(() => _roles.CallRegistryAsync(r => r.ForceElectionAsync(node, acceptsDataLoss)), StoppedRoleResult, cancellationToken));
+    public ValueTask<RoleResult> ForceElectionAsync(
+        string node,
+        bool acceptsDataLoss,
+        CancellationToken cancellationToken = default
+    ) =>
+        new(
+            _requests.ServeAsync(
+                () => _roles.CallRegistryAsync(r => r.ForceElectionAsync(node, acceptsDataLoss)),
+                StoppedRoleResult,
+                cancellationToken
+            )
+        );
 
     /// <inheritdoc/>
-    public ValueTask<RoleResult> StartMaintenanceAsync(string node, TimeSpan time, CancellationToken cancellationToken = default) =>
-        new(_requests.ServeAsync(() => _roles.CallRegistryAsync(r => r.StartMaintenanceAsync(node, time)), StoppedRoleResult, cancellationToken));
+    public ValueTask<RoleResult> StartMaintenanceAsync(
+        string node,
+        TimeSpan time,
+        CancellationToken cancellationToken = default
+    ) =>
+        new(
+            _requests.ServeAsync(
+                () => _roles.CallRegistryAsync(r => r.StartMaintenanceAsync(node, time)),
+                StoppedRoleResult,
+                cancellationToken
+            )
+        );
 
     /// <inheritdoc/>
     public Task<RoleResult> StepDownAsync() =>
         _requests.ServeAsync(_roles.StepDownAsync, StoppedRoleResult, CancellationToken.None);
 
     /// <inheritdoc/>
-    public async ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellationToken = default)
+    public async ValueTask<ReadResult> GetLocalAsync(
+        string? node,
+        string key,
+        CancellationToken cancellationToken = default
+    )
     {
-        (CallOutcome outcome, ReadResult result) = await _named.CallAsync(node, peer => peer.GetLocalAsync(key), cancellationToken);
+        (CallOutcome outcome, ReadResult result) = await _named.CallAsync(
+            node,
+            peer => peer.GetLocalAsync(key),
+            cancellationToken
+        );
         return outcome switch
         {
             CallOutcome.Answered => result,
-            CallOutcome.NoSuchNode => new ReadResult(ReadOutcome.UnknownNode, null, Name, $"no live node has the name {node}"),
+            CallOutcome.NoSuchNode => new ReadResult(
+                ReadOutcome.UnknownNode,
+                null,
+                Name,
+                $"no live node has the name {node}"
+            ),
             _ => new ReadResult(ReadOutcome.Unavailable, null, Name, $"{node} does not answer"),
         };
     }
 
     /// <inheritdoc/>
     public ValueTask<WriteResult> PutLocalAsync(
-        string? node, string key, byte[] value, string? contentType, CancellationToken cancellationToken = default) =>
-        WriteToNodeAsync(node, peer => peer.PutLocalAsync(key, value, contentType), cancellationToken);
+        string? node,
+        string key,
+        byte[] value,
+        string? contentType,
+        CancellationToken cancellationToken = default
+    ) => WriteToNodeAsync(node, peer => peer.PutLocalAsync(key, value, contentType), cancellationToken);
 
     /// <inheritdoc/>
-    public ValueTask<WriteResult> DeleteLocalAsync(string? node, string key, CancellationToken cancellationToken = default) =>
-        WriteToNodeAsync(node, peer => peer.DeleteLocalAsync(key), cancellationToken);
+    public ValueTask<WriteResult> DeleteLocalAsync(
+        string? node,
+        string key,
+        CancellationToken cancellationToken = default
+    ) => WriteToNodeAsync(node, peer => peer.DeleteLocalAsync(key), cancellationToken);
 
     /// <inheritdoc/>
-    public async ValueTask<KeysResult> GetKeysAsync(string? node, string? after, CancellationToken cancellationToken = default)
+    public async ValueTask<KeysResult> GetKeysAsync(
+        string? node,
+        string? after,
+        CancellationToken cancellationToken = default
+    )
     {
-        (CallOutcome outcome, KeysResult? result) = await _named.CallAsync(node, peer => peer.GetKeysAsync(after), cancellationToken);
-        return result ?? (outcome == CallOutcome.NoSuchNode
-            ? new KeysResult(KeysOutcome.UnknownNode, [], null, Name, $"no live node has the name {node}")
-            : new KeysResult(KeysOutcome.Unavailable, [], null, Name, $"{node} does not answer"));
+        (CallOutcome outcome, KeysResult? result) = await _named.CallAsync(
+            node,
+            peer => peer.GetKeysAsync(after),
+            cancellationToken
+        );
+        return result
+            ?? (
+                outcome == CallOutcome.NoSuchNode
+                    ? new KeysResult(KeysOutcome.UnknownNode, [], null, Name, $"no live node has the name {node}")
+                    : new KeysResult(KeysOutcome.Unavailable, [], null, Name, $"{node} does not answer")
+            );
     }
 
     /// <inheritdoc/>
-    public async ValueTask<BackupPart> ReadBackupAsync(string node, Guid id, CancellationToken cancellationToken = default)
+    public async ValueTask<BackupPart> ReadBackupAsync(
+        string node,
+        Guid id,
+        CancellationToken cancellationToken = default
+    )
     {
         (_, BackupPart? part) = await _named.CallAsync(node, peer => peer.ReadBackupAsync(id), cancellationToken);
         return part ?? new BackupPart(null);
     }
 
     /// <inheritdoc/>
-    public async ValueTask EndBackupAsync(string node, Guid id) => await _named.CallAsync(node, peer => peer.EndBackupAsync(id), CancellationToken.None);
+    public async ValueTask EndBackupAsync(string node, Guid id) =>
+        await _named.CallAsync(node, peer => peer.EndBackupAsync(id), CancellationToken.None);
 
-    private async ValueTask<WriteResult> WriteToNodeAsync(string? node, Func<IPeer, Task<WriteResult>> write, CancellationToken cancellationToken)
+    private async ValueTask<WriteResult> WriteToNodeAsync(
+        string? node,
+        Func<IPeer, Task<WriteResult>> write,
+        CancellationToken cancellationToken
+    )
     {
         (CallOutcome outcome, WriteResult result) = await _named.CallAsync(node, write, cancellationToken);
         return outcome switch
         {
             CallOutcome.Answered => result,
-            CallOutcome.NoSuchNode => new WriteResult(WriteOutcome.UnknownNode, default, Name, $"no live node has the name {node}"),
+            CallOutcome.NoSuchNode => new WriteResult(
+                WriteOutcome.UnknownNode,
+                default,
+                Name,
+                $"no live node has the name {node}"
+            ),
             _ => new WriteResult(WriteOutcome.Unknown, default, Name, $"{node} did not answer"),
         };
     }
@@ -489,17 +705,22 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     /// <inheritdoc/>
     public Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellationToken = default) =>
-        _context.OnSchedulerAsync(() => _roleManager.Primary is { } primary
-            ? primary.Writes.WriteAsync(request, cancellationToken)
-            : Task.FromResult(new WriteReply(WriteOutcome.NotPrimary, default, _roleManager.Views.Newest)));
+        _context.OnSchedulerAsync(() =>
+            _roleManager.Primary is { } primary
+                ? primary.Writes.WriteAsync(request, cancellationToken)
+                : Task.FromResult(new WriteReply(WriteOutcome.NotPrimary, default, _roleManager.Views.Newest))
+        );
 
     /// <inheritdoc/>
     public Task<PrefixDeleteReply> DeletePrefixPageAsync(PrefixDeleteRequest request) =>
         AsPrimaryAsync(
-            primary => primary.Deletes.DeleteAsync(request), newest => new PrefixDeleteReply(WriteOutcome.NotPrimary, 0, request.After, newest));
+            primary => primary.Deletes.DeleteAsync(request),
+            newest => new PrefixDeleteReply(WriteOutcome.NotPrimary, 0, request.After, newest)
+        );
 
     /// <inheritdoc/>
-    public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) => _context.OnSchedulerAsync(() => _roleManager.Replication.ReplicateAsync(request));
+    public Task<ReplicateReply> ReplicateAsync(ReplicateRequest request) =>
+        _context.OnSchedulerAsync(() => _roleManager.Replication.ReplicateAsync(request));
 
     /// <summary>
     /// Handles a batch of the primary, and calls <paramref name="reply"/> on the node's scheduler. That saves a change of threads.
@@ -520,10 +741,12 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         });
 
     /// <inheritdoc/>
-    public Task<ReplicateReply> AlignAsync(AlignRequest request) => _context.OnSchedulerAsync(() => _roleManager.Replication.AlignAsync(request));
+    public Task<ReplicateReply> AlignAsync(AlignRequest request) =>
+        _context.OnSchedulerAsync(() => _roleManager.Replication.AlignAsync(request));
 
     /// <inheritdoc/>
-    public Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request) => _context.OnSchedulerAsync(() => _roleManager.Replication.ConfirmAsync(request));
+    public Task<MasterReply> ConfirmEpochAsync(ConfirmRequest request) =>
+        _context.OnSchedulerAsync(() => _roleManager.Replication.ConfirmAsync(request));
 
     /// <inheritdoc/>
     public Task<MasterReply> ScrubAsync() =>
@@ -543,64 +766,91 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     /// <inheritdoc/>
     public Task<LogReply> FindInLogAsync(LogRequest request) =>
-        AsPrimaryAsync(primary => Task.FromResult(primary.FindInLog(request)), static newest => new LogReply(LogPresence.Unknown, newest));
+        AsPrimaryAsync(
+            primary => Task.FromResult(primary.FindInLog(request)),
+            static newest => new LogReply(LogPresence.Unknown, newest)
+        );
 
     /// <inheritdoc/>
-    public Task<Entry?[]> ReadVersionsAsync(KeyVersion[] wanted) => _context.OnSchedulerAsync(() => _versions.ReadAsync(wanted));
+    public Task<Entry?[]> ReadVersionsAsync(KeyVersion[] wanted) =>
+        _context.OnSchedulerAsync(() => _versions.ReadAsync(wanted));
 
     /// <inheritdoc/>
-    public Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after) => _context.OnSchedulerAsync(() => _versions.ReadQuarantinedIndexAsync(after));
+    public Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after) =>
+        _context.OnSchedulerAsync(() => _versions.ReadQuarantinedIndexAsync(after));
 
     /// <inheritdoc/>
     public Task<SyncStartReply> StartSyncAsync(SyncStartRequest request) =>
-        AsPrimaryAsync(primary => Task.FromResult(primary.OtherMaster.StartSync(request)), newest => new SyncStartReply(SyncKind.Refused, newest));
+        AsPrimaryAsync(
+            primary => Task.FromResult(primary.OtherMaster.StartSync(request)),
+            newest => new SyncStartReply(SyncKind.Refused, newest)
+        );
 
     /// <inheritdoc/>
     public Task<SyncPageReply> ReadPageAsync(SyncPageRequest request) =>
-        AsPrimaryAsync(primary => primary.OtherMaster.ReadPageAsync(request), newest => new SyncPageReply(null, newest));
+        AsPrimaryAsync(
+            primary => primary.OtherMaster.ReadPageAsync(request),
+            newest => new SyncPageReply(null, newest)
+        );
 
     /// <inheritdoc/>
     public Task<SyncChangesReply> ReadSyncChangesAsync(SyncChangesRequest request) =>
-        AsPrimaryAsync(primary => primary.OtherMaster.ReadChangesAsync(request), newest => new SyncChangesReply(null, false, newest));
+        AsPrimaryAsync(
+            primary => primary.OtherMaster.ReadChangesAsync(request),
+            newest => new SyncChangesReply(null, false, newest)
+        );
 
     /// <inheritdoc/>
     public Task<MasterReply> StartStreamAsync(StreamRequest request) =>
-        AsPrimaryAsync(primary => Task.FromResult(primary.OtherMaster.StartStream(request)), newest => new MasterReply(false, newest));
+        AsPrimaryAsync(
+            primary => Task.FromResult(primary.OtherMaster.StartStream(request)),
+            newest => new MasterReply(false, newest)
+        );
 
     /// <inheritdoc/>
     public Task<MasterReply> CheckStreamAsync(StreamRequest request) =>
         AsPrimaryAsync(
-            primary => Task.FromResult(new MasterReply(primary.OtherMaster.IsStreamingTo(request), _roleManager.Views.Newest)),
-            newest => new MasterReply(false, newest));
+            primary =>
+                Task.FromResult(new MasterReply(primary.OtherMaster.IsStreamingTo(request), _roleManager.Views.Newest)),
+            newest => new MasterReply(false, newest)
+        );
 
     /// <inheritdoc/>
-    public Task<FetchReply?[]> FetchAsync(FetchRequest[] requests) => _context.OnSchedulerAsync(() => _fetchHandler.HandleAsync(requests));
+    public Task<FetchReply?[]> FetchAsync(FetchRequest[] requests) =>
+        _context.OnSchedulerAsync(() => _fetchHandler.HandleAsync(requests));
 
     /// <inheritdoc/>
-    public Task<SnapshotReply> ReadSnapshotAsync(MultiGetRequest query) => _context.OnSchedulerAsync(() => _snapshots.HandleAsync(query));
+    public Task<SnapshotReply> ReadSnapshotAsync(MultiGetRequest query) =>
+        _context.OnSchedulerAsync(() => _snapshots.HandleAsync(query));
 
     /// <inheritdoc/>
-    public Task<SnapshotPart> ReadSnapshotRestAsync(Guid id, int from) => _context.OnSchedulerAsync(() => Task.FromResult(_snapshots.ReadRest(id, from)));
+    public Task<SnapshotPart> ReadSnapshotRestAsync(Guid id, int from) =>
+        _context.OnSchedulerAsync(() => Task.FromResult(_snapshots.ReadRest(id, from)));
 
     /// <inheritdoc/>
-    public Task<LocalReply> FetchLocalAsync(string key) => _context.OnSchedulerAsync(async () => new LocalReply(await _context.Store.ReadLocalOnlyAsync(key)));
+    public Task<LocalReply> FetchLocalAsync(string key) =>
+        _context.OnSchedulerAsync(async () => new LocalReply(await _context.Store.ReadLocalOnlyAsync(key)));
 
     /// <inheritdoc/>
     public Task<InvalidationReply> GetInvalidationsAsync(InvalidationRequest request) =>
         AsPrimaryAsync(
             primary => primary.Invalidations.HandleAsync(request),
-            static newest => new InvalidationReply(newest));
+            static newest => new InvalidationReply(newest)
+        );
 
     /// <inheritdoc/>
-    public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellationToken = default) =>
-        new(_requests.ServeAsync(() => _gatewayFeed.HandleAsync(request), null, cancellationToken));
+    public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(
+        GatewayInvalidationRequest request,
+        CancellationToken cancellationToken = default
+    ) => new(_requests.ServeAsync(() => _gatewayFeed.HandleAsync(request), null, cancellationToken));
 
     /// <inheritdoc/>
     public Task<ListResult?> ListFromPrimaryAsync(ListQuery query) =>
         AsPrimaryAsync<ListResult?>(primary => primary.Listings.ListAsync(query), static _ => null);
 
     /// <inheritdoc/>
-    public Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request) => _context.OnSchedulerAsync(() => _messages.HandleAsync(request));
+    public Task<MessageReply> ExchangeOnPrimaryAsync(MessageRequest request) =>
+        _context.OnSchedulerAsync(() => _messages.HandleAsync(request));
 
     /// <inheritdoc/>
     public Task<WatchReply> WatchAsync(ChangesQuery query) =>
@@ -612,7 +862,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
             // Polls first: the secondary may not know yet that the last acknowledged batch is committed.
             await _poller.RefreshAsync() && _roleManager.ReadSource.IsFromStore
                 ? _backups.Start()
-                : new BackupStart(BackupOutcome.Unavailable, Name, default));
+                : new BackupStart(BackupOutcome.Unavailable, Name, default)
+        );
 
     /// <inheritdoc/>
     public Task<BackupPart> ReadBackupAsync(Guid id) => _context.OnSchedulerAsync(() => _backups.ReadAsync(id));
@@ -626,15 +877,21 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 
     /// <inheritdoc/>
     public Task<WriteResult> DeleteLocalAsync(string key) =>
-        _context.OnSchedulerAsync(async () => await _locals.DeleteAsync(key)
-            ? new WriteResult(WriteOutcome.Deleted, default, Name)
-            : new WriteResult(WriteOutcome.NotFound, default, Name, "this node does not have this key local-only"));
+        _context.OnSchedulerAsync(async () =>
+            await _locals.DeleteAsync(key)
+                ? new WriteResult(WriteOutcome.Deleted, default, Name)
+                : new WriteResult(WriteOutcome.NotFound, default, Name, "this node does not have this key local-only")
+        );
 
     /// <inheritdoc/>
     public async Task<ReadResult> GetLocalAsync(string key)
     {
         LookupResult found = await _localLookup.FindAsync(key);
-        if (Hit(found, default) is null && (found.Entry is not null || found.IsExpiryUnknown) && await _context.OnSchedulerAsync(_poller.RefreshAsync))
+        if (
+            Hit(found, default) is null
+            && (found.Entry is not null || found.IsExpiryUnknown)
+            && await _context.OnSchedulerAsync(_poller.RefreshAsync)
+        )
         {
             found = await _localLookup.FindAsync(key);
         }
@@ -644,9 +901,16 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
             return hit;
         }
 
-        return await _context.Store.ReadLocalOnlyAsync(key) is { } local ? new ReadResult(ReadOutcome.Found, local, Name)
-            : found is { Entry: null, IsExpiryUnknown: false } ? new ReadResult(ReadOutcome.NotFound, null, Name, "this node does not have this key")
-            : new ReadResult(ReadOutcome.Unavailable, null, Name, "this node has this key, but no master confirmed that it is current");
+        return await _context.Store.ReadLocalOnlyAsync(key) is { } local
+                ? new ReadResult(ReadOutcome.Found, local, Name)
+            : found is { Entry: null, IsExpiryUnknown: false }
+                ? new ReadResult(ReadOutcome.NotFound, null, Name, "this node does not have this key")
+            : new ReadResult(
+                ReadOutcome.Unavailable,
+                null,
+                Name,
+                "this node has this key, but no master confirmed that it is current"
+            );
     }
 
     /// <inheritdoc/>
@@ -656,22 +920,26 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     public Task<PingReply> PingAsync(bool write) => _context.OnSchedulerAsync(() => _status.HandlePingAsync(write));
 
     private Task<T> AsPrimaryAsync<T>(Func<PrimaryRole, Task<T>> handle, Func<MasterView?, T> refuse) =>
-        _context.OnSchedulerAsync(() => _roleManager.Primary is { } primary ? handle(primary) : Task.FromResult(refuse(_roleManager.Views.Newest)));
+        _context.OnSchedulerAsync(() =>
+            _roleManager.Primary is { } primary ? handle(primary) : Task.FromResult(refuse(_roleManager.Views.Newest))
+        );
 
     /// <summary>Runs one tombstone collection now. For tests.</summary>
-    internal Task CollectTombstonesAsync() => _context.OnSchedulerAsync(async () =>
-    {
-        await _cleanup.CollectTombstonesAsync();
-        return true;
-    });
+    internal Task CollectTombstonesAsync() =>
+        _context.OnSchedulerAsync(async () =>
+        {
+            await _cleanup.CollectTombstonesAsync();
+            return true;
+        });
 
     /// <summary>Expires and purges idempotency records now. For tests.</summary>
-    internal Task PurgeIdempotencyRecordsAsync() => _context.OnSchedulerAsync(async () =>
-    {
-        await (_roleManager.Primary?.IdempotencyExpiry.ExpireAsync() ?? Task.CompletedTask);
-        await _cleanup.PurgeIdempotencyRecordsAsync();
-        return true;
-    });
+    internal Task PurgeIdempotencyRecordsAsync() =>
+        _context.OnSchedulerAsync(async () =>
+        {
+            await (_roleManager.Primary?.IdempotencyExpiry.ExpireAsync() ?? Task.CompletedTask);
+            await _cleanup.PurgeIdempotencyRecordsAsync();
+            return true;
+        });
 
     // After a new view or local-only entry: inform the primary soon.
     private void RefreshNow() => _context.RunInBackground(_poller.RefreshAsync());
@@ -689,13 +957,14 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     // Never report a disk read error as "not found". End this node instead.
     private void OnReadFailed(StoreFailedException reason) => FailOnScheduler(() => End(reason));
 
-    private void OnWriteFailed(StoreFailedException reason) => FailOnScheduler(() =>
-    {
-        if (_roleManager.Primary?.TryContinueReadOnly(reason) != true)
+    private void OnWriteFailed(StoreFailedException reason) =>
+        FailOnScheduler(() =>
         {
-            OnFailure(reason);
-        }
-    });
+            if (_roleManager.Primary?.TryContinueReadOnly(reason) != true)
+            {
+                OnFailure(reason);
+            }
+        });
 
     private void FailOnScheduler(Action fail) =>
         _ = _context.OnSchedulerAsync(() =>
@@ -707,7 +976,11 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
     private void OnFailure(Exception reason)
     {
         // The last in-sync master keeps its role without a writable store. It only logs later write failures.
-        if (reason is StoreFailedException && _roleManager is { Primary.HasStoreFailed: true } && _roleManager.Views.Newest?.Primary == _context.Self)
+        if (
+            reason is StoreFailedException
+            && _roleManager is { Primary.HasStoreFailed: true }
+            && _roleManager.Views.Newest?.Primary == _context.Self
+        )
         {
             _context.Log.OperationFailed(reason.Message);
             return;

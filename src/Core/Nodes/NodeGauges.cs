@@ -22,49 +22,103 @@ internal sealed class NodeGauges(Meter meter, string name)
     /// <param name="copies">The node's copies.</param>
     /// <param name="roleManager">Where the node reads from, and whether its store is whole.</param>
     /// <param name="voters">The voters that the node sees. Any thread.</param>
-    public void Observe(Node node, IStore store, long quota, LocalCache copies, RoleManager roleManager, Func<VoterReport> voters)
+    public void Observe(
+        Node node,
+        IStore store,
+        long quota,
+        LocalCache copies,
+        RoleManager roleManager,
+        Func<VoterReport> voters
+    )
     {
-        long? Followed() => roleManager.ReadSource.Kind == ReadSourceKind.Copies
-            ? copies.CurrentState.CompleteThrough?.Sequence ?? 0
-            : store.State.Applied.Sequence;
+        long? Followed() =>
+            roleManager.ReadSource.Kind == ReadSourceKind.Copies
+                ? copies.CurrentState.CompleteThrough?.Sequence ?? 0
+                : store.State.Applied.Sequence;
 
-        Gauge("diststore.sequence.pending", null, "The last sequence that the log holds, pending ones included.", () => store.State.Last.Sequence);
-        Gauge("diststore.sequence.applied", null, "The last sequence that is applied.", () => store.State.Applied.Sequence);
-        Gauge("diststore.sequence.followed", null, "The last sequence of the primary's changes that the node has.", () => Followed());
+        Gauge("diststore.sequence.pending", null, "The last sequence that the log holds, pending ones included.", () =>
+            store.State.Last.Sequence
+        );
+        Gauge("diststore.sequence.applied", null, "The last sequence that is applied.", () =>
+            store.State.Applied.Sequence
+        );
         Gauge(
-            "diststore.sequence.verified", null, "The last sequence at which a scrub found the store whole; 0 for none.", () =>
-                roleManager.Scrubber.VerifiedThrough.Sequence);
+            "diststore.sequence.followed",
+            null,
+            "The last sequence of the primary's changes that the node has.",
+            () => Followed()
+        );
         Gauge(
-            "diststore.store.differs", null, "1 if the store is not whole, or differs from the primary's; else 0.", () =>
-                roleManager.Scrubber.Warnings.Any() ? 1 : 0);
+            "diststore.sequence.verified",
+            null,
+            "The last sequence at which a scrub found the store whole; 0 for none.",
+            () => roleManager.Scrubber.VerifiedThrough.Sequence
+        );
+        Gauge(
+            "diststore.store.differs",
+            null,
+            "1 if the store is not whole, or differs from the primary's; else 0.",
+            () => roleManager.Scrubber.Warnings.Any() ? 1 : 0
+        );
         Gauge("diststore.epoch", null, "The epoch of the view that the node acts in.", () => store.State.View?.Epoch);
         meter.CreateObservableGauge(
-            "diststore.role", () => new Measurement<int>(1, _node, new("role", node.Role.ToName())), unit: null, "1 for the role that the node has.");
+            "diststore.role",
+            () => new Measurement<int>(1, _node, new("role", node.Role.ToName())),
+            unit: null,
+            "1 for the role that the node has."
+        );
         meter.CreateObservableGauge<double>(
             "diststore.sync.progress",
             () => node.Sync is { } sync ? [new(sync.Done, _node)] : [],
             unit: null,
-            "The part of a sync that a learner has received, 0 to 1.");
+            "The part of a sync that a learner has received, 0 to 1."
+        );
         meter.ObserveAvailability(_node, () => node.Availability);
         Gauge(
-            "diststore.masters.missing", null, "1 where no master in sync is alive, so that nothing can be written; else 0.",
-            () => node.Availability.Refusal == WriteRefusal.MastersMissing ? 1 : 0);
+            "diststore.masters.missing",
+            null,
+            "1 where no master in sync is alive, so that nothing can be written; else 0.",
+            () => node.Availability.Refusal == WriteRefusal.MastersMissing ? 1 : 0
+        );
         Gauge(
-            "diststore.voters.missing", "{voter}", "Voters that do not answer this one. Missing if the node is no voter.",
-            () => voters() is { Voters: { Length: > 0 } all } ? all.Count(static voter => !voter.Answers) : null);
-        Gauge("diststore.store.entries", "{entry}", "Replicated entries that the store holds.", () => store.State.Entries);
-        Gauge("diststore.idempotency.memories", "{request}", "Idempotency records that the store holds, without short-lived ones.", () =>
-            store.State.Idempotency.Count);
-        Gauge("diststore.idempotency.short.size", "By", "Bytes of short-lived idempotency records that the store holds.", () =>
-            store.State.ShortIdempotencySize);
-        Gauge("diststore.store.local.size", "By", "Bytes of keys and values that the store holds local-only.", () => store.State.LocalBytes);
-        Gauge("diststore.store.size", "By", "Live bytes of keys and values that the store holds.", () => store.State.LiveBytes);
-        Gauge("diststore.store.limit", "By", "The quota of the store; missing if there is none.", () => quota > 0 ? quota : null);
+            "diststore.voters.missing",
+            "{voter}",
+            "Voters that do not answer this one. Missing if the node is no voter.",
+            () => voters() is { Voters: { Length: > 0 } all } ? all.Count(static voter => !voter.Answers) : null
+        );
+        Gauge("diststore.store.entries", "{entry}", "Replicated entries that the store holds.", () =>
+            store.State.Entries
+        );
+        Gauge(
+            "diststore.idempotency.memories",
+            "{request}",
+            "Idempotency records that the store holds, without short-lived ones.",
+            () => store.State.Idempotency.Count
+        );
+        Gauge(
+            "diststore.idempotency.short.size",
+            "By",
+            "Bytes of short-lived idempotency records that the store holds.",
+            () => store.State.ShortIdempotencySize
+        );
+        Gauge("diststore.store.local.size", "By", "Bytes of keys and values that the store holds local-only.", () =>
+            store.State.LocalBytes
+        );
+        Gauge("diststore.store.size", "By", "Live bytes of keys and values that the store holds.", () =>
+            store.State.LiveBytes
+        );
+        Gauge("diststore.store.limit", "By", "The quota of the store; missing if there is none.", () =>
+            quota > 0 ? quota : null
+        );
         Gauge("diststore.copies.entries", "{entry}", "Copies that the node keeps.", () => copies.Count);
         Gauge("diststore.copies.size", "By", "Memory that the copies use.", () => copies.Bytes);
     }
 
     private void Gauge(string name, string? unit, string description, Func<long?> read) =>
         meter.CreateObservableGauge<long>(
-            name, () => read() is { } value ? [new Measurement<long>(value, _node)] : Array.Empty<Measurement<long>>(), unit, description);
+            name,
+            () => read() is { } value ? [new Measurement<long>(value, _node)] : Array.Empty<Measurement<long>>(),
+            unit,
+            description
+        );
 }

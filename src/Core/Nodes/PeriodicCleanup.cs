@@ -38,7 +38,9 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
 
     /// <summary>Purges expired idempotency records once.</summary>
     public Task PurgeIdempotencyRecordsAsync() =>
-        context.Store.State.NextPurge is null ? Task.CompletedTask : CollectAsync(() => context.Store.PurgeIdempotencyRecordsAsync());
+        context.Store.State.NextPurge is null
+            ? Task.CompletedTask
+            : CollectAsync(() => context.Store.PurgeIdempotencyRecordsAsync());
 
     /// <summary>
     /// Removes tombstones after the retention time. Keeps those that a learner still needs, but only for the additional
@@ -50,14 +52,18 @@ internal sealed class PeriodicCleanup(NodeContext context, RoleManager roleManag
         await CollectAsync(() => context.Store.CollectTombstonesAsync(orderedBefore, SyncsFrom));
         if (SyncsFrom != long.MaxValue)
         {
-            await CollectAsync(() => context.Store.CollectTombstonesAsync(orderedBefore - context.Settings.SyncRetention, long.MaxValue));
+            await CollectAsync(() =>
+                context.Store.CollectTombstonesAsync(orderedBefore - context.Settings.SyncRetention, long.MaxValue)
+            );
         }
     }
 
     // Works in steps, so that other work can run on the scheduler. Stops if this is no writable master.
     private async Task CollectAsync(Func<ValueTask<bool>> step)
     {
-        while (roleManager.ReadSource.IsFromStore && roleManager.Primary is not { HasStoreFailed: true } && await step())
+        while (
+            roleManager.ReadSource.IsFromStore && roleManager.Primary is not { HasStoreFailed: true } && await step()
+        )
         {
             await Task.Yield();
         }

@@ -48,7 +48,11 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
     /// <param name="atLeast">The lowest epoch to start with, if the registry knows such a view.</param>
     /// <param name="cancellationToken">Stops further attempts.</param>
     public async Task<T?> CallPrimaryAsync<T>(
-        Func<MasterView, Task<PrimaryAttempt<T>>> ask, string? writer = null, long atLeast = 0, CancellationToken cancellationToken = default)
+        Func<MasterView, Task<PrimaryAttempt<T>>> ask,
+        string? writer = null,
+        long atLeast = 0,
+        CancellationToken cancellationToken = default
+    )
         where T : class
     {
         long started = context.Time.GetTimestamp();
@@ -69,8 +73,7 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
             }
 
             await context.Delay(NodeContext.RetryPause);
-        }
-        while (context.Time.GetElapsedTime(started) < Timeout && !cancellationToken.IsCancellationRequested);
+        } while (context.Time.GetElapsedTime(started) < Timeout && !cancellationToken.IsCancellationRequested);
         return null;
     }
 
@@ -85,7 +88,8 @@ internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
             views.Adopt(theirs);
         }
 
-        bool isDue = _reported is not { } last || last.Epoch != view.Epoch || context.Time.GetElapsedTime(last.At) >= last.Pause;
+        bool isDue =
+            _reported is not { } last || last.Epoch != view.Epoch || context.Time.GetElapsedTime(last.At) >= last.Pause;
         if (views.IsNewest(view) && isDue)
         {
             _reported = (view.Epoch, context.Time.GetTimestamp(), ReportPeriod);

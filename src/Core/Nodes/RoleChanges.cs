@@ -42,7 +42,11 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
         catch (Exception e) when (e is not OperationCanceledException || !context.Stopping.IsCancellationRequested)
         {
             context.Log.RegistryLost(e.Message);
-            return new RoleResult(RoleOutcome.Unavailable, Name, "the registry does not answer; the outcome is unknown");
+            return new RoleResult(
+                RoleOutcome.Unavailable,
+                Name,
+                "the registry does not answer; the outcome is unknown"
+            );
         }
     }
 
@@ -53,7 +57,11 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
         switch (roleManager.Role)
         {
             case NodeRole.Primary when view is { OtherInSync: false }:
-                return new RoleResult(RoleOutcome.Refused, Name, $"{Name} is the only in-sync master; no other node can take its role");
+                return new RoleResult(
+                    RoleOutcome.Refused,
+                    Name,
+                    $"{Name} is the only in-sync master; no other node can take its role"
+                );
             case NodeRole.Primary:
                 await roleManager.Primary!.HandOverAsync();
                 break;
@@ -99,7 +107,10 @@ internal sealed class RoleChanges(NodeContext context, RoleManager roleManager, 
             {
                 heard = context.Time.GetTimestamp();
             }
-            else if (others.All(static other => other is not null) || context.Time.GetElapsedTime(heard) >= context.Settings.StallLimit)
+            else if (
+                others.All(static other => other is not null)
+                || context.Time.GetElapsedTime(heard) >= context.Settings.StallLimit
+            )
             {
                 return;
             }

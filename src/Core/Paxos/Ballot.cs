@@ -6,7 +6,8 @@ namespace Diststore.Core.Paxos;
 public readonly record struct Ballot(long Number, Guid Proposer) : IComparable<Ballot>
 {
     /// <inheritdoc/>
-    public int CompareTo(Ballot other) => Number != other.Number ? Number.CompareTo(other.Number) : Proposer.CompareTo(other.Proposer);
+    public int CompareTo(Ballot other) =>
+        Number != other.Number ? Number.CompareTo(other.Number) : Proposer.CompareTo(other.Proposer);
 
     /// <summary>Returns whether the left ballot is lower.</summary>
     public static bool operator <(Ballot left, Ballot right) => left.CompareTo(right) < 0;

@@ -21,7 +21,12 @@ public interface IVoter
     /// <param name="ballot">The ballot of the attempt.</param>
     /// <param name="value">The value.</param>
     /// <param name="counts">How often each voter has written its state, as far as the proposer knows. It is kept with the value.</param>
-    Task<VoterReply> AcceptAsync(Guid voter, Ballot ballot, MetadataValue value, IReadOnlyDictionary<Guid, long> counts);
+    Task<VoterReply> AcceptAsync(
+        Guid voter,
+        Ballot ballot,
+        MetadataValue value,
+        IReadOnlyDictionary<Guid, long> counts
+    );
 
     /// <summary>Reports after a change how often each voter has written its state, for the voter to keep.</summary>
     Task<VoterReply> KeepCountsAsync(Guid voter, IReadOnlyDictionary<Guid, long> counts);
@@ -63,7 +68,14 @@ public interface IVoterTransport
 /// <param name="Generation">The generation of the register that it belongs to.</param>
 /// <param name="Register">The id of that register; empty if it has not joined any.</param>
 public sealed record VoterInfo(
-    Guid Id, Guid Incarnation, string[] Listed, KnownVoters? Known, long Syncs, long Generation, Guid Register = default);
+    Guid Id,
+    Guid Incarnation,
+    string[] Listed,
+    KnownVoters? Known,
+    long Syncs,
+    long Generation,
+    Guid Register = default
+);
 
 /// <summary>The reply of a voter.</summary>
 /// <param name="Voter">The id of the voter that replied. It differs from the one that was asked if that one is gone.</param>
@@ -72,7 +84,14 @@ public sealed record VoterInfo(
 /// <param name="Accepted">The ballot of the value that it accepted last.</param>
 /// <param name="Value">That value; <see langword="null"/> for none, and in replies to Accept.</param>
 /// <param name="Syncs">How often it has written its state to disk.</param>
-public sealed record VoterReply(Guid Voter, bool IsGranted, Ballot Promised, Ballot Accepted, MetadataValue? Value, long Syncs);
+public sealed record VoterReply(
+    Guid Voter,
+    bool IsGranted,
+    Ballot Promised,
+    Ballot Accepted,
+    MetadataValue? Value,
+    long Syncs
+);
 
 /// <summary>A member's report that it is alive.</summary>
 /// <param name="Member">The member.</param>
@@ -107,19 +126,13 @@ public enum ChangeOutcome
 public sealed class MetadataUnavailableException : Exception
 {
     /// <summary>Creates an exception without a message, for serializers.</summary>
-    public MetadataUnavailableException()
-    {
-    }
+    public MetadataUnavailableException() { }
 
     /// <summary>Creates an exception with a message.</summary>
     public MetadataUnavailableException(string message)
-        : base(message)
-    {
-    }
+        : base(message) { }
 
     /// <summary>Creates an exception with a message and a cause.</summary>
     public MetadataUnavailableException(string message, Exception inner)
-        : base(message, inner)
-    {
-    }
+        : base(message, inner) { }
 }

@@ -29,7 +29,12 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
     public async Task<ChangeReply> ChangeAsync(MetadataChange change)
     {
         (ChangeReply reply, bool isRepeated) = await CallAsync(voter => voter.ChangeAsync(change));
-        return reply.Outcome == ChangeOutcome.Refused && isRepeated ? reply with { Outcome = ChangeOutcome.Unknown } : reply;
+        return reply.Outcome == ChangeOutcome.Refused && isRepeated
+            ? reply with
+            {
+                Outcome = ChangeOutcome.Unknown,
+            }
+            : reply;
     }
 
     /// <summary>
@@ -38,7 +43,11 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
     /// <exception cref="MetadataUnavailableException">No voter answers.</exception>
     public async Task<SignsOfLife> GetSignsAsync()
     {
-        List<Task<SignsOfLife>> open = [.. addresses().Select(address => transport.At(address).ReportAliveAsync(null).WaitAsync(AttemptTimeout, time))];
+        List<Task<SignsOfLife>> open =
+        [
+            .. addresses()
+                .Select(address => transport.At(address).ReportAliveAsync(null).WaitAsync(AttemptTimeout, time)),
+        ];
         var found = new List<SignsOfLife>();
         int majority = (open.Count / 2) + 1;
         while (open.Count > 0 && found.Count < majority)
@@ -51,11 +60,17 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
             }
         }
 
-        return found.Count == 0 ? throw new MetadataUnavailableException("no majority of the voters answers") : new SignsOfLife(
-            found.Min(static signs => signs.Since),
-            [.. found.SelectMany(static signs => signs.Latest)
-                .GroupBy(static sign => sign.Member)
-                .Select(static signs => signs.MaxBy(static sign => sign.Time)!)]);
+        return found.Count == 0
+            ? throw new MetadataUnavailableException("no majority of the voters answers")
+            : new SignsOfLife(
+                found.Min(static signs => signs.Since),
+                [
+                    .. found
+                        .SelectMany(static signs => signs.Latest)
+                        .GroupBy(static sign => sign.Member)
+                        .Select(static signs => signs.MaxBy(static sign => sign.Time)!),
+                ]
+            );
     }
 
     /// <summary>Reports to all voters that a member is alive. Fails only if none answers.</summary>
@@ -71,7 +86,9 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
         async Task<bool> ReportAsync(string address)
         {
             Task<SignsOfLife> report = transport.At(address).ReportAliveAsync(own).WaitAsync(AttemptTimeout, time);
-            await ((Task)report).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+            await ((Task)report).ConfigureAwait(
+                ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
+            );
             return report.IsCompletedSuccessfully;
         }
     }
@@ -99,9 +116,14 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
 
             if (time.GetElapsedTime(began) > Timeout)
             {
-                Exception[] failures = [.. calls.Select(static call => call.Exception?.GetBaseException()).OfType<Exception>()];
+                Exception[] failures =
+                [
+                    .. calls.Select(static call => call.Exception?.GetBaseException()).OfType<Exception>(),
+                ];
                 throw failures.FirstOrDefault(static failure => failure is MetadataUnavailableException)
-                    ?? new MetadataUnavailableException($"no majority of the voters answers: {failures.LastOrDefault()?.Message}");
+                    ?? new MetadataUnavailableException(
+                        $"no majority of the voters answers: {failures.LastOrDefault()?.Message}"
+                    );
             }
 
             isRepeated = true;

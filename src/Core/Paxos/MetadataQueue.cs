@@ -54,7 +54,9 @@ internal sealed class MetadataQueue
             _waiting = [];
             try
             {
-                MetadataValue chosen = await _proposer.ChangeAsync(value => round.Aggregate(value, static (next, waiting) => waiting.Apply(next)));
+                MetadataValue chosen = await _proposer.ChangeAsync(value =>
+                    round.Aggregate(value, static (next, waiting) => waiting.Apply(next))
+                );
                 round.ForEach(waiting => waiting.Complete(chosen));
             }
             catch (Exception exception)
@@ -82,7 +84,10 @@ internal sealed class MetadataQueue
             }
 
             MetadataValue? next = change.Apply(value);
-            _outcome = next is not null ? ChangeOutcome.Done : _wasProposed ? ChangeOutcome.Unknown : ChangeOutcome.Refused;
+            _outcome =
+                next is not null ? ChangeOutcome.Done
+                : _wasProposed ? ChangeOutcome.Unknown
+                : ChangeOutcome.Refused;
             _wasProposed |= next is not null;
             return next ?? value;
         }

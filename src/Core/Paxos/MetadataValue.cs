@@ -64,7 +64,9 @@ public sealed record DocumentChange(Guid Tag, DocumentKind Kind, Guid Expected, 
         }
 
         Guid stored = value.Get(Kind).Tag;
-        return stored == Tag ? value : stored == Expected ? value.With(Kind, new MetadataDocument(Tag, Content)) : null;
+        return stored == Tag ? value
+            : stored == Expected ? value.With(Kind, new MetadataDocument(Tag, Content))
+            : null;
     }
 }
 
@@ -77,6 +79,10 @@ public sealed record VotersChange(Guid Tag, long Expected, VoterId[] Members) : 
     internal override MetadataValue? Apply(MetadataValue value) =>
         value.Voters.Members.SequenceEqual(Members) ? value
         : Members.DistinctBy(static voter => voter.Id).Count() < Members.Length ? null // a voter with two seats would be a majority alone
-        : value.Voters.Number == Expected ? value with { Voters = new VoterSet(Expected + 1, Members, value.Voters.Members) }
+        : value.Voters.Number == Expected
+            ? value with
+            {
+                Voters = new VoterSet(Expected + 1, Members, value.Voters.Members),
+            }
         : null;
 }

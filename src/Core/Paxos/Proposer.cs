@@ -39,7 +39,13 @@ internal sealed class Proposer(VoterContext context, Voter own)
         }
 
         VoterReply[] replies = await AskAsync(voters, static (voter, id) => voter.ReadAcceptedAsync(id));
-        return IsChosen(voters, replies) && replies[0].Value is { } value && value.Voters == voters && voters.Leaving.Length == 0 ? value : null;
+        return
+            IsChosen(voters, replies)
+            && replies[0].Value is { } value
+            && value.Voters == voters
+            && voters.Leaving.Length == 0
+            ? value
+            : null;
     }
 
     /// <summary>Returns whether a majority of these voters answers, and may vote.</summary>
@@ -67,8 +73,10 @@ internal sealed class Proposer(VoterContext context, Voter own)
 
             if (context.Time.GetElapsedTime(began) + pause > Timeout)
             {
-                return change.Chosen ?? throw new MetadataUnavailableException(
-                    $"no majority of the voters answers; missing: {TextOf(change.Asked!.All.Intersect(_silent))}");
+                return change.Chosen
+                    ?? throw new MetadataUnavailableException(
+                        $"no majority of the voters answers; missing: {TextOf(change.Asked!.All.Intersect(_silent))}"
+                    );
             }
 
             if (!hasMajority)
@@ -112,7 +120,11 @@ internal sealed class Proposer(VoterContext context, Voter own)
         {
             IReadOnlyDictionary<Guid, long> counts = own.CountsOf(next.Voters);
             var hasEnded = new TaskCompletionSource();
-            VoterReply[] accepted = await AskAsync(asked, (voter, id) => voter.AcceptAsync(id, ballot, next, counts), hasEnded);
+            VoterReply[] accepted = await AskAsync(
+                asked,
+                (voter, id) => voter.AcceptAsync(id, ballot, next, counts),
+                hasEnded
+            );
             if (!HasMajority(asked, accepted))
             {
                 return false;
@@ -140,7 +152,9 @@ internal sealed class Proposer(VoterContext context, Voter own)
     {
         if (isThere == _silent.Contains(voter))
         {
-            _silent = isThere ? [.. _silent.Except([voter])] : [.. _silent.Where(one => one.Address != voter.Address), voter];
+            _silent = isThere
+                ? [.. _silent.Except([voter])]
+                : [.. _silent.Where(one => one.Address != voter.Address), voter];
         }
     }
 
@@ -150,29 +164,48 @@ internal sealed class Proposer(VoterContext context, Voter own)
     /// </summary>
     public async Task<VoterInfo?[]> DescribeAsync(Guid asking)
     {
-        string[] addresses = [.. context.Listed.Union(own.NewestKnown?.Voters.All.Select(static voter => voter.Address) ?? [])];
+        string[] addresses =
+        [
+            .. context.Listed.Union(own.NewestKnown?.Voters.All.Select(static voter => voter.Address) ?? []),
+        ];
         VoterInfo?[] all = await Task.WhenAll(addresses.Select(address => DescribeAsync(address, asking)));
-        if (FindNewest(all)?.Voters.All.Select(static voter => voter.Address).Except(addresses).ToArray() is { Length: > 0 } others)
+        if (
+            FindNewest(all)?.Voters.All.Select(static voter => voter.Address).Except(addresses).ToArray() is
+            { Length: > 0 } others
+        )
         {
             all = [.. all, .. await Task.WhenAll(others.Select(address => DescribeAsync(address, asking)))];
             addresses = [.. addresses, .. others];
         }
 
         _metadata = FindMetadata(all);
-        bool IsForeign(VoterInfo? info) => info is not null && info.Register != Guid.Empty && info.Register != _metadata;
+        bool IsForeign(VoterInfo? info) =>
+            info is not null && info.Register != Guid.Empty && info.Register != _metadata;
         _foreign = [.. addresses.Where((_, i) => IsForeign(all[i]))];
         VoterInfo?[] found = [.. all.Select(info => IsForeign(info) ? null : info)];
         long generation = found.Max(static info => info?.Generation ?? 0);
         VoterInfo? self = await TryAsync(() => own.StartNewClusterAsync(generation));
-        found = [.. found
-            .Select((info, i) => self is not null && (addresses[i] == context.Address || info?.Incarnation == Incarnation) ? self : info)
-            .Select(info => info?.Generation == generation ? info : null)];
-        _found = addresses.Zip(found).Where(static one => one.Second is not null).ToDictionary(static one => one.First, static one => one.Second!);
+        found =
+        [
+            .. found
+                .Select(
+                    (info, i) =>
+                        self is not null && (addresses[i] == context.Address || info?.Incarnation == Incarnation)
+                            ? self
+                            : info
+                )
+                .Select(info => info?.Generation == generation ? info : null),
+        ];
+        _found = addresses
+            .Zip(found)
+            .Where(static one => one.Second is not null)
+            .ToDictionary(static one => one.First, static one => one.Second!);
         return found;
     }
 
     /// <summary>Returns whether an address leads to this process. Another process may have been there before.</summary>
-    public bool LeadsHere(string address) => address == context.Address || _found.GetValueOrDefault(address)?.Incarnation == Incarnation;
+    public bool LeadsHere(string address) =>
+        address == context.Address || _found.GetValueOrDefault(address)?.Incarnation == Incarnation;
 
     /// <summary>Returns the address of this process for the register: the listed one that leads here.</summary>
     /// <param name="place">The place of this process among the voters. Its address stays if it is right, or if its name may not be known yet.</param>
@@ -180,7 +213,11 @@ internal sealed class Proposer(VoterContext context, Voter own)
     {
         bool IsListedName(string address) => context.Listed.Contains(address) && !IPEndPoint.TryParse(address, out _);
         return context.Listed.FirstOrDefault(LeadsHere)
-            ?? (place is not null && (LeadsHere(place.Address) || IsListedName(place.Address)) ? place.Address : context.Address);
+            ?? (
+                place is not null && (LeadsHere(place.Address) || IsListedName(place.Address))
+                    ? place.Address
+                    : context.Address
+            );
     }
 
     /// <summary>Returns the address at which a voter answers. Thread-safe.</summary>
@@ -188,10 +225,15 @@ internal sealed class Proposer(VoterContext context, Voter own)
 
     /// <summary>Returns the newest voters that this process or any of the others knows.</summary>
     public KnownVoters? FindNewest(IEnumerable<VoterInfo?> others) =>
-        others.Select(static info => info?.Known).Append(own.NewestKnown).OfType<KnownVoters>().MaxBy(static known => known.Ballot);
+        others
+            .Select(static info => info?.Known)
+            .Append(own.NewestKnown)
+            .OfType<KnownVoters>()
+            .MaxBy(static known => known.Ballot);
 
     /// <summary>Asks an address who it is. Returns null if it does not answer.</summary>
-    public Task<VoterInfo?> DescribeAsync(string address, Guid asking) => TryAsync(() => At(address).DescribeAsync(asking));
+    public Task<VoterInfo?> DescribeAsync(string address, Guid asking) =>
+        TryAsync(() => At(address).DescribeAsync(asking));
 
     /// <summary>
     /// Checks whether this process has joined another cluster than all that answer. It would stay alone, and look healthy.
@@ -204,7 +246,9 @@ internal sealed class Proposer(VoterContext context, Voter own)
         bool isAlone = found.All(info => info is null || info.Id == id);
         if (_foreign.Length > 0 && isAlone)
         {
-            throw new MetadataUnavailableException(ForeignText + "; to join that one, delete the folder voter in Data:Path on this node");
+            throw new MetadataUnavailableException(
+                ForeignText + "; to join that one, delete the folder voter in Data:Path on this node"
+            );
         }
     }
 
@@ -217,12 +261,19 @@ internal sealed class Proposer(VoterContext context, Voter own)
         string silent = TextOf(all.Where((_, i) => found[i] is null));
         string changed = TextOf(all.Where((voter, i) => found[i] is { Id: var id } && id != voter.Id));
         bool canRecover = voters.HasMajority(
-            all.Where((voter, i) => found[i] is null || found[i]!.Id == voter.Id).Select(static voter => voter.Id).ToHashSet());
+            all.Where((voter, i) => found[i] is null || found[i]!.Id == voter.Id)
+                .Select(static voter => voter.Id)
+                .ToHashSet()
+        );
         return "no majority of the voters answers"
             + (own.Problem is { } problem ? $"; the voter of this node cannot write its state: {problem}" : "")
             + (silent.Length > 0 ? $"; start the nodes at {silent}" : "")
             + (canRecover ? "" : $"{(silent.Length > 0 ? " first; then" : ";")} run 'diststore voters new'")
-            + (changed.Length > 0 ? $"; these lost their folder or were restored to an earlier state, and do not count yet: {changed}" : "");
+            + (
+                changed.Length > 0
+                    ? $"; these lost their folder or were restored to an earlier state, and do not count yet: {changed}"
+                    : ""
+            );
     }
 
     private static string TextOf(IEnumerable<VoterId> voters) =>
@@ -233,8 +284,16 @@ internal sealed class Proposer(VoterContext context, Voter own)
     // A process without a register takes that of the others, if they agree.
     private Guid FindMetadata(VoterInfo?[] found)
     {
-        Guid[] others = [.. found.Select(static info => info?.Register ?? Guid.Empty).Where(static id => id != Guid.Empty).Distinct()];
-        return own.Register != Guid.Empty ? own.Register : others is [var only] ? only : Guid.Empty;
+        Guid[] others =
+        [
+            .. found
+                .Select(static info => info?.Register ?? Guid.Empty)
+                .Where(static id => id != Guid.Empty)
+                .Distinct(),
+        ];
+        return own.Register != Guid.Empty ? own.Register
+            : others is [var only] ? only
+            : Guid.Empty;
     }
 
     // Every process may know the voters. Only if all listed ones are there and know none, the register begins.
@@ -260,7 +319,9 @@ internal sealed class Proposer(VoterContext context, Voter own)
         string[] silent = [.. context.Listed.Where((_, i) => found[i] is null)];
         if (silent.Length > 0)
         {
-            throw new MetadataUnavailableException($"at the first start, all voters must answer; these do not: {string.Join(", ", silent)}");
+            throw new MetadataUnavailableException(
+                $"at the first start, all voters must answer; these do not: {string.Join(", ", silent)}"
+            );
         }
 
         for (int i = 0; i < context.Listed.Length; i++)
@@ -269,14 +330,20 @@ internal sealed class Proposer(VoterContext context, Voter own)
             {
                 throw new MetadataUnavailableException(
                     $"{context.Listed[i]} lists other voters than {context.Address}: "
-                    + $"{string.Join(", ", found[i]!.Listed)} and {string.Join(", ", context.Listed)}");
+                        + $"{string.Join(", ", found[i]!.Listed)} and {string.Join(", ", context.Listed)}"
+                );
             }
 
             if (Array.FindIndex(found, other => other!.Id == found[i]!.Id) is var first && first < i)
             {
-                throw new MetadataUnavailableException($"{context.Listed[first]} and {context.Listed[i]} " + (
-                    found[first]!.Incarnation == found[i]!.Incarnation ? "lead to the same node; Cluster:Join must name each voter once"
-                    : "are the same voter; one has a copy of the other's folder, which must be deleted"));
+                throw new MetadataUnavailableException(
+                    $"{context.Listed[first]} and {context.Listed[i]} "
+                        + (
+                            found[first]!.Incarnation == found[i]!.Incarnation
+                                ? "lead to the same node; Cluster:Join must name each voter once"
+                                : "are the same voter; one has a copy of the other's folder, which must be deleted"
+                        )
+                );
             }
         }
 
@@ -288,19 +355,30 @@ internal sealed class Proposer(VoterContext context, Voter own)
     private Dictionary<VoterId, string> FindMoved(VoterSet voters)
     {
         VoterId[] all = [.. voters.All];
-        if (voters.HasMajority(all.Where(voter => IsAt(voter.Address, voter)).Select(static voter => voter.Id).ToHashSet()))
+        if (
+            voters.HasMajority(
+                all.Where(voter => IsAt(voter.Address, voter)).Select(static voter => voter.Id).ToHashSet()
+            )
+        )
         {
             return [];
         }
 
-        var moved = all.SelectMany(voter => context.Listed.Where(address => IsAt(address, voter)).Take(1).Select(address => (voter, address))).ToDictionary();
+        var moved = all.SelectMany(voter =>
+                context.Listed.Where(address => IsAt(address, voter)).Take(1).Select(address => (voter, address))
+            )
+            .ToDictionary();
         return moved.Count == all.Length ? moved : [];
 
         bool IsAt(string address, VoterId voter) => _found.GetValueOrDefault(address)?.Id == voter.Id;
     }
 
     // Returns the replies of the voters that did what was asked, as soon as they suffice. The others may still reply until hasEnded.
-    private async Task<VoterReply[]> AskAsync(VoterSet voters, Func<IVoter, Guid, Task<VoterReply>> call, TaskCompletionSource? hasEnded = null)
+    private async Task<VoterReply[]> AskAsync(
+        VoterSet voters,
+        Func<IVoter, Guid, Task<VoterReply>> call,
+        TaskCompletionSource? hasEnded = null
+    )
     {
         var granted = new Dictionary<Guid, VoterReply>();
         var end = new TaskCompletionSource();
@@ -363,7 +441,9 @@ internal sealed class Proposer(VoterContext context, Voter own)
 
     // A majority accepted the same value, and nobody a newer one.
     private static bool IsChosen(VoterSet voters, VoterReply[] replies) =>
-        HasMajority(voters, replies) && replies.All(reply => reply.Accepted == replies[0].Accepted) && replies[0].Value is not null;
+        HasMajority(voters, replies)
+        && replies.All(reply => reply.Accepted == replies[0].Accepted)
+        && replies[0].Value is not null;
 
     // A change of the voters takes three rounds more: the new and the leaving voters accept the value, then the leaving ones
     // leave, then the new ones confirm.

@@ -13,7 +13,14 @@ namespace Diststore.Core.Paxos;
 /// <param name="Random">The source of ids and pauses.</param>
 /// <param name="Log">The log.</param>
 public sealed record VoterContext(
-    string Address, string[] Listed, IVoterTransport Transport, IVoterStorage Storage, TimeProvider Time, Random Random, ILogger Log);
+    string Address,
+    string[] Listed,
+    IVoterTransport Transport,
+    IVoterStorage Storage,
+    TimeProvider Time,
+    Random Random,
+    ILogger Log
+);
 
 /// <summary>
 /// One of the processes that keep the register: a value that any majority of them can read and change. The algorithm is
@@ -63,15 +70,25 @@ public sealed partial class Voter : IVoter
         {
             IReadOnlyList<VoterId> silent = _proposer.Silent;
             return Known?.Voters is { } known && known.Members.FirstOrDefault(voter => voter.Id == Id) is { } own
-                ? new VoterReport(known.Number, [.. known.Members.Select(voter => new VoterStatus(voter.Address, !silent.Contains(voter)))], own.Address)
+                ? new VoterReport(
+                    known.Number,
+                    [.. known.Members.Select(voter => new VoterStatus(voter.Address, !silent.Contains(voter)))],
+                    own.Address
+                )
                 : VoterReport.None;
         }
     }
 
     /// <summary>The addresses of the voters, that of this process first. If none are known, those in the settings. Thread-safe.</summary>
-    public IReadOnlyList<string> Addresses => Known?.Voters.Members is { } members
-        ? [.. members.Select(voter => voter.Id == Id ? _context.Address : _proposer.AddressOf(voter)).OrderBy(address => address != _context.Address)]
-        : _context.Listed;
+    public IReadOnlyList<string> Addresses =>
+        Known?.Voters.Members is { } members
+            ?
+            [
+                .. members
+                    .Select(voter => voter.Id == Id ? _context.Address : _proposer.AddressOf(voter))
+                    .OrderBy(address => address != _context.Address),
+            ]
+            : _context.Listed;
 
     /// <summary>The register that this process belongs to; empty if it has not joined any.</summary>
     internal Guid Register => _state.Register;
@@ -83,7 +100,9 @@ public sealed partial class Voter : IVoter
 
     /// <summary>The newest voters that this process knows, also if no majority has accepted their value.</summary>
     internal KnownVoters? NewestKnown =>
-        _state.Value is { } value && !(Known?.Ballot > _state.Accepted) ? new KnownVoters(_state.Accepted, value.Voters) : Known;
+        _state.Value is { } value && !(Known?.Ballot > _state.Accepted)
+            ? new KnownVoters(_state.Accepted, value.Voters)
+            : Known;
 
     /// <summary>
     /// Begins to vote, and takes the place of a voter that was at this address: its disk was lost or restored. If this voter has moved to
@@ -93,12 +112,18 @@ public sealed partial class Voter : IVoter
     public async Task<bool> TakePlaceAsync()
     {
         await _proposer.CheckClusterAsync(Id);
-        VoterSet voters = await TryStartAsync() && await TryGetAsync() is { } value
-            ? value.Voters
-            : throw new MetadataUnavailableException(await _proposer.ExplainAsync(NewestKnown!.Voters));
+        VoterSet voters =
+            await TryStartAsync() && await TryGetAsync() is { } value
+                ? value.Voters
+                : throw new MetadataUnavailableException(await _proposer.ExplainAsync(NewestKnown!.Voters));
         VoterId? place = voters.Members.FirstOrDefault(voter => voter.Id == Id);
-        if (place is not null && place.Address != _context.Address && await _proposer.DescribeAsync(place.Address, Guid.Empty) is { } there
-            && there.Id == Id && there.Incarnation != _proposer.Incarnation)
+        if (
+            place is not null
+            && place.Address != _context.Address
+            && await _proposer.DescribeAsync(place.Address, Guid.Empty) is { } there
+            && there.Id == Id
+            && there.Incarnation != _proposer.Incarnation
+        )
         {
             LogCopied(Id);
             BecomeAnother(_state.Known, _state.Generation);
@@ -113,7 +138,9 @@ public sealed partial class Voter : IVoter
         }
 
         VoterId[] next = [.. voters.Members.Select(voter => voter == place ? own : voter)];
-        ChangeReply reply = await _queue.ChangeAsync(new VotersChange(RandomIds.Create(_context.Random), voters.Number, next));
+        ChangeReply reply = await _queue.ChangeAsync(
+            new VotersChange(RandomIds.Create(_context.Random), voters.Number, next)
+        );
         if (reply.Outcome == ChangeOutcome.Done)
         {
             LogReplaced(place, own);
@@ -132,7 +159,15 @@ public sealed partial class Voter : IVoter
             _proposer.OnContact(starting, isThere: true);
         }
 
-        return new VoterInfo(Id, _proposer.Incarnation, _context.Listed, NewestKnown, _counts.GetValueOrDefault(asking), _state.Generation, Register);
+        return new VoterInfo(
+            Id,
+            _proposer.Incarnation,
+            _context.Listed,
+            NewestKnown,
+            _counts.GetValueOrDefault(asking),
+            _state.Generation,
+            Register
+        );
     }
 
     /// <inheritdoc/>
@@ -148,7 +183,8 @@ public sealed partial class Voter : IVoter
     }
 
     /// <inheritdoc/>
-    public async Task<VoterReply> ReadAcceptedAsync(Guid voter) => await ReplyAsync(isGranted: await TryStartAsync() && voter == Id);
+    public async Task<VoterReply> ReadAcceptedAsync(Guid voter) =>
+        await ReplyAsync(isGranted: await TryStartAsync() && voter == Id);
 
     /// <inheritdoc/>
     public async Task<VoterReply> PrepareAsync(Guid voter, Ballot ballot)
@@ -163,7 +199,12 @@ public sealed partial class Voter : IVoter
     }
 
     /// <inheritdoc/>
-    public async Task<VoterReply> AcceptAsync(Guid voter, Ballot ballot, MetadataValue value, IReadOnlyDictionary<Guid, long> counts)
+    public async Task<VoterReply> AcceptAsync(
+        Guid voter,
+        Ballot ballot,
+        MetadataValue value,
+        IReadOnlyDictionary<Guid, long> counts
+    )
     {
         bool isGranted = await TryStartAsync() && voter == Id && ballot >= _state.Promised;
         if (isGranted)
@@ -172,7 +213,10 @@ public sealed partial class Voter : IVoter
             KeepCounts(counts);
         }
 
-        return await ReplyAsync(isGranted) with { Value = null };
+        return await ReplyAsync(isGranted) with
+        {
+            Value = null,
+        };
     }
 
     /// <inheritdoc/>
@@ -184,14 +228,18 @@ public sealed partial class Voter : IVoter
             KeepCounts(counts);
         }
 
-        return await ReplyAsync(isGranted) with { Value = null };
+        return await ReplyAsync(isGranted) with
+        {
+            Value = null,
+        };
     }
 
     /// <inheritdoc/>
     public Task<MetadataValue> GetAsync() => _queue.GetAsync();
 
     /// <inheritdoc/>
-    public Task<ChangeReply> ChangeAsync(MetadataChange change) => change is VotersChange voters ? ChangeVotersAsync(voters) : _queue.ChangeAsync(change);
+    public Task<ChangeReply> ChangeAsync(MetadataChange change) =>
+        change is VotersChange voters ? ChangeVotersAsync(voters) : _queue.ChangeAsync(change);
 
     /// <inheritdoc/>
     public Task<SignsOfLife> ReportAliveAsync(SignOfLife? own)
@@ -235,7 +283,12 @@ public sealed partial class Voter : IVoter
             OnCount(voter, syncs);
         }
 
-        foreach (Guid left in _counts.Keys.Except(counts.Keys).Except(_state.Value?.Voters.All.Select(static voter => voter.Id) ?? []).ToArray())
+        foreach (
+            Guid left in _counts
+                .Keys.Except(counts.Keys)
+                .Except(_state.Value?.Voters.All.Select(static voter => voter.Id) ?? [])
+                .ToArray()
+        )
         {
             _counts.Remove(left);
         }
@@ -251,7 +304,8 @@ public sealed partial class Voter : IVoter
         await _proposer.IsMajorityVotingAsync(new VoterSet(change.Expected + 1, change.Members, []))
             ? await _queue.ChangeAsync(change)
             : throw new MetadataUnavailableException(
-                $"no majority of {string.Join(", ", change.Members.Select(static voter => voter.Address))} can vote now; start them, and try again");
+                $"no majority of {string.Join(", ", change.Members.Select(static voter => voter.Address))} can vote now; start them, and try again"
+            );
 
     // Returns null if the voters are known, but no majority of them answers.
     private async Task<MetadataValue?> TryGetAsync()
@@ -287,7 +341,8 @@ public sealed partial class Voter : IVoter
         // The others drop the count of a voter that has left. But no change gets past its first step
         // without the only voter.
         VoterSet? newest = _proposer.FindNewest(found)?.Voters;
-        bool hasForgottenChange = own?.Voters.Members is [var only] && only.Id == Id && newest!.Number > own.Voters.Number + 1;
+        bool hasForgottenChange =
+            own?.Voters.Members is [var only] && only.Id == Id && newest!.Number > own.Voters.Number + 1;
         if (hasForgottenChange || found.Any(info => info.Syncs > _state.Syncs))
         {
             LogCopied(Id);
@@ -296,7 +351,10 @@ public sealed partial class Voter : IVoter
 
         // The voters that it knows may have been replaced, and then know nothing of its later promises. They count only while they are leaving.
         var there = found.Select(static info => info.Id).Append(Id).ToHashSet();
-        _mayVote |= own is null || newest!.HasMajority(there) || (own.Voters.HasMajority(there) && own.Voters.Members.SequenceEqual(newest.Leaving));
+        _mayVote |=
+            own is null
+            || newest!.HasMajority(there)
+            || (own.Voters.HasMajority(there) && own.Voters.Members.SequenceEqual(newest.Leaving));
         return _mayVote;
     }
 
@@ -304,7 +362,14 @@ public sealed partial class Voter : IVoter
     {
         VoterState state = _state;
         await SaveAsync();
-        return new VoterReply(_mayVote ? state.Id : Guid.Empty, isGranted && _mayVote, state.Promised, state.Accepted, state.Value, _saved!.Syncs);
+        return new VoterReply(
+            _mayVote ? state.Id : Guid.Empty,
+            isGranted && _mayVote,
+            state.Promised,
+            state.Accepted,
+            state.Value,
+            _saved!.Syncs
+        );
     }
 
     // Before it votes, only a new voter writes. Otherwise a restored one could reach the count that the others know.
@@ -337,19 +402,37 @@ public sealed partial class Voter : IVoter
     // The count goes on, so that the newer state is recognized on disk. The new voter has promised nothing, so it may vote at once.
     private void BecomeAnother(KnownVoters? known, long generation)
     {
-        _state = new VoterState(RandomIds.Create(_context.Random), _state.Syncs, Known: known, Generation: generation, Register: Register);
+        _state = new VoterState(
+            RandomIds.Create(_context.Random),
+            _state.Syncs,
+            Known: known,
+            Generation: generation,
+            Register: Register
+        );
         _mayVote = true;
     }
 
-    [LoggerMessage(200, LogLevel.Warning, "The folder of the voter {Id} is a copy or was restored, so this process becomes another voter")]
+    [LoggerMessage(
+        200,
+        LogLevel.Warning,
+        "The folder of the voter {Id} is a copy or was restored, so this process becomes another voter"
+    )]
     private partial void LogCopied(Guid id);
 
     [LoggerMessage(203, LogLevel.Error, "The voter cannot write its state, so it does not vote: {Reason}")]
     private partial void LogNotSaved(string reason);
 
-    [LoggerMessage(202, LogLevel.Warning, "An operator has begun register {Generation}. This process forgets the former one")]
+    [LoggerMessage(
+        202,
+        LogLevel.Warning,
+        "An operator has begun register {Generation}. This process forgets the former one"
+    )]
     private partial void LogNewCluster(long generation);
 
-    [LoggerMessage(201, LogLevel.Information, "This process has another address or a new disk, and keeps its place among the voters: {Former} is now {Own}")]
+    [LoggerMessage(
+        201,
+        LogLevel.Information,
+        "This process has another address or a new disk, and keeps its place among the voters: {Former} is now {Own}"
+    )]
     private partial void LogReplaced(VoterId former, VoterId own);
 }

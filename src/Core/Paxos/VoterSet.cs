@@ -34,10 +34,14 @@ public sealed record VoterSet(long Number, VoterId[] Members, VoterId[] Leaving)
 
     /// <summary>Returns whether both name the same voters at the same stage of a change.</summary>
     public bool Equals(VoterSet? other) =>
-        other is not null && Number == other.Number && Members.SequenceEqual(other.Members) && Leaving.SequenceEqual(other.Leaving);
+        other is not null
+        && Number == other.Number
+        && Members.SequenceEqual(other.Members)
+        && Leaving.SequenceEqual(other.Leaving);
 
     /// <inheritdoc/>
     public override int GetHashCode() => HashCode.Combine(Number, Members.Length, Leaving.Length);
 
-    private static bool IsMajority(VoterId[] group, IReadOnlySet<Guid> voters) => group.Count(voter => voters.Contains(voter.Id)) * 2 > group.Length;
+    private static bool IsMajority(VoterId[] group, IReadOnlySet<Guid> voters) =>
+        group.Count(voter => voters.Contains(voter.Id)) * 2 > group.Length;
 }

@@ -16,8 +16,16 @@ public sealed record KnownVoters(Ballot Ballot, VoterSet Voters);
 /// <param name="Register">The id of the register that the process belongs to. It outlives the voters, so that another cluster is recognized.</param>
 /// <param name="Counts">The highest number of <paramref name="Syncs"/> that the process saw of each voter that keeps the register.</param>
 public sealed record VoterState(
-    Guid Id, long Syncs = 0, Ballot Promised = default, Ballot Accepted = default, MetadataValue? Value = null, KnownVoters? Known = null,
-    long Generation = 0, Guid Register = default, IReadOnlyDictionary<Guid, long>? Counts = null);
+    Guid Id,
+    long Syncs = 0,
+    Ballot Promised = default,
+    Ballot Accepted = default,
+    MetadataValue? Value = null,
+    KnownVoters? Known = null,
+    long Generation = 0,
+    Guid Register = default,
+    IReadOnlyDictionary<Guid, long>? Counts = null
+);
 
 /// <summary>Keeps the state of a voter.</summary>
 public interface IVoterStorage

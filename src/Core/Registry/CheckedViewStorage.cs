@@ -31,7 +31,12 @@ internal sealed class CheckedViewStorage
     /// <param name="committed">Returns the newest committed position that the registry knows.</param>
     /// <param name="time">The clock.</param>
     /// <param name="log">The log.</param>
-    public CheckedViewStorage(IViewStorage storage, Func<CommittedLog?> committed, TimeProvider time, MasterRegistryLog log)
+    public CheckedViewStorage(
+        IViewStorage storage,
+        Func<CommittedLog?> committed,
+        TimeProvider time,
+        MasterRegistryLog log
+    )
     {
         (_storage, _committed, _time, _log) = (storage, committed, time, log);
         _checks = new SingleFlight<StorageReport>(CheckOnceAsync);
@@ -61,8 +66,13 @@ internal sealed class CheckedViewStorage
 
         // If a check has stored the same view again, the decision still holds. But another registry may have stored a
         // position that this one does not know, so it has to decide again before it replaces the primary.
-        return read.View is not null && await ReadAsync() is var current && current.View == read.View
-            && (next.Primary == read.View.Primary || CommittedLog.Newest(next.History, committed, current.Committed) == committed)
+        return read.View is not null
+            && await ReadAsync() is var current
+            && current.View == read.View
+            && (
+                next.Primary == read.View.Primary
+                || CommittedLog.Newest(next.History, committed, current.Committed) == committed
+            )
             && await WriteAsync(current, next, Newest(current, next));
     }
 
@@ -74,12 +84,15 @@ internal sealed class CheckedViewStorage
 
     private async Task<StorageReport> CheckOnceAsync()
     {
-        StoredView stored = !_hasFailed && _lastRead is { Stored.View: not null } last && _time.GetElapsedTime(last.SentAt) < Period
-            ? last.Stored
-            : await ReadAsync();
+        StoredView stored =
+            !_hasFailed && _lastRead is { Stored.View: not null } last && _time.GetElapsedTime(last.SentAt) < Period
+                ? last.Stored
+                : await ReadAsync();
         if (stored.View is { } view && HasPassed(Period, _hasFailed ? null : _lastWrite))
         {
-            CommittedLog? committed = HasPassed(PositionPeriod, _lastPosition) ? Newest(stored, view) : stored.Committed;
+            CommittedLog? committed = HasPassed(PositionPeriod, _lastPosition)
+                ? Newest(stored, view)
+                : stored.Committed;
             try
             {
                 if (await WriteAsync(stored, view, committed) && committed != stored.Committed)
@@ -100,7 +113,8 @@ internal sealed class CheckedViewStorage
 
     private bool HasPassed(TimeSpan period, long? since) => since is not { } at || _time.GetElapsedTime(at) >= period;
 
-    private CommittedLog? Newest(StoredView stored, MasterView view) => CommittedLog.Newest(view.History, stored.Committed, _committed());
+    private CommittedLog? Newest(StoredView stored, MasterView view) =>
+        CommittedLog.Newest(view.History, stored.Committed, _committed());
 
     private async Task<bool> WriteAsync(StoredView read, MasterView next, CommittedLog? committed)
     {

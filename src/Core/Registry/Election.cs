@@ -16,7 +16,12 @@ internal static class Election
     /// <param name="writer">The node that is about to write a key, if any. It is ranked as if it held that key.</param>
     /// <param name="history">The random id of the new history.</param>
     /// <param name="cluster">The cluster's identity.</param>
-    public static MasterView? CreateFirstView(IReadOnlyCollection<PingReply> nodes, string? writer, Guid history, Guid cluster)
+    public static MasterView? CreateFirstView(
+        IReadOnlyCollection<PingReply> nodes,
+        string? writer,
+        Guid history,
+        Guid cluster
+    )
     {
         if (nodes.Count(static node => node.HasReplicatedData) > 1)
         {
@@ -32,13 +37,16 @@ internal static class Election
                 .ThenByDescending(node => node.Keys + (node.Id.Name == writer ? 1 : 0))
                 .ThenBy(static node => node.Id.Name, StringComparer.Ordinal),
         ];
-        return ranked is not [{ IsEligible: true }, ..] ? null : new MasterView(
-            nodes.Max(static node => node.HighestEpoch) + 1,
-            history,
-            ranked[0].Id,
-            ranked.Skip(1).FirstOrDefault(static node => node.IsEligible)?.Id,
-            OtherInSync: false,
-            ClusterIdentity: cluster);
+        return ranked is not [{ IsEligible: true }, ..]
+            ? null
+            : new MasterView(
+                nodes.Max(static node => node.HighestEpoch) + 1,
+                history,
+                ranked[0].Id,
+                ranked.Skip(1).FirstOrDefault(static node => node.IsEligible)?.Id,
+                OtherInSync: false,
+                ClusterIdentity: cluster
+            );
     }
 
     /// <summary>Returns the member of the in-sync set with the longest log, even if it is no longer eligible: it may have the only copy of a write.</summary>
@@ -57,5 +65,6 @@ internal static class Election
         nodes
             .OrderByDescending(static node => node.Keys)
             .ThenBy(static node => node.Id.Name, StringComparer.Ordinal)
-            .FirstOrDefault()?.Id;
+            .FirstOrDefault()
+            ?.Id;
 }

@@ -24,7 +24,12 @@ internal static class FailoverPolicy
     /// <param name="detector">The observations, including the latest round of pings.</param>
     /// <param name="settings">The registry's settings.</param>
     /// <param name="random">A random id that decides how many epochs are skipped after all masters were down.</param>
-    public static FailoverDecision Decide(MasterView view, FailureDetector detector, RegistrySettings settings, Guid random)
+    public static FailoverDecision Decide(
+        MasterView view,
+        FailureDetector detector,
+        RegistrySettings settings,
+        Guid random
+    )
     {
         if (view.IsContested)
         {
@@ -55,20 +60,38 @@ internal static class FailoverPolicy
 
     /// <summary>Returns the next view with that primary alone in sync, and a learner if possible.</summary>
     public static MasterView NextView(MasterView view, MasterId primary, FailureDetector detector) =>
-        view with { Epoch = view.Epoch + 1, Primary = primary, Other = PickLearner(primary, detector), OtherInSync = false, Reservation = null };
+        view with
+        {
+            Epoch = view.Epoch + 1,
+            Primary = primary,
+            Other = PickLearner(primary, detector),
+            OtherInSync = false,
+            Reservation = null,
+        };
 
     /// <summary>Returns the best learner for that primary, or <see langword="null"/> if no node is eligible.</summary>
     public static MasterId? PickLearner(MasterId primary, FailureDetector detector) =>
-        Election.PickLearner(detector.Replies.Values.Where(reply => reply.Id.StoreId != primary.StoreId && detector.CanLearn(reply)));
+        Election.PickLearner(
+            detector.Replies.Values.Where(reply => reply.Id.StoreId != primary.StoreId && detector.CanLearn(reply))
+        );
 
     /// <summary>Returns a restart reservation for a master that stops, if its place may be kept.</summary>
-    public static RestartReservation? TryReserve(MasterView view, MasterId master, FailureDetector detector, RegistrySettings settings)
+    public static RestartReservation? TryReserve(
+        MasterView view,
+        MasterId master,
+        FailureDetector detector,
+        RegistrySettings settings
+    )
     {
         Maintenance? planned = Maintenance.All(view.Maintenance).FirstOrDefault(one => one.StoreId == master.StoreId);
         TimeSpan maintenance = planned is null ? TimeSpan.Zero : detector.RemainingTime(planned);
         TimeSpan duration = maintenance > settings.RestartGrace ? maintenance : settings.RestartGrace;
-        if (duration <= TimeSpan.Zero || !view.OtherInSync
-            || detector.Replies.GetValueOrDefault(master.Name) is not { } reply || reply.Id != master)
+        if (
+            duration <= TimeSpan.Zero
+            || !view.OtherInSync
+            || detector.Replies.GetValueOrDefault(master.Name) is not { } reply
+            || reply.Id != master
+        )
         {
             return null;
         }
@@ -94,8 +117,13 @@ internal static class FailoverPolicy
 
         if (view.Reservation is { } reservation && IsStillReserved(view, reservation, detector, settings))
         {
-            PingReply? returned = detector.Replies.Values.FirstOrDefault(reply => reply.Id.StoreId == reservation.StoreId && !reply.IsLeaving);
-            return new FailoverDecision(returned is null ? null : WithLearner(view, returned.Id, "the stopped master is back"), detector);
+            PingReply? returned = detector.Replies.Values.FirstOrDefault(reply =>
+                reply.Id.StoreId == reservation.StoreId && !reply.IsLeaving
+            );
+            return new FailoverDecision(
+                returned is null ? null : WithLearner(view, returned.Id, "the stopped master is back"),
+                detector
+            );
         }
 
         return view.Other is { } learner && detector.IsAlive(learner)
@@ -126,28 +154,48 @@ internal static class FailoverPolicy
     private static ViewChange? ChooseLearner(MasterView view, FailureDetector detector)
     {
         MasterId? learner = PickLearner(view.Primary, detector);
-        return learner is null ? EndReservation(view) ?? EndMaintenance(view, detector) : WithLearner(view, learner, "a second master is needed");
+        return learner is null
+            ? EndReservation(view) ?? EndMaintenance(view, detector)
+            : WithLearner(view, learner, "a second master is needed");
     }
 
     private static ViewChange WithLearner(MasterView view, MasterId learner, string reason) =>
         new(view with { Epoch = view.Epoch + 1, Other = learner, OtherInSync = false, Reservation = null }, reason);
 
     private static ViewChange? EndReservation(MasterView view) =>
-        view.Reservation is null ? null : new ViewChange(view with { Epoch = view.Epoch + 1, Reservation = null }, "the reservation has ended");
+        view.Reservation is null
+            ? null
+            : new ViewChange(view with { Epoch = view.Epoch + 1, Reservation = null }, "the reservation has ended");
 
     // No member of the in-sync set is alive as the process that the view names.
     private static FailoverDecision ReplaceAllMasters(MasterView view, FailureDetector detector, Guid random)
     {
         List<MasterId> members = [.. view.InSyncSet];
         List<PingReply> returned = [.. members.Select(detector.FindByStore).OfType<PingReply>()];
-        string reason = returned.Count == members.Count ? "the masters restarted" : "all masters had stopped, and only this one is back";
+        string reason =
+            returned.Count == members.Count
+                ? "the masters restarted"
+                : "all masters had stopped, and only this one is back";
         return returned.Count == 0 || (returned.Count < members.Count && detector.OutageDuration < StoreWaitLimit)
             ? new FailoverDecision(null, detector)
-            : ElectInSync(view with { Epoch = ViewRecovery.SkipEpochs(view.Epoch, random) }, returned, reason, detector);
+            : ElectInSync(
+                view with
+                {
+                    Epoch = ViewRecovery.SkipEpochs(view.Epoch, random),
+                },
+                returned,
+                reason,
+                detector
+            );
     }
 
     // Elects the master in sync with the longest log, unless each log misses acknowledged writes.
-    private static FailoverDecision ElectInSync(MasterView view, IReadOnlyCollection<PingReply> inSync, string reason, FailureDetector detector)
+    private static FailoverDecision ElectInSync(
+        MasterView view,
+        IReadOnlyCollection<PingReply> inSync,
+        string reason,
+        FailureDetector detector
+    )
     {
         PingReply[] whole = [.. inSync.Where(reply => !detector.IsOlder(reply, view))];
         if (whole.Length > 0)
@@ -158,24 +206,44 @@ internal static class FailoverPolicy
 
         PingReply longest = Election.LongestLog(inSync, detector.Replies.Values);
         string? missing = view.InSyncSet.FirstOrDefault(member => detector.FindByStore(member) is null)?.Name;
-        QuarantinedStore? damaged = missing is null ? null : detector.Replies.GetValueOrDefault(missing)?.DamagedStores.LastOrDefault();
-        return new FailoverDecision(null, detector, new OlderStore(
-            longest.Id.Name,
-            longest.Last,
-            detector.Committed!.Position,
-            damaged?.Repair is null ? missing : null,
-            IsBeingRepaired: damaged is { Repair: null }));
+        QuarantinedStore? damaged = missing is null
+            ? null
+            : detector.Replies.GetValueOrDefault(missing)?.DamagedStores.LastOrDefault();
+        return new FailoverDecision(
+            null,
+            detector,
+            new OlderStore(
+                longest.Id.Name,
+                longest.Last,
+                detector.Committed!.Position,
+                damaged?.Repair is null ? missing : null,
+                IsBeingRepaired: damaged is { Repair: null }
+            )
+        );
     }
 
-    private static bool IsStillReserved(MasterView view, RestartReservation reservation, FailureDetector detector, RegistrySettings settings)
+    private static bool IsStillReserved(
+        MasterView view,
+        RestartReservation reservation,
+        FailureDetector detector,
+        RegistrySettings settings
+    )
     {
         bool isGivenUp = detector.Replies.Values.Any(reply =>
-            reply.Id.StoreId == reservation.StoreId ? !reply.IsEligible : reply.Id.Name == reservation.Name);
-        return !isGivenUp && detector.ReservationAge(reservation) < reservation.Duration && CanReserve(view, reservation, detector, settings);
+            reply.Id.StoreId == reservation.StoreId ? !reply.IsEligible : reply.Id.Name == reservation.Name
+        );
+        return !isGivenUp
+            && detector.ReservationAge(reservation) < reservation.Duration
+            && CanReserve(view, reservation, detector, settings);
     }
 
     // The primary must be able to continue alone, and must have all changes that the stopped master misses.
-    private static bool CanReserve(MasterView view, RestartReservation reservation, FailureDetector detector, RegistrySettings settings) =>
+    private static bool CanReserve(
+        MasterView view,
+        RestartReservation reservation,
+        FailureDetector detector,
+        RegistrySettings settings
+    ) =>
         settings.MinInSync <= 1
         && detector.Replies.GetValueOrDefault(view.Primary.Name) is { IsLeaving: false } primary
         && primary.Id == view.Primary
@@ -184,7 +252,9 @@ internal static class FailoverPolicy
     // Removes ended maintenances from the view. Otherwise a restarted registry would count them again.
     private static ViewChange? EndMaintenance(MasterView view, FailureDetector detector)
     {
-        Maintenance? current = Maintenance.Where(view.Maintenance, one => IsMaster(view, one.StoreId) && detector.RemainingTime(one) > TimeSpan.Zero);
+        Maintenance? current = Maintenance.Where(view.Maintenance, one =>
+            IsMaster(view, one.StoreId) && detector.RemainingTime(one) > TimeSpan.Zero
+        );
         return current == view.Maintenance
             ? null
             : new ViewChange(view with { Epoch = view.Epoch + 1, Maintenance = current }, "a maintenance has ended");
@@ -195,12 +265,19 @@ internal static class FailoverPolicy
     private static MasterId? FindReturnedMaster(MasterView view, MasterId learner, FailureDetector detector)
     {
         long compactedThrough = detector.Replies[view.Primary.Name].CompactedThrough;
-        return detector.Replies.Values
-            .Where(reply => reply.Id.StoreId != view.Primary.StoreId && reply.Id.StoreId != learner.StoreId)
+        return detector
+            .Replies.Values.Where(reply =>
+                reply.Id.StoreId != view.Primary.StoreId && reply.Id.StoreId != learner.StoreId
+            )
             .Where(reply => detector.CanLearn(reply) && !reply.HasSteppedDown)
             .Where(reply => reply.HasReached(view.Primary))
-            .Where(reply => reply.History == view.History && reply.SyncPosition != LogPosition.Zero && reply.SyncPosition.Sequence >= compactedThrough)
-            .MaxBy(static reply => reply.SyncPosition)?.Id;
+            .Where(reply =>
+                reply.History == view.History
+                && reply.SyncPosition != LogPosition.Zero
+                && reply.SyncPosition.Sequence >= compactedThrough
+            )
+            .MaxBy(static reply => reply.SyncPosition)
+            ?.Id;
     }
 }
 

@@ -33,7 +33,8 @@ internal sealed record FailureDetector
     public IReadOnlyCollection<string> Members { get; private init; } = [];
 
     /// <summary>The replies to the latest pings, by node name. Nodes that did not reply are missing.</summary>
-    public IReadOnlyDictionary<string, PingReply> Replies { get; private init; } = ImmutableSortedDictionary<string, PingReply>.Empty;
+    public IReadOnlyDictionary<string, PingReply> Replies { get; private init; } =
+        ImmutableSortedDictionary<string, PingReply>.Empty;
 
     /// <summary>How long no member of the in-sync set has been alive.</summary>
     public TimeSpan OutageDuration => Outage is { } outage ? Now - outage.Since : TimeSpan.Zero;
@@ -72,7 +73,8 @@ internal sealed record FailureDetector
     private ImmutableDictionary<Guid, (TimeSpan Duration, TimeSpan Since)> Maintenances { get; init; } =
         ImmutableDictionary<Guid, (TimeSpan, TimeSpan)>.Empty;
 
-    private ImmutableDictionary<MasterId, TimeSpan> BackOffs { get; init; } = ImmutableDictionary<MasterId, TimeSpan>.Empty;
+    private ImmutableDictionary<MasterId, TimeSpan> BackOffs { get; init; } =
+        ImmutableDictionary<MasterId, TimeSpan>.Empty;
 
     /// <summary>Returns the observations after a round of pings.</summary>
     /// <param name="stored">The content of the storage, which was read before the pings.</param>
@@ -81,7 +83,12 @@ internal sealed record FailureDetector
     /// <param name="now">The time since the activation's start.</param>
     /// <param name="clock">The wall clock.</param>
     public FailureDetector After(
-        StoredView stored, IReadOnlyDictionary<string, PingReply> replies, IReadOnlyCollection<string> members, TimeSpan now, DateTimeOffset clock)
+        StoredView stored,
+        IReadOnlyDictionary<string, PingReply> replies,
+        IReadOnlyCollection<string> members,
+        TimeSpan now,
+        DateTimeOffset clock
+    )
     {
         MasterView? view = stored.View;
         CommittedLog? floor = view is null ? Committed : CommittedLog.Newest(view.History, stored.Committed, Committed);
@@ -97,19 +104,23 @@ internal sealed record FailureDetector
     }
 
     /// <summary>Returns the observations with the replies of an extra round, which counts no missed pings.</summary>
-    public FailureDetector WithReplies(IReadOnlyDictionary<string, PingReply> replies, IReadOnlyCollection<string> members, TimeSpan now) =>
-        this with { Now = now, Members = members, Replies = replies, Floor = Committed };
+    public FailureDetector WithReplies(
+        IReadOnlyDictionary<string, PingReply> replies,
+        IReadOnlyCollection<string> members,
+        TimeSpan now
+    ) => this with { Now = now, Members = members, Replies = replies, Floor = Committed };
 
     /// <summary>Marks a node as unreachable for the length of one ping. It counts as lost in the next round.</summary>
     public FailureDetector WithUnreachable(string name, TimeSpan now) => this with { Unreachable = (name, now) };
 
     /// <summary>Excludes a master from the choice of learners for a while.</summary>
-    public FailureDetector WithBackOff(MasterId master, TimeSpan now) => this with
-    {
-        BackOffs = BackOffs.Where(one => now - one.Value < BackOff).ToImmutableDictionary().SetItem(master, now),
-        Progress = null,
-        ReturnedMaster = ReturnedMaster == master ? null : ReturnedMaster,
-    };
+    public FailureDetector WithBackOff(MasterId master, TimeSpan now) =>
+        this with
+        {
+            BackOffs = BackOffs.Where(one => now - one.Value < BackOff).ToImmutableDictionary().SetItem(master, now),
+            Progress = null,
+            ReturnedMaster = ReturnedMaster == master ? null : ReturnedMaster,
+        };
 
     /// <summary>Restarts the time of a store's maintenance, because an operator has set it again.</summary>
     public FailureDetector WithMaintenanceReset(Guid store) => this with { Maintenances = Maintenances.Remove(store) };
@@ -120,7 +131,9 @@ internal sealed record FailureDetector
 
     /// <summary>Returns whether that incarnation of a master is alive. It may have missed a ping or two.</summary>
     public bool IsAlive(MasterId master) =>
-        Heartbeats.TryGetValue(master.Name, out Heartbeat? heartbeat) ? heartbeat.Reply.Id == master : IsUndecided(master.Name);
+        Heartbeats.TryGetValue(master.Name, out Heartbeat? heartbeat)
+            ? heartbeat.Reply.Id == master
+            : IsUndecided(master.Name);
 
     /// <summary>Returns whether a node of that name replies. It may have missed a ping or two.</summary>
     public bool IsResponsive(string name) => Heartbeats.ContainsKey(name);
@@ -129,17 +142,21 @@ internal sealed record FailureDetector
     public bool IsOlder(PingReply store, MasterView view) => Floor?.IsMissingIn(store, view) == true;
 
     /// <summary>Returns the reply of the node with the master's store, even after a restart with a new name.</summary>
-    public PingReply? FindByStore(MasterId master) => Replies.Values.FirstOrDefault(reply => reply.Id.StoreId == master.StoreId);
+    public PingReply? FindByStore(MasterId master) =>
+        Replies.Values.FirstOrDefault(reply => reply.Id.StoreId == master.StoreId);
 
     /// <summary>Returns whether a node may be chosen as the learner. A node that was dropped has to wait.</summary>
-    public bool CanLearn(PingReply node) => node.CanTakeRole && (!BackOffs.TryGetValue(node.Id, out TimeSpan since) || Now - since >= BackOff);
+    public bool CanLearn(PingReply node) =>
+        node.CanTakeRole && (!BackOffs.TryGetValue(node.Id, out TimeSpan since) || Now - since >= BackOff);
 
     /// <summary>
     /// Returns whether a learner has taken no page for too long, or is fully synced but was not added to the in-sync
     /// set. Key count and log position cannot show this: changes of existing keys move neither.
     /// </summary>
     public bool HasStalled(MasterId learner) =>
-        Progress is { } progress && progress.Learner == learner && (progress.WasFullySynced ? progress.SyncedFor : progress.StalledFor) >= StallLimit;
+        Progress is { } progress
+        && progress.Learner == learner
+        && (progress.WasFullySynced ? progress.SyncedFor : progress.StalledFor) >= StallLimit;
 
     /// <summary>Returns whether the <see cref="ReturnedMaster"/> has to do a full sync nevertheless.</summary>
     public bool NeedsFullSyncAfterAll(MasterId learner) =>
@@ -156,10 +173,14 @@ internal sealed record FailureDetector
             : maintenance.Duration;
 
     // A new activation has not pinged often enough to count a listed node as lost.
-    private bool IsUndecided(string name) => Rounds < MissedPingsLimit && !IsUnreachable(name, Now) && Members.Contains(name);
+    private bool IsUndecided(string name) =>
+        Rounds < MissedPingsLimit && !IsUnreachable(name, Now) && Members.Contains(name);
 
     private ImmutableSortedDictionary<string, Heartbeat> HeartbeatsAfter(
-        IReadOnlyDictionary<string, PingReply> replies, IReadOnlyCollection<string> members, TimeSpan now)
+        IReadOnlyDictionary<string, PingReply> replies,
+        IReadOnlyCollection<string> members,
+        TimeSpan now
+    )
     {
         ImmutableSortedDictionary<string, Heartbeat>.Builder next = Heartbeats.ToBuilder();
         foreach ((string name, Heartbeat heartbeat) in Heartbeats)
@@ -183,28 +204,44 @@ internal sealed record FailureDetector
     }
 
     // Keeps a start time for as long as the view has the same reservation, maintenance or outage.
-    private FailureDetector Under(MasterView view) => this with
-    {
-        Outage = view.InSyncSet.Any(IsAlive) ? null : Outage is { } outage && outage.Epoch == view.Epoch ? outage : (view.Epoch, Now),
-        Reservation = view.Reservation is not { } reservation ? null
-            : Reservation is { } known && known.Reservation == reservation ? known
-            : (reservation, Now),
-        Maintenances = Maintenance.All(view.Maintenance).ToImmutableDictionary(
-            static one => one.StoreId,
-            one => Maintenances.TryGetValue(one.StoreId, out var known) && known.Duration == one.Duration ? known : (one.Duration, Now)),
-        Progress = ProgressUnder(view),
-    };
+    private FailureDetector Under(MasterView view) =>
+        this with
+        {
+            Outage =
+                view.InSyncSet.Any(IsAlive) ? null
+                : Outage is { } outage && outage.Epoch == view.Epoch ? outage
+                : (view.Epoch, Now),
+            Reservation =
+                view.Reservation is not { } reservation ? null
+                : Reservation is { } known && known.Reservation == reservation ? known
+                : (reservation, Now),
+            Maintenances = Maintenance
+                .All(view.Maintenance)
+                .ToImmutableDictionary(
+                    static one => one.StoreId,
+                    one =>
+                        Maintenances.TryGetValue(one.StoreId, out var known) && known.Duration == one.Duration
+                            ? known
+                            : (one.Duration, Now)
+                ),
+            Progress = ProgressUnder(view),
+        };
 
     // A learner can progress only while the primary replies.
     private LearnerProgress? ProgressUnder(MasterView view)
     {
-        if (view.OtherInSync || view.Other is not { } learner
-            || !Replies.ContainsKey(view.Primary.Name) || !Replies.TryGetValue(learner.Name, out PingReply? reply))
+        if (
+            view.OtherInSync
+            || view.Other is not { } learner
+            || !Replies.ContainsKey(view.Primary.Name)
+            || !Replies.TryGetValue(learner.Name, out PingReply? reply)
+        )
         {
             return Progress;
         }
 
-        LearnerProgress before = Progress is { } known && known.Learner == learner ? known : LearnerProgress.Start(learner, Now);
+        LearnerProgress before =
+            Progress is { } known && known.Learner == learner ? known : LearnerProgress.Start(learner, Now);
         return before.After(reply.Learner ?? LearnerProgress.NoReport, Now);
     }
 
@@ -220,12 +257,19 @@ internal sealed record FailureDetector
 /// <param name="SyncedFor">The time since then, without being added to the in-sync set.</param>
 /// <param name="UpdatedAt">The time of the latest report.</param>
 internal sealed record LearnerProgress(
-    MasterId Learner, long PagesTaken, TimeSpan StalledFor, bool WasFullySynced, TimeSpan SyncedFor, TimeSpan UpdatedAt)
+    MasterId Learner,
+    long PagesTaken,
+    TimeSpan StalledFor,
+    bool WasFullySynced,
+    TimeSpan SyncedFor,
+    TimeSpan UpdatedAt
+)
 {
     /// <summary>Stands for the report of a learner that has not started under the view yet.</summary>
     public static readonly LearnerReport NoReport = new(0, false, false, false);
 
-    public static LearnerProgress Start(MasterId learner, TimeSpan now) => new(learner, -1, default, false, default, now);
+    public static LearnerProgress Start(MasterId learner, TimeSpan now) =>
+        new(learner, -1, default, false, default, now);
 
     public LearnerProgress After(LearnerReport report, TimeSpan now)
     {
@@ -238,6 +282,7 @@ internal sealed record LearnerProgress(
             report.PagesTaken == PagesTaken ? StalledFor + elapsed : TimeSpan.Zero,
             report.WasFullySynced,
             report.WasFullySynced ? SyncedFor + elapsed : TimeSpan.Zero,
-            now);
+            now
+        );
     }
 }

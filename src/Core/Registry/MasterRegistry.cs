@@ -45,8 +45,14 @@ public sealed class MasterRegistry : IRegistry
     /// <param name="settings">The registry's settings; the defaults if <see langword="null"/>.</param>
     /// <param name="events">Records the registry's events; optional.</param>
     public MasterRegistry(
-        IViewStorage storage, ITransport transport, TimeProvider time, Random random, ILogger<MasterRegistry> log,
-        RegistrySettings? settings = null, EventRecorder? events = null)
+        IViewStorage storage,
+        ITransport transport,
+        TimeProvider time,
+        Random random,
+        ILogger<MasterRegistry> log,
+        RegistrySettings? settings = null,
+        EventRecorder? events = null
+    )
     {
         _transport = transport;
         _time = time;
@@ -80,7 +86,12 @@ public sealed class MasterRegistry : IRegistry
     public async Task<MasterView?> ReadAsync() => (await _reads.NextAsync()).View;
 
     /// <inheritdoc/>
-    public async Task<StorageReport> CheckStorageAsync() => await _storage.CheckAsync() with { Awaited = _awaited?.Name, Older = _older };
+    public async Task<StorageReport> CheckStorageAsync() =>
+        await _storage.CheckAsync() with
+        {
+            Awaited = _awaited?.Name,
+            Older = _older,
+        };
 
     /// <inheritdoc/>
     public async Task<MasterView?> ElectAsync(string? writer)
@@ -109,33 +120,68 @@ public sealed class MasterRegistry : IRegistry
             _detector = _detector.WithBackOff(other, Now);
         }
 
-        return await ReplaceAsync(stored, view with { Epoch = epoch + 1, Other = null, OtherInSync = false }, EventRecorder.DroppedByPrimary);
+        return await ReplaceAsync(
+            stored,
+            view with
+            {
+                Epoch = epoch + 1,
+                Other = null,
+                OtherInSync = false,
+            },
+            EventRecorder.DroppedByPrimary
+        );
     }
 
     /// <inheritdoc/>
     public async Task<MasterView?> AddToInSyncAsync(long epoch, MasterId primary, MasterId learner, long sequence)
     {
         StoredView stored = await _storage.ReadAsync();
-        if (stored.View is not { OtherInSync: false, IsContested: false } view
-            || view.Epoch != epoch || view.Primary != primary || view.Other != learner || !await HoldsLogAsync(stored, learner, sequence))
+        if (
+            stored.View is not { OtherInSync: false, IsContested: false } view
+            || view.Epoch != epoch
+            || view.Primary != primary
+            || view.Other != learner
+            || !await HoldsLogAsync(stored, learner, sequence)
+        )
         {
             return stored.View;
         }
 
-        return await ReplaceAsync(stored, view with { Epoch = epoch + 1, OtherInSync = true }, "the learner is in sync");
+        return await ReplaceAsync(
+            stored,
+            view with
+            {
+                Epoch = epoch + 1,
+                OtherInSync = true,
+            },
+            "the learner is in sync"
+        );
     }
 
     /// <inheritdoc/>
     public async Task<MasterView?> HandOverAsync(long epoch, MasterId primary, long sequence)
     {
         StoredView stored = await _storage.ReadAsync();
-        if (stored.View is not { OtherInSync: true } view || view.Epoch != epoch || view.Primary != primary
-            || !await HoldsLogAsync(stored, view.Other!, sequence))
+        if (
+            stored.View is not { OtherInSync: true } view
+            || view.Epoch != epoch
+            || view.Primary != primary
+            || !await HoldsLogAsync(stored, view.Other!, sequence)
+        )
         {
             return stored.View;
         }
 
-        return await ReplaceAsync(stored, view with { Epoch = epoch + 1, Primary = view.Other!, Other = primary }, "the primary hands over");
+        return await ReplaceAsync(
+            stored,
+            view with
+            {
+                Epoch = epoch + 1,
+                Primary = view.Other!,
+                Other = primary,
+            },
+            "the primary hands over"
+        );
     }
 
     /// <inheritdoc/>
@@ -147,7 +193,10 @@ public sealed class MasterRegistry : IRegistry
             return stored.View;
         }
 
-        Dictionary<string, PingReply> replies = ClusterIdentity.ExcludeForeign(view.ClusterIdentity, await PingAsync([.. _transport.Members]));
+        Dictionary<string, PingReply> replies = ClusterIdentity.ExcludeForeign(
+            view.ClusterIdentity,
+            await PingAsync([.. _transport.Members])
+        );
         _detector = _detector.WithBackOff(master, Now);
         if (replies.GetValueOrDefault(view.Primary.Name)?.Id != view.Primary)
         {
@@ -158,8 +207,16 @@ public sealed class MasterRegistry : IRegistry
         RestartReservation? reservation = stops ? FailoverPolicy.TryReserve(view, master, detector, _settings) : null;
         MasterView next = reservation is null
             ? FailoverPolicy.NextView(view, view.Primary, detector)
-            : view with { Epoch = epoch + 1, Other = null, OtherInSync = false, Reservation = reservation };
-        string reason = reservation is null ? $"{master.Name} leaves" : $"{master.Name} stops, for at most {reservation.Duration}";
+            : view with
+            {
+                Epoch = epoch + 1,
+                Other = null,
+                OtherInSync = false,
+                Reservation = reservation,
+            };
+        string reason = reservation is null
+            ? $"{master.Name} leaves"
+            : $"{master.Name} stops, for at most {reservation.Duration}";
         return await ReplaceAsync(stored, next, reason);
     }
 
@@ -193,7 +250,13 @@ public sealed class MasterRegistry : IRegistry
     {
         long sentAt = _time.GetTimestamp();
         PingReply? reply = await PingAsync(view.Primary.Name);
-        for (int missed = 1; reply is null && missed < FailureDetector.MissedPingsLimit && _transport.Members.Contains(view.Primary.Name); missed++)
+        for (
+            int missed = 1;
+            reply is null
+                && missed < FailureDetector.MissedPingsLimit
+                && _transport.Members.Contains(view.Primary.Name);
+            missed++
+        )
         {
             if (RetryPause - _time.GetElapsedTime(sentAt) is var pause && pause > TimeSpan.Zero)
             {
@@ -253,7 +316,10 @@ public sealed class MasterRegistry : IRegistry
             }
 
             // One lost ping of the refused node must not hide the reason.
-            bool isStillRefused = _older is { Name: var refused } && !replies.ContainsKey(refused) && decision.Detector.IsResponsive(refused);
+            bool isStillRefused =
+                _older is { Name: var refused }
+                && !replies.ContainsKey(refused)
+                && decision.Detector.IsResponsive(refused);
             (_detector, _older) = (decision.Detector, decision.Older ?? (isStillRefused ? _older : null));
             if (decision.Older is { } older)
             {
@@ -303,21 +369,30 @@ public sealed class MasterRegistry : IRegistry
         {
             await RestoreViewAsync(stored, remembered, _detector.WithReplies(replies, members, Now));
         }
-        else if (!replies.Values.Any(static reply => reply.HasReplicatedData)
-            && replies.Values.FirstOrDefault(static reply => reply.DamagedStores.Any()) is { } keeper)
+        else if (
+            !replies.Values.Any(static reply => reply.HasReplicatedData)
+            && replies.Values.FirstOrDefault(static reply => reply.DamagedStores.Any()) is { } keeper
+        )
         {
             // The registry may have lost its view together with the process whose store is damaged.
-            _log.NotElected($"{keeper.Id.Name} keeps a damaged store, and no other node has its data; an operator has to force an election");
+            _log.NotElected(
+                $"{keeper.Id.Name} keeps a damaged store, and no other node has its data; an operator has to force an election"
+            );
         }
-        else if (Election.CreateFirstView(replies.Values, writer, NewId(), cluster == Guid.Empty ? NewId() : cluster) is { } first)
+        else if (
+            Election.CreateFirstView(replies.Values, writer, NewId(), cluster == Guid.Empty ? NewId() : cluster) is
+            { } first
+        )
         {
             await ReplaceAsync(stored, first, "the cluster had no masters");
         }
         else
         {
-            _log.NotElected(replies.Values.Count(static reply => reply.HasReplicatedData) > 1
-                ? "more than one store holds replicated entries; an operator has to force an election"
-                : "the node with the data, or every node, has Masters:Eligible=false");
+            _log.NotElected(
+                replies.Values.Count(static reply => reply.HasReplicatedData) > 1
+                    ? "more than one store holds replicated entries; an operator has to force an election"
+                    : "the node with the data, or every node, has Masters:Eligible=false"
+            );
         }
     }
 
@@ -384,14 +459,19 @@ public sealed class MasterRegistry : IRegistry
     private async Task<bool> HoldsLogAsync(StoredView stored, MasterId master, long sequence)
     {
         CommittedLog? floor = FindCommittedPosition(stored);
-        return await PingAsync(master.Name) is { } reply && reply.Id == master && reply.Last.Sequence >= sequence
+        return await PingAsync(master.Name) is { } reply
+            && reply.Id == master
+            && reply.Last.Sequence >= sequence
             && floor?.IsMissingIn(reply, stored.View!) != true;
     }
 
     private CommittedLog? FindCommittedPosition(StoredView stored) =>
-        stored.View is { } view ? CommittedLog.Newest(view.History, stored.Committed, _detector.Committed) : stored.Committed;
+        stored.View is { } view
+            ? CommittedLog.Newest(view.History, stored.Committed, _detector.Committed)
+            : stored.Committed;
 
-    private Task<Dictionary<string, PingReply>> PingAsync(string[] names, bool write = true) => PingAsync(names, _ => write);
+    private Task<Dictionary<string, PingReply>> PingAsync(string[] names, bool write = true) =>
+        PingAsync(names, _ => write);
 
     private async Task<Dictionary<string, PingReply>> PingAsync(string[] names, Func<string, bool> write)
     {
@@ -404,7 +484,10 @@ public sealed class MasterRegistry : IRegistry
         TimeSpan sentAt = Now;
         try
         {
-            PingReply reply = await _transport.Peer(name).PingAsync(write).WaitAsync(FailureDetector.PingTimeout, _time);
+            PingReply reply = await _transport
+                .Peer(name)
+                .PingAsync(write)
+                .WaitAsync(FailureDetector.PingTimeout, _time);
             if (write)
             {
                 _writeProofs[name] = sentAt;
@@ -434,7 +517,10 @@ public sealed class MasterRegistry : IRegistry
         if (time > TimeSpan.Zero && _settings.MinInSync > 1)
         {
             return new OperatorReply(
-                RoleOutcome.Refused, $"no place is kept with Masters:MinInSync={_settings.MinInSync}, because writes need another master at once", stored.View);
+                RoleOutcome.Refused,
+                $"no place is kept with Masters:MinInSync={_settings.MinInSync}, because writes need another master at once",
+                stored.View
+            );
         }
 
         MasterId? master = stored.View?.InSyncSet.FirstOrDefault(member => member.Name == node);
@@ -447,20 +533,33 @@ public sealed class MasterRegistry : IRegistry
         }
 
         Guid store = master?.StoreId ?? reservation!.StoreId;
-        if (time == TimeSpan.Zero && reservation is null && Maintenance.All(view.Maintenance).All(one => one.StoreId != store))
+        if (
+            time == TimeSpan.Zero
+            && reservation is null
+            && Maintenance.All(view.Maintenance).All(one => one.StoreId != store)
+        )
         {
             return new OperatorReply(RoleOutcome.Done, null, view);
         }
 
         _detector = _detector.WithMaintenanceReset(store);
-        Maintenance? others = Maintenance.Where(view.Maintenance, one => one.StoreId != store && FailoverPolicy.IsMaster(view, one.StoreId));
+        Maintenance? others = Maintenance.Where(view.Maintenance, one =>
+            one.StoreId != store && FailoverPolicy.IsMaster(view, one.StoreId)
+        );
         MasterView next = view with
         {
             Epoch = view.Epoch + 1,
-            Reservation = reservation is null ? view.Reservation : time == TimeSpan.Zero ? null : reservation with { Duration = time },
+            Reservation =
+                reservation is null ? view.Reservation
+                : time == TimeSpan.Zero ? null
+                : reservation with { Duration = time },
             Maintenance = time == TimeSpan.Zero ? others : new Maintenance(store, time, others),
         };
-        return await StoreAsync(stored, next, time == TimeSpan.Zero ? $"the maintenance of {node} has ended" : $"{node} is maintained for {time}");
+        return await StoreAsync(
+            stored,
+            next,
+            time == TimeSpan.Zero ? $"the maintenance of {node} has ended" : $"{node} is maintained for {time}"
+        );
     }
 
     /// <inheritdoc/>
@@ -468,11 +567,15 @@ public sealed class MasterRegistry : IRegistry
     {
         StoredView stored = await _storage.ReadAsync();
         CommittedLog? floor = FindCommittedPosition(stored);
-        (Dictionary<string, PingReply> writers, Dictionary<string, PingReply> readers) = await PingForForcedElectionAsync();
+        (Dictionary<string, PingReply> writers, Dictionary<string, PingReply> readers) =
+            await PingForForcedElectionAsync();
 
         // Without a stored view, the chosen node decides the cluster.
         Guid cluster = stored.View?.ClusterIdentity ?? readers.GetValueOrDefault(node)?.ClusterIdentity ?? Guid.Empty;
-        (writers, readers) = (ClusterIdentity.ExcludeForeign(cluster, writers), ClusterIdentity.ExcludeForeign(cluster, readers));
+        (writers, readers) = (
+            ClusterIdentity.ExcludeForeign(cluster, writers),
+            ClusterIdentity.ExcludeForeign(cluster, readers)
+        );
         if (ViewRecovery.FindForceProblem(node, acceptsDataLoss, stored.View, floor, writers, readers) is { } problem)
         {
             return problem;
@@ -487,7 +590,8 @@ public sealed class MasterRegistry : IRegistry
             FailoverPolicy.PickLearner(primary, detector),
             OtherInSync: false,
             IsForced: true,
-            ClusterIdentity: cluster == Guid.Empty ? NewId() : cluster);
+            ClusterIdentity: cluster == Guid.Empty ? NewId() : cluster
+        );
         return await StoreAsync(stored, forced, "an operator forced it");
     }
 
@@ -497,19 +601,28 @@ public sealed class MasterRegistry : IRegistry
         return current == next
             ? new OperatorReply(RoleOutcome.Done, null, current)
             : new OperatorReply(
-                RoleOutcome.Unavailable, "the storage did not answer, or stored another view; check the cluster before you try again", current);
+                RoleOutcome.Unavailable,
+                "the storage did not answer, or stored another view; check the cluster before you try again",
+                current
+            );
     }
 
     // Writers can become the primary. Readers may have a failed disk, but still hold acknowledged writes.
     // A node counts as silent only after it has missed as many pings as a lost node.
-    private async Task<(Dictionary<string, PingReply> Writers, Dictionary<string, PingReply> Readers)> PingForForcedElectionAsync()
+    private async Task<(
+        Dictionary<string, PingReply> Writers,
+        Dictionary<string, PingReply> Readers
+    )> PingForForcedElectionAsync()
     {
         var writers = new Dictionary<string, PingReply>(StringComparer.Ordinal);
         var readers = new Dictionary<string, PingReply>(StringComparer.Ordinal);
         for (int round = 0; round < FailureDetector.MissedPingsLimit; round++)
         {
             string[] silent = [.. _transport.Members.Where(name => !writers.ContainsKey(name))];
-            Task<Dictionary<string, PingReply>> reading = PingAsync([.. silent.Where(name => !readers.ContainsKey(name))], write: false);
+            Task<Dictionary<string, PingReply>> reading = PingAsync(
+                [.. silent.Where(name => !readers.ContainsKey(name))],
+                write: false
+            );
             foreach (PingReply reply in (await PingAsync(silent)).Values)
             {
                 writers[reply.Id.Name] = readers[reply.Id.Name] = reply;

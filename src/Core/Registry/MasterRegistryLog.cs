@@ -74,7 +74,11 @@ internal sealed partial class MasterRegistryLog(ILogger log, EventRecorder event
     [LoggerMessage(101, LogLevel.Warning, "No masters are elected yet: {Reason}")]
     private partial void LogNotElected(string reason);
 
-    [LoggerMessage(102, LogLevel.Warning, "The storage has no view or an old one; {Remembered} is restored when {Missing} answers")]
+    [LoggerMessage(
+        102,
+        LogLevel.Warning,
+        "The storage has no view or an old one; {Remembered} is restored when {Missing} answers"
+    )]
     private partial void LogWaitingForMaster(MasterView remembered, MasterId missing);
 
     [LoggerMessage(103, LogLevel.Warning, "The storage cannot store a view, so no lost master is replaced: {Reason}")]

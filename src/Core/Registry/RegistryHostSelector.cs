@@ -29,7 +29,11 @@ internal static class RegistryHostSelector
     }
 
     private static string ChooseForTwoMasters(
-        string current, MasterId primary, MasterId secondary, FailureDetector detector)
+        string current,
+        MasterId primary,
+        MasterId secondary,
+        FailureDetector detector
+    )
     {
         if (current != primary.Name && current != secondary.Name)
         {
@@ -65,8 +69,8 @@ internal static class RegistryHostSelector
     }
 
     private static string? FindNodeThatReached(MasterId[] masters, FailureDetector detector) =>
-        detector.Replies.Values
-            .Where(reply => !masters.Contains(reply.Id) && !reply.IsStarting && !reply.IsLeaving)
+        detector
+            .Replies.Values.Where(reply => !masters.Contains(reply.Id) && !reply.IsStarting && !reply.IsLeaving)
             .Where(reply => masters.All(reply.HasReached))
             .Select(static reply => reply.Id.Name)
             .Min(StringComparer.Ordinal);

@@ -17,11 +17,12 @@ internal static class ViewRecovery
     private const int RecoveryGap = EpochsSkipped + MaxEpochsAdded + EpochsSkipped;
 
     /// <summary>Returns the newest view that a node remembers, of the same history as the stored one.</summary>
-    public static MasterView? HighestRemembered(IEnumerable<PingReply> replies, MasterView? stored) => replies
-        .Select(static reply => reply.View)
-        .OfType<MasterView>()
-        .Where(view => stored is null || view.History == stored.History)
-        .MaxBy(static view => view.Epoch);
+    public static MasterView? HighestRemembered(IEnumerable<PingReply> replies, MasterView? stored) =>
+        replies
+            .Select(static reply => reply.View)
+            .OfType<MasterView>()
+            .Where(view => stored is null || view.History == stored.History)
+            .MaxBy(static view => view.Epoch);
 
     /// <summary>Returns an epoch that is higher than any that a lost view may have used.</summary>
     public static long NextEpoch(MasterView? known, IReadOnlyDictionary<string, PingReply> replies) =>
@@ -31,7 +32,8 @@ internal static class ViewRecovery
     /// Skips a random number of epochs, after all masters were down. Their disks and those of the voters may have gone back meanwhile. With
     /// the next epochs again, new writes would get the versions of lost ones, and no node could notice the loss.
     /// </summary>
-    public static long SkipEpochs(long epoch, Guid random) => epoch + EpochsSkipped + (BitConverter.ToUInt32(random.ToByteArray()) % MaxEpochsAdded);
+    public static long SkipEpochs(long epoch, Guid random) =>
+        epoch + EpochsSkipped + (BitConverter.ToUInt32(random.ToByteArray()) % MaxEpochsAdded);
 
     /// <summary>Returns a contested view if a node replied that was in sync in another history.</summary>
     public static ViewChange? FindConflict(MasterView view, IReadOnlyDictionary<string, PingReply> replies)
@@ -40,8 +42,13 @@ internal static class ViewRecovery
         return other is null || view.IsContested
             ? null
             : new ViewChange(
-                view with { Epoch = NextEpoch(view, replies), IsContested = true },
-                $"{other.Id.Name} was in sync in another history ({other.View}); an operator has to force an election");
+                view with
+                {
+                    Epoch = NextEpoch(view, replies),
+                    IsContested = true,
+                },
+                $"{other.Id.Name} was in sync in another history ({other.View}); an operator has to force an election"
+            );
     }
 
     /// <summary>
@@ -67,8 +74,13 @@ internal static class ViewRecovery
     /// <param name="writers">The replies of nodes whose store accepts writes.</param>
     /// <param name="readers">The replies of all nodes, including those whose disk has failed.</param>
     public static OperatorReply? FindForceProblem(
-        string node, bool acceptsDataLoss, MasterView? stored, CommittedLog? floor,
-        Dictionary<string, PingReply> writers, Dictionary<string, PingReply> readers)
+        string node,
+        bool acceptsDataLoss,
+        MasterView? stored,
+        CommittedLog? floor,
+        Dictionary<string, PingReply> writers,
+        Dictionary<string, PingReply> readers
+    )
     {
         if (!writers.TryGetValue(node, out PingReply? chosen))
         {
@@ -77,27 +89,45 @@ internal static class ViewRecovery
 
         if (!chosen.IsEligible)
         {
-            return new OperatorReply(RoleOutcome.Refused, $"{node} has Masters:Eligible=false; choose another node, or change that setting", stored);
+            return new OperatorReply(
+                RoleOutcome.Refused,
+                $"{node} has Masters:Eligible=false; choose another node, or change that setting",
+                stored
+            );
         }
 
         MasterView? remembered = HighestRemembered(readers.Values, stored);
         bool isViewLost = remembered is not null && (stored is null || stored.Epoch < remembered.Epoch);
         MasterView? view = isViewLost ? remembered : stored;
         MasterId[] inSync = view is null or { IsContested: true } ? [] : [.. view.InSyncSet];
-        PingReply[] alive = [.. readers.Values.Where(reply =>
-            inSync.Any(member => member.StoreId == reply.Id.StoreId) && floor?.IsMissingIn(reply, view!) != true)];
+        PingReply[] alive =
+        [
+            .. readers.Values.Where(reply =>
+                inSync.Any(member => member.StoreId == reply.Id.StoreId) && floor?.IsMissingIn(reply, view!) != true
+            ),
+        ];
 
         // The registry restores a lost view once all members reply. If one never does, an operator may choose another.
         bool isStuck = isViewLost && alive.Length < inSync.Length;
         string? problem =
-            alive.Length > 0 && !isStuck ? $"{alive[0].Id.Name} was in sync and answers; no acknowledged write is lost yet"
-            : alive.Length > 0 && !alive.Any(member => member.Id == chosen.Id) ? $"{alive[0].Id.Name} was in sync and answers; choose that node"
+            alive.Length > 0 && !isStuck
+                ? $"{alive[0].Id.Name} was in sync and answers; no acknowledged write is lost yet"
+            : alive.Length > 0 && !alive.Any(member => member.Id == chosen.Id)
+                ? $"{alive[0].Id.Name} was in sync and answers; choose that node"
             : !acceptsDataLoss ? "acknowledged writes may be lost; confirm with accept-data-loss=yes"
             : null;
-        return problem is null ? null : new OperatorReply(RoleOutcome.Refused, $"{problem}. {DescribeStores(readers.Values)}", stored);
+        return problem is null
+            ? null
+            : new OperatorReply(RoleOutcome.Refused, $"{problem}. {DescribeStores(readers.Values)}", stored);
     }
 
-    private static string DescribeStores(IEnumerable<PingReply> replies) => string.Join("; ", replies
-        .OrderBy(static reply => reply.Id.Name, StringComparer.Ordinal)
-        .Select(static reply => $"{reply.Id.Name} holds {reply.Keys} keys up to {reply.Last}, from {reply.View?.ToString() ?? "no view"}"));
+    private static string DescribeStores(IEnumerable<PingReply> replies) =>
+        string.Join(
+            "; ",
+            replies
+                .OrderBy(static reply => reply.Id.Name, StringComparer.Ordinal)
+                .Select(static reply =>
+                    $"{reply.Id.Name} holds {reply.Keys} keys up to {reply.Last}, from {reply.View?.ToString() ?? "no view"}"
+                )
+        );
 }

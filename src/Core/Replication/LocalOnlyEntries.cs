@@ -44,7 +44,12 @@ internal sealed class LocalOnlyEntries(NodeContext context)
         string name = context.Settings.Name;
         if (_changing >= MaxWaiting && !IsKnown)
         {
-            return new WriteResult(WriteOutcome.Unavailable, default, name, "too many local-only entries are waiting to be acknowledged");
+            return new WriteResult(
+                WriteOutcome.Unavailable,
+                default,
+                name,
+                "too many local-only entries are waiting to be acknowledged"
+            );
         }
 
         _changing++;
@@ -53,7 +58,8 @@ internal sealed class LocalOnlyEntries(NodeContext context)
             WriteOutcome outcome = await context.Store.PutLocalOnlyAsync(entry, context.Settings.LocalMaxBytes);
             if (outcome == WriteOutcome.OverQuota)
             {
-                const string Full = "this node's local-only entries would exceed Data:LocalMaxBytes: delete some, or raise that setting";
+                const string Full =
+                    "this node's local-only entries would exceed Data:LocalMaxBytes: delete some, or raise that setting";
                 return new WriteResult(outcome, default, name, Full);
             }
 
@@ -63,7 +69,11 @@ internal sealed class LocalOnlyEntries(NodeContext context)
         catch (OperationCanceledException) when (context.Stopping.IsCancellationRequested)
         {
             return new WriteResult(
-                WriteOutcome.Unknown, default, name, "the node is stopping; the entry is stored, but other nodes may not see it yet");
+                WriteOutcome.Unknown,
+                default,
+                name,
+                "the node is stopping; the entry is stored, but other nodes may not see it yet"
+            );
         }
         finally
         {
@@ -95,7 +105,13 @@ internal sealed class LocalOnlyEntries(NodeContext context)
             (_lastNone, _lastNoneAt, _acknowledgedAt) = (_lastNumber, context.Time.GetTimestamp(), null);
         }
 
-        return new LocalEntriesReport(context.Settings.Name, context.Self.IncarnationId, _lastNumber, hasAny, timestamp);
+        return new LocalEntriesReport(
+            context.Settings.Name,
+            context.Self.IncarnationId,
+            _lastNumber,
+            hasAny,
+            timestamp
+        );
     }
 
     /// <summary>Records that a current primary has received a report.</summary>
@@ -114,7 +130,9 @@ internal sealed class LocalOnlyEntries(NodeContext context)
     private TimeSpan RemainingWait()
     {
         TimeSpan sinceNone = (2 * Bound) - context.Time.GetElapsedTime(_lastNoneAt);
-        TimeSpan sinceAcknowledged = _acknowledgedAt is { } at ? Bound - context.Time.GetElapsedTime(at) : TimeSpan.MaxValue;
+        TimeSpan sinceAcknowledged = _acknowledgedAt is { } at
+            ? Bound - context.Time.GetElapsedTime(at)
+            : TimeSpan.MaxValue;
         return sinceAcknowledged < sinceNone ? sinceAcknowledged : sinceNone;
     }
 

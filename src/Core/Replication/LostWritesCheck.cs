@@ -19,7 +19,9 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
 
     // What this node had persisted as the secondary when its last process ended. The primary may have acknowledged it or not.
     private ImmutableList<Batch> _unconfirmed =
-        context.Store.State is { View: { OtherInSync: true } last } state && last.Other!.StoreId == context.Store.Id ? state.Pending : [];
+        context.Store.State is { View: { OtherInSync: true } last } state && last.Other!.StoreId == context.Store.Id
+            ? state.Pending
+            : [];
 
     /// <summary>Repeats the check until it succeeds or a newer view is known.</summary>
     public async Task RunAsync(MasterView view)
@@ -50,7 +52,10 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
         }
 
         // A log that has the end of this one has all of it.
-        bool? hasEnd = _unconfirmed.Count > 0 && _unconfirmed[^1].Last > applied ? Has(view, await AskAsync(view, _unconfirmed[^1].Last)) : false;
+        bool? hasEnd =
+            _unconfirmed.Count > 0 && _unconfirmed[^1].Last > applied
+                ? Has(view, await AskAsync(view, _unconfirmed[^1].Last))
+                : false;
         bool? hasApplied = hasEnd == false ? Has(view, await AskAsync(view, applied)) : hasEnd;
         if (hasApplied == false)
         {
@@ -60,7 +65,12 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
         }
         else if (hasApplied == true)
         {
-            Entry[] dropped = [.. _unconfirmed.Where(batch => hasEnd == false && batch.Last > applied).SelectMany(static batch => batch.Entries)];
+            Entry[] dropped =
+            [
+                .. _unconfirmed
+                    .Where(batch => hasEnd == false && batch.Last > applied)
+                    .SelectMany(static batch => batch.Entries),
+            ];
             if (dropped.Length > 0)
             {
                 context.Log.DroppingWrites(dropped[0].Version, dropped[^1].Version, view.Primary.Name);
@@ -80,7 +90,11 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
     private async Task<bool> CheckDamagedAsync(MasterView view)
     {
         IQuarantine kept = context.Quarantine;
-        foreach (QuarantinedStore damaged in kept.All.Where(static store => store.HasDamagedData && store.Applied != LogPosition.Zero).ToArray())
+        foreach (
+            QuarantinedStore damaged in kept
+                .All.Where(static store => store.HasDamagedData && store.Applied != LogPosition.Zero)
+                .ToArray()
+        )
         {
             switch (Has(view, await AskAsync(view, damaged.Applied)))
             {
@@ -89,7 +103,13 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
                 case false:
                     context.Log.WritesLost(damaged.Applied, view.Primary.Name);
                     context.Events.WritesLost(damaged.Applied, view.Primary.Name);
-                    kept.Describe(damaged with { Reason = QuarantineReason.LostWrites, Text = $"{LossText(view, damaged.Applied)}; also {damaged.Text}" });
+                    kept.Describe(
+                        damaged with
+                        {
+                            Reason = QuarantineReason.LostWrites,
+                            Text = $"{LossText(view, damaged.Applied)}; also {damaged.Text}",
+                        }
+                    );
                     break;
             }
         }
@@ -98,7 +118,11 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
     }
 
     private Task<LogReply?> AskAsync(MasterView view, LogPosition position) =>
-        context.CallAsync(view.Primary.Name, peer => peer.FindInLogAsync(new LogRequest(view, position)), context.Settings.ReplyTimeout);
+        context.CallAsync(
+            view.Primary.Name,
+            peer => peer.FindInLogAsync(new LogRequest(view, position)),
+            context.Settings.ReplyTimeout
+        );
 
     // Returns whether the primary's log has the position; null if it cannot tell now. Adopts a newer view of the reply.
     private bool? Has(MasterView view, LogReply? reply)

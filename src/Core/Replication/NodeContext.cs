@@ -9,7 +9,11 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Core.Replication;
 
 /// <summary>Services that all parts of one node share.</summary>
-[SuppressMessage("Reliability", "CA1001", Justification = "A source without a timer and without a wait handle has nothing to dispose of.")]
+[SuppressMessage(
+    "Reliability",
+    "CA1001",
+    Justification = "A source without a timer and without a wait handle has nothing to dispose of."
+)]
 internal sealed class NodeContext
 {
     // Cancelled with Cancel and not CancelAsync, so that its callbacks run on the node's scheduler.
@@ -57,7 +61,11 @@ internal sealed class NodeContext
     public CancellationToken Stopping => _stopping.Token;
 
     /// <summary>The relay; <see langword="null"/> while the node calls the primary directly. Thread-safe.</summary>
-    public Relay? Relay { get => _relay; set => _relay = value; }
+    public Relay? Relay
+    {
+        get => _relay;
+        set => _relay = value;
+    }
 
     /// <summary>
     /// Returns the node of that name, see <see cref="ITransport.Peer"/>. Calls to the primary pass the
@@ -75,7 +83,11 @@ internal sealed class NodeContext
     /// </summary>
     public void OnView(MasterView view)
     {
-        foreach ((MasterId former, CancellationTokenSource calls) in _primaries.Values.Where(one => !view.InSyncSet.Contains(one.Id)).ToArray())
+        foreach (
+            (MasterId former, CancellationTokenSource calls) in _primaries
+                .Values.Where(one => !view.InSyncSet.Contains(one.Id))
+                .ToArray()
+        )
         {
             _primaries.Remove(former.Name);
             RunInBackground(EndCallsAsync(calls));
@@ -96,7 +108,8 @@ internal sealed class NodeContext
 
     /// <summary>Returns the token that ends a call to a node: if this node stops, or if that one was the primary and is lost.</summary>
     public CancellationToken EndOfCallsTo(string node) =>
-        !Stopping.IsCancellationRequested && _primaries.TryGetValue(node, out (MasterId, CancellationTokenSource Calls) primary)
+        !Stopping.IsCancellationRequested
+        && _primaries.TryGetValue(node, out (MasterId, CancellationTokenSource Calls) primary)
             ? primary.Calls.Token
             : Stopping;
 
@@ -161,8 +174,7 @@ internal sealed class NodeContext
     /// unknown, whatever the cause.
     /// </summary>
     public Task<T?> CallAsync<T>(string node, Func<IPeer, Task<T>> call, TimeSpan timeout)
-        where T : class? =>
-        CallAsync(node, (ITransport _) => call(Peer(node)), timeout);
+        where T : class? => CallAsync(node, (ITransport _) => call(Peer(node)), timeout);
 
     /// <inheritdoc cref="CallAsync{T}(string, Func{IPeer, Task{T}}, TimeSpan)"/>
     public async Task<T?> CallAsync<T>(string node, Func<ITransport, Task<T>> call, TimeSpan timeout)
@@ -194,9 +206,12 @@ internal sealed class NodeContext
     }
 
     /// <summary>Pings all other members. The result has <see langword="null"/> for those that did not answer.</summary>
-    public Task<PingReply?[]> PingOthersAsync() => Task.WhenAll(Transport.Members
-        .Where(name => name != Self.Name)
-        .Select(name => CallAsync(name, static peer => peer.PingAsync(write: false), Settings.ReplyTimeout)));
+    public Task<PingReply?[]> PingOthersAsync() =>
+        Task.WhenAll(
+            Transport
+                .Members.Where(name => name != Self.Name)
+                .Select(name => CallAsync(name, static peer => peer.PingAsync(write: false), Settings.ReplyTimeout))
+        );
 
     /// <summary>Reads the stored view. <c>IsAnswered</c> is false if the registry did not answer.</summary>
     public async Task<(bool IsAnswered, MasterView? View)> ReadViewAsync()
@@ -222,7 +237,8 @@ internal sealed class NodeContext
 
     private async Task EndCallsAsync(CancellationTokenSource calls)
     {
-        await Delay(Settings.ReplyTimeout / 4).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        await Delay(Settings.ReplyTimeout / 4)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
         Cancel(calls);
 
         // CancelAsync would run the callbacks on the thread pool.
@@ -235,9 +251,7 @@ internal sealed class NodeContext
         {
             await task;
         }
-        catch (OperationCanceledException) when (Stopping.IsCancellationRequested)
-        {
-        }
+        catch (OperationCanceledException) when (Stopping.IsCancellationRequested) { }
         catch (Exception e)
         {
             Fail(e);

@@ -39,14 +39,30 @@ internal sealed class NodeInstruments
         Meter = meters?.CreateFor(node, MeterName);
         _batches = Counter("diststore.batches.ordered", "{batch}", "Batches ordered as the primary.");
         _writes = Counter("diststore.writes", "{write}", "Writes answered as the primary, by outcome.");
-        _expired = Counter("diststore.entries.expired", "{entry}", "Expired entries turned into tombstones as the primary.");
-        _synced = Counter("diststore.sync.entries", "{entry}", "Entries received while syncing as a learner: in a full sync, or as changes.");
+        _expired = Counter(
+            "diststore.entries.expired",
+            "{entry}",
+            "Expired entries turned into tombstones as the primary."
+        );
+        _synced = Counter(
+            "diststore.sync.entries",
+            "{entry}",
+            "Entries received while syncing as a learner: in a full sync, or as changes."
+        );
         _misses = Counter("diststore.reads.missed", "{read}", "Reads that were not answered from what the node holds.");
         _queries = Counter("diststore.questions.sent", "{question}", "Who-has queries sent.");
         _queriesAnswered = Counter("diststore.questions.answered", "{question}", "Who-has queries that were answered.");
         _queriesTimedOut = Counter("diststore.questions.timedout", "{question}", "Who-has queries that timed out.");
-        _answers = Counter("diststore.questions.answers", "{datagram}", "Answers to who-has queries, including late ones.");
-        _datagrams = Counter("diststore.datagrams.refused", "{datagram}", "Datagrams dropped as malformed, not authentic or in excess.");
+        _answers = Counter(
+            "diststore.questions.answers",
+            "{datagram}",
+            "Answers to who-has queries, including late ones."
+        );
+        _datagrams = Counter(
+            "diststore.datagrams.refused",
+            "{datagram}",
+            "Datagrams dropped as malformed, not authentic or in excess."
+        );
     }
 
     /// <summary>The meter; null if nothing is recorded. The factory owns it.</summary>
@@ -55,14 +71,25 @@ internal sealed class NodeInstruments
     public void BatchOrdered() => _batches?.Add(1, _node);
 
     /// <summary>Counts the reply to a write, as the primary.</summary>
-    public void WriteAnswered(WriteOutcome status) => _writes?.Add(1, _node, status switch
-    {
-        WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done => Acknowledged,
-        WriteOutcome.NotFound or WriteOutcome.ConditionFailed or WriteOutcome.OverQuota or WriteOutcome.Conflict or WriteOutcome.TooLarge
-            or WriteOutcome.IdempotencyKeyReused => Refused,
-        WriteOutcome.NotPrimary or WriteOutcome.Busy or WriteOutcome.Unavailable or WriteOutcome.Outdated => NotTaken,
-        _ => Unknown,
-    });
+    public void WriteAnswered(WriteOutcome status) =>
+        _writes?.Add(
+            1,
+            _node,
+            status switch
+            {
+                WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done =>
+                    Acknowledged,
+                WriteOutcome.NotFound
+                or WriteOutcome.ConditionFailed
+                or WriteOutcome.OverQuota
+                or WriteOutcome.Conflict
+                or WriteOutcome.TooLarge
+                or WriteOutcome.IdempotencyKeyReused => Refused,
+                WriteOutcome.NotPrimary or WriteOutcome.Busy or WriteOutcome.Unavailable or WriteOutcome.Outdated =>
+                    NotTaken,
+                _ => Unknown,
+            }
+        );
 
     public void EntryExpired() => _expired?.Add(1, _node);
 
@@ -82,5 +109,6 @@ internal sealed class NodeInstruments
     /// <summary>Any thread.</summary>
     public void DatagramRefused() => _datagrams?.Add(1, _node);
 
-    private Counter<long>? Counter(string name, string unit, string description) => Meter?.CreateCounter<long>(name, unit, description);
+    private Counter<long>? Counter(string name, string unit, string description) =>
+        Meter?.CreateCounter<long>(name, unit, description);
 }

@@ -24,7 +24,11 @@ internal static partial class NodeLog
     [LoggerMessage(5, LogLevel.Information, "Asking the registry to remove {Peer} from the in-sync set: {Reason}")]
     public static partial void Dropping(this ILogger log, MasterId peer, string reason);
 
-    [LoggerMessage(6, LogLevel.Information, "Asking the registry to add {Peer} to the in-sync set at sequence {Sequence}")]
+    [LoggerMessage(
+        6,
+        LogLevel.Information,
+        "Asking the registry to add {Peer} to the in-sync set at sequence {Sequence}"
+    )]
     public static partial void Admitting(this ILogger log, MasterId peer, long sequence);
 
     [LoggerMessage(7, LogLevel.Information, "Syncing from {Primary}: {Kind}, from {Applied}")]
@@ -36,14 +40,21 @@ internal static partial class NodeLog
     [LoggerMessage(9, LogLevel.Warning, "The log of {Peer} diverges from this one at {Position}")]
     public static partial void Diverged(this ILogger log, MasterId peer, LogPosition position);
 
-    [LoggerMessage(10, LogLevel.Error, "The store has failed. As the last in-sync master this node refuses writes and still serves reads")]
+    [LoggerMessage(
+        10,
+        LogLevel.Error,
+        "The store has failed. As the last in-sync master this node refuses writes and still serves reads"
+    )]
     public static partial void StoreFailed(this ILogger log, Exception reason);
 
     [LoggerMessage(11, LogLevel.Warning, "A backup failed: {Reason}")]
     public static partial void BackupFailed(this ILogger log, string reason);
 
-    [LoggerMessage(12, LogLevel.Error,
-        "{View} has another history than {Remembered}, in which this node was in sync. An operator must force an election")]
+    [LoggerMessage(
+        12,
+        LogLevel.Error,
+        "{View} has another history than {Remembered}, in which this node was in sync. An operator must force an election"
+    )]
     public static partial void ConflictingHistory(this ILogger log, MasterView view, MasterView remembered);
 
     [LoggerMessage(13, LogLevel.Information, "Handing the primary role to {Other}")]
@@ -55,7 +66,11 @@ internal static partial class NodeLog
     [LoggerMessage(15, LogLevel.Warning, "An operation ended because the store has failed: {Reason}")]
     public static partial void OperationFailed(this ILogger log, string reason);
 
-    [LoggerMessage(16, LogLevel.Error, "Writes are refused in epoch {Epoch}, in which {Primary} is the primary: {Reason}")]
+    [LoggerMessage(
+        16,
+        LogLevel.Error,
+        "Writes are refused in epoch {Epoch}, in which {Primary} is the primary: {Reason}"
+    )]
     public static partial void WritesRefused(this ILogger log, long epoch, string primary, string reason);
 
     [LoggerMessage(17, LogLevel.Information, "A master answers again")]
@@ -64,13 +79,21 @@ internal static partial class NodeLog
     [LoggerMessage(18, LogLevel.Warning, "The registry cannot be read; the node waits for it before it joins")]
     public static partial void WaitingForRegistry(this ILogger log);
 
-    [LoggerMessage(19, LogLevel.Information, "Forgetting the former cluster; this node holds none of its data: {Former}")]
+    [LoggerMessage(
+        19,
+        LogLevel.Information,
+        "Forgetting the former cluster; this node holds none of its data: {Former}"
+    )]
     public static partial void ForgettingCluster(this ILogger log, MasterView? former);
 
     [LoggerMessage(20, LogLevel.Error, "No masters can be elected: {Conflict}")]
     public static partial void DifferentClusters(this ILogger log, string conflict);
 
-    [LoggerMessage(21, LogLevel.Information, "Took over from {Former}, which stopped answering. Writes waited at most {Waited}")]
+    [LoggerMessage(
+        21,
+        LogLevel.Information,
+        "Took over from {Former}, which stopped answering. Writes waited at most {Waited}"
+    )]
     public static partial void TookOver(this ILogger log, string former, TimeSpan waited);
 
     [LoggerMessage(22, LogLevel.Information, "Received the primary role from {Former}")]
@@ -79,18 +102,32 @@ internal static partial class NodeLog
     [LoggerMessage(23, LogLevel.Warning, "{Peer} left the in-sync set in epoch {Epoch}: {Reason}")]
     public static partial void Dropped(this ILogger log, MasterId peer, string reason, long epoch);
 
-    [LoggerMessage(24, LogLevel.Information, "In sync with {Primary} after {Duration}, with {Entries} received entries")]
+    [LoggerMessage(
+        24,
+        LogLevel.Information,
+        "In sync with {Primary} after {Duration}, with {Entries} received entries"
+    )]
     public static partial void InSync(this ILogger log, string primary, TimeSpan duration, long entries);
 
-    [LoggerMessage(25, LogLevel.Error,
-        "Acknowledged writes were lost: this node has applied the log through {Applied}, which {Primary} does not have. It keeps its data aside")]
+    [LoggerMessage(
+        25,
+        LogLevel.Error,
+        "Acknowledged writes were lost: this node has applied the log through {Applied}, which {Primary} does not have. It keeps its data aside"
+    )]
     public static partial void WritesLost(this ILogger log, LogPosition applied, string primary);
 
-    [LoggerMessage(26, LogLevel.Warning,
-        "This node drops writes from {First} to {Last}, because {Primary} lacks some or all. Those were acknowledged only if a disk has gone back")]
+    [LoggerMessage(
+        26,
+        LogLevel.Warning,
+        "This node drops writes from {First} to {Last}, because {Primary} lacks some or all. Those were acknowledged only if a disk has gone back"
+    )]
     public static partial void DroppingWrites(this ILogger log, LogPosition first, LogPosition last, string primary);
 
-    [LoggerMessage(30, LogLevel.Warning, "No whole master is left: repairing the store that is kept in {Folder}, with what {Nodes} have")]
+    [LoggerMessage(
+        30,
+        LogLevel.Warning,
+        "No whole master is left: repairing the store that is kept in {Folder}, with what {Nodes} have"
+    )]
     public static partial void Repairing(this ILogger log, string folder, string nodes);
 
     [LoggerMessage(31, LogLevel.Warning, "The store in {Folder} is repaired, and nothing is missing")]
@@ -114,18 +151,28 @@ internal static partial class NodeLog
     [LoggerMessage(43, LogLevel.Error, "This node gives up its store, because that of {Master} is whole: {Difference}")]
     public static partial void GivingUpStore(this ILogger log, string master, string difference);
 
-    [LoggerMessage(44, LogLevel.Information, "The damaged store {Folder} is deleted, because the data of {Master} is whole")]
+    [LoggerMessage(
+        44,
+        LogLevel.Information,
+        "The damaged store {Folder} is deleted, because the data of {Master} is whole"
+    )]
     public static partial void DeletingQuarantinedStore(this ILogger log, string folder, string master);
 
-    [LoggerMessage(50, LogLevel.Warning,
-        "This node does not reach the primary {Primary}, and calls it through {Relay}. Check the network")]
+    [LoggerMessage(
+        50,
+        LogLevel.Warning,
+        "This node does not reach the primary {Primary}, and calls it through {Relay}. Check the network"
+    )]
     public static partial void Relaying(this ILogger log, string primary, string relay);
 
     [LoggerMessage(51, LogLevel.Information, "This node calls the primary directly again: {Primary}")]
     public static partial void RelayEnded(this ILogger log, string primary);
 
-    [LoggerMessage(52, LogLevel.Warning,
-        "This node reaches no other node, so it is not ready. Check the network and the other nodes")]
+    [LoggerMessage(
+        52,
+        LogLevel.Warning,
+        "This node reaches no other node, so it is not ready. Check the network and the other nodes"
+    )]
     public static partial void Isolated(this ILogger log);
 
     [LoggerMessage(53, LogLevel.Information, "This node is ready again")]

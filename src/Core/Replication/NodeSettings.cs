@@ -37,7 +37,8 @@ public sealed record NodeSettings
     /// How long short-lived idempotency records are kept. This is 15 seconds more than the longest
     /// <see cref="IdempotencyToken.Lifetime"/>: the position in a token can be that much older than its first attempt.
     /// </summary>
-    internal TimeSpan ShortIdempotencyRetention { get; init; } = IdempotencyToken.MaxShortLifetime + TimeSpan.FromSeconds(15);
+    internal TimeSpan ShortIdempotencyRetention { get; init; } =
+        IdempotencyToken.MaxShortLifetime + TimeSpan.FromSeconds(15);
 
     /// <summary>
     /// Limit of the short-lived idempotency records, expired ones included. Enough for 30,000 writes a second during

@@ -42,8 +42,7 @@ internal sealed class RelaySelector(NodeContext context, ViewTracker views)
         {
             await SelectAsync(views.Newest!.Primary.Name);
             await context.Delay(RoundPause);
-        }
-        while (context.Relay is not null);
+        } while (context.Relay is not null);
         _isRunning = false;
     }
 
@@ -65,7 +64,8 @@ internal sealed class RelaySelector(NodeContext context, ViewTracker views)
         Task<PingReply?> direct = PingAsync(primary, transport => transport.Peer(primary));
         string[] candidates = NextCandidates(primary);
         PingReply?[] replies = await Task.WhenAll(
-            candidates.Select(relay => PingAsync(primary, transport => transport.PeerThrough(relay, primary))));
+            candidates.Select(relay => PingAsync(primary, transport => transport.PeerThrough(relay, primary)))
+        );
         string? working = candidates.Where((_, i) => replies[i] is not null).FirstOrDefault();
         bool isDirect = await direct is not null;
         _directRounds = isDirect ? _directRounds + 1 : 0;

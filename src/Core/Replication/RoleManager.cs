@@ -49,7 +49,11 @@ internal sealed class RoleManager
     public PrimaryRole? Primary { get; private set; }
 
     /// <summary>The work of a learner; <see langword="null"/> in any other role. Thread-safe.</summary>
-    public Learner? Learner { get => _learner; private set => _learner = value; }
+    public Learner? Learner
+    {
+        get => _learner;
+        private set => _learner = value;
+    }
 
     /// <summary>Handles the primary's replication requests.</summary>
     public ReplicationHandler Replication { get; }
@@ -166,7 +170,8 @@ internal sealed class RoleManager
     private void Act(MasterView? former)
     {
         MasterView view = Views.Active!;
-        NodeRole formerRole = former?.RoleOf(_context.Self) ?? NodeRole.Copies, role = Role;
+        NodeRole formerRole = former?.RoleOf(_context.Self) ?? NodeRole.Copies,
+            role = Role;
         bool isNewHistory = former is not null && former.History != view.History;
         _context.Log.Acting(role, view);
         if (role == NodeRole.Secondary && Learner is { } learner)
@@ -248,7 +253,8 @@ internal sealed class RoleManager
     // Without a clock the former estimate is dropped: it was valid only in the view that it was received in.
     private void UpdateReadSource(FreshnessTimestamp currentAsOf, PrimaryClockEstimate? clock = null)
     {
-        ReadSourceKind kind = _hasStopped ? ReadSourceKind.None
+        ReadSourceKind kind =
+            _hasStopped ? ReadSourceKind.None
             : !IsInSyncMaster(Role) || !_context.Store.State.IsFullySynced ? ReadSourceKind.Copies
             : Primary is { IsReady: true } ? ReadSourceKind.StoreAsPrimary
             : ReadSourceKind.Store;

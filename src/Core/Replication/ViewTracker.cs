@@ -18,10 +18,18 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> act)
     private volatile MasterView? _conflictingView;
 
     /// <summary>The newest view that this node knows.</summary>
-    public MasterView? Newest { get => _newest; private set => _newest = value; }
+    public MasterView? Newest
+    {
+        get => _newest;
+        private set => _newest = value;
+    }
 
     /// <summary>The view that this node acts in. Its store has persisted it.</summary>
-    public MasterView? Active { get => _active; private set => _active = value; }
+    public MasterView? Active
+    {
+        get => _active;
+        private set => _active = value;
+    }
 
     /// <summary>
     /// A newer view of another history, which this node does not adopt: its store may hold acknowledged writes that the

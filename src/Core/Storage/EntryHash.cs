@@ -29,12 +29,21 @@ public static class EntryHash
 
     /// <summary>Hashes the parts of a live entry. The texts are in UTF-8; a missing media type is empty.</summary>
     public static long Of(
-        ReadOnlySpan<byte> key, LogPosition version, long? expiryTicks, ReadOnlySpan<byte> mediaType, ReadOnlySpan<byte> value)
+        ReadOnlySpan<byte> key,
+        LogPosition version,
+        long? expiryTicks,
+        ReadOnlySpan<byte> mediaType,
+        ReadOnlySpan<byte> value
+    )
     {
         ReadOnlySpan<ulong> parts =
         [
-            XxHash3.HashToUInt64(key), (ulong)version.Epoch, (ulong)version.Sequence, (ulong)(expiryTicks ?? -1),
-            XxHash3.HashToUInt64(mediaType), XxHash3.HashToUInt64(value),
+            XxHash3.HashToUInt64(key),
+            (ulong)version.Epoch,
+            (ulong)version.Sequence,
+            (ulong)(expiryTicks ?? -1),
+            XxHash3.HashToUInt64(mediaType),
+            XxHash3.HashToUInt64(value),
         ];
         return (long)XxHash3.HashToUInt64(MemoryMarshal.AsBytes(parts));
     }

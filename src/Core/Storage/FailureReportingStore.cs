@@ -14,7 +14,11 @@ namespace Diststore.Core.Storage;
 /// <param name="inner">The store.</param>
 /// <param name="readFailed">Called after a failed read, on any thread.</param>
 /// <param name="writeFailed">Called after a failed write, on any thread.</param>
-internal sealed class FailureReportingStore(IStore inner, Action<StoreFailedException> readFailed, Action<StoreFailedException> writeFailed) : IStore
+internal sealed class FailureReportingStore(
+    IStore inner,
+    Action<StoreFailedException> readFailed,
+    Action<StoreFailedException> writeFailed
+) : IStore
 {
     public Guid Id => inner.Id;
 
@@ -29,24 +33,31 @@ internal sealed class FailureReportingStore(IStore inner, Action<StoreFailedExce
     public Task WriteBackupAsync(Stream destination, CancellationToken cancellationToken) =>
         inner.WriteBackupAsync(destination, cancellationToken);
 
-    public ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary) => Watch(inner.AdoptAsync(view, asPrimary), writeFailed);
+    public ValueTask<StoreState> AdoptAsync(MasterView view, bool asPrimary) =>
+        Watch(inner.AdoptAsync(view, asPrimary), writeFailed);
 
-    public ValueTask ForgetViewAsync(long epoch, Guid cluster) => Watch(inner.ForgetViewAsync(epoch, cluster), writeFailed);
+    public ValueTask ForgetViewAsync(long epoch, Guid cluster) =>
+        Watch(inner.ForgetViewAsync(epoch, cluster), writeFailed);
 
-    public ValueTask<AppendResult> AppendAsync(long epoch, Batch batch) => Watch(inner.AppendAsync(epoch, batch), writeFailed);
+    public ValueTask<AppendResult> AppendAsync(long epoch, Batch batch) =>
+        Watch(inner.AppendAsync(epoch, batch), writeFailed);
 
-    public ValueTask<bool> AlignAsync(long epoch, EpochHistory epochs, LogPosition end) => Watch(inner.AlignAsync(epoch, epochs, end), writeFailed);
+    public ValueTask<bool> AlignAsync(long epoch, EpochHistory epochs, LogPosition end) =>
+        Watch(inner.AlignAsync(epoch, epochs, end), writeFailed);
 
     public ValueTask<StoreState> ApplyAsync(LogPosition commit) => Watch(inner.ApplyAsync(commit), writeFailed);
 
-    public ValueTask RememberCandidateAsync(long epoch, MasterId candidate) => Watch(inner.RememberCandidateAsync(epoch, candidate), writeFailed);
+    public ValueTask RememberCandidateAsync(long epoch, MasterId candidate) =>
+        Watch(inner.RememberCandidateAsync(epoch, candidate), writeFailed);
 
-    public ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid history) => Watch(inner.StartSyncAsync(epoch, kind, history), writeFailed);
+    public ValueTask<bool> StartSyncAsync(long epoch, SyncKind kind, Guid history) =>
+        Watch(inner.StartSyncAsync(epoch, kind, history), writeFailed);
 
     public ValueTask<PageOutcome> WritePageAsync(long epoch, string? after, KeyPage page) =>
         Watch(inner.WritePageAsync(epoch, after, page), writeFailed);
 
-    public ValueTask<bool> WriteChangesAsync(long epoch, ChangePage page) => Watch(inner.WriteChangesAsync(epoch, page), writeFailed);
+    public ValueTask<bool> WriteChangesAsync(long epoch, ChangePage page) =>
+        Watch(inner.WriteChangesAsync(epoch, page), writeFailed);
 
     public ValueTask<bool> CollectTombstonesAsync(DateTimeOffset orderedBefore, long keepFrom) =>
         Watch(inner.CollectTombstonesAsync(orderedBefore, keepFrom), writeFailed);
@@ -67,12 +78,14 @@ internal sealed class FailureReportingStore(IStore inner, Action<StoreFailedExce
         }
     }
 
-    public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes) => Watch(inner.ReadManyAsync(keys, maxBytes), readFailed);
+    public ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes) =>
+        Watch(inner.ReadManyAsync(keys, maxBytes), readFailed);
 
     public ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes) =>
         Watch(inner.ReadSnapshotAsync(keys, maxBytes), readFailed);
 
-    public ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys) => Watch(inner.ReadHeadsAsync(keys), readFailed);
+    public ValueTask<IReadOnlyList<EntryHead?>> ReadHeadsAsync(IReadOnlyList<string> keys) =>
+        Watch(inner.ReadHeadsAsync(keys), readFailed);
 
     public ValueTask<bool> PurgeIdempotencyRecordsAsync() => Watch(inner.PurgeIdempotencyRecordsAsync(), writeFailed);
 
@@ -80,9 +93,11 @@ internal sealed class FailureReportingStore(IStore inner, Action<StoreFailedExce
 
     public ValueTask<HeadPage> ScanHeadsAsync(HeadScan scan) => Watch(inner.ScanHeadsAsync(scan), readFailed);
 
-    public ValueTask<ChangePage> ReadChangesAsync(long since, int maxBytes) => Watch(inner.ReadChangesAsync(since, maxBytes), readFailed);
+    public ValueTask<ChangePage> ReadChangesAsync(long since, int maxBytes) =>
+        Watch(inner.ReadChangesAsync(since, maxBytes), readFailed);
 
-    public ValueTask<ChangeIndexPage> ReadChangeIndexAsync(long since, int maxRows) => Watch(inner.ReadChangeIndexAsync(since, maxRows), readFailed);
+    public ValueTask<ChangeIndexPage> ReadChangeIndexAsync(long since, int maxRows) =>
+        Watch(inner.ReadChangeIndexAsync(since, maxRows), readFailed);
 
     public ValueTask<IReadOnlyList<EntryHead>> ReadExpiredAsync(DateTimeOffset now, int limit) =>
         Watch(inner.ReadExpiredAsync(now, limit), readFailed);

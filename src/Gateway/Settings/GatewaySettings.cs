@@ -30,8 +30,9 @@ internal sealed record GatewaySettings : CommonSettings
         settings.Load(configuration);
         if (settings.Security.ClusterKey is { } key && !ClusterKey.IsGatewayKey(key))
         {
-            settings.Warnings.Add("this gateway has the cluster key, which opens every port. "
-                + $"Give it {ClusterKey.GatewayFormat}.");
+            settings.Warnings.Add(
+                "this gateway has the cluster key, which opens every port. " + $"Give it {ClusterKey.GatewayFormat}."
+            );
         }
 
         return settings;

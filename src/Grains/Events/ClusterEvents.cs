@@ -38,18 +38,30 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
     /// <param name="logger">The log.</param>
     /// <param name="meters">Creates the meter. Without it there are no metrics.</param>
     public ClusterEvents(
-        EventLog log, IGrainFactory grains, ClusterMembers members, TimeProvider time, ILogger<ClusterEvents> logger, IMeterFactory? meters = null)
+        EventLog log,
+        IGrainFactory grains,
+        ClusterMembers members,
+        TimeProvider time,
+        ILogger<ClusterEvents> logger,
+        IMeterFactory? meters = null
+    )
     {
         (_log, _grains, _members, _time, _logger) = (log, grains, members, time, logger);
 
         // Not on the scheduler of the grain that asks.
         _others = new SharedResult<bool>(() => Task.Run(ReadOthersAsync), ReadPeriod, time);
         KeyValuePair<string, object?> node = NodeMeters.TagOf(log.Node);
-        meters?.CreateFor(log.Node, "Diststore.Events").CreateObservableGauge<double>(
-            "diststore.backup.last_time",
-            () => log.LatestOf(EventRecorder.Backup) is { } last ? [new(last.ToUnixTimeMilliseconds() / 1000.0, node)] : [],
-            "s",
-            "When the last complete backup was sent, as Unix time.");
+        meters
+            ?.CreateFor(log.Node, "Diststore.Events")
+            .CreateObservableGauge<double>(
+                "diststore.backup.last_time",
+                () =>
+                    log.LatestOf(EventRecorder.Backup) is { } last
+                        ? [new(last.ToUnixTimeMilliseconds() / 1000.0, node)]
+                        : [],
+                "s",
+                "When the last complete backup was sent, as Unix time."
+            );
     }
 
     private IEnumerable<string> Others => _members.Current.Names.Where(name => name != _members.Current.Self);
@@ -78,7 +90,8 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
         }
     }
 
-    protected override Task ExecuteAsync(CancellationToken stoppingToken) => Task.WhenAll(ReadAllAsync(stoppingToken), SendAllAsync(stoppingToken));
+    protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
+        Task.WhenAll(ReadAllAsync(stoppingToken), SendAllAsync(stoppingToken));
 
     // A node that has restarted knows the former events when every other node has replied once.
     private async Task ReadAllAsync(CancellationToken stopping)

@@ -68,7 +68,10 @@ public sealed class EventLog
             string id = draft.SharedId ?? $"{Node}-{_id.ToString()[..8]}-{++_number}";
             Store(draft.ToEvent(id, _time.GetUtcNow(), Node), isToSend: !draft.IsSeenByAll);
             Trim();
-            (recorded, _recorded) = (_recorded, new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously));
+            (recorded, _recorded) = (
+                _recorded,
+                new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)
+            );
         }
 
         recorded.SetResult();
@@ -93,8 +96,14 @@ public sealed class EventLog
     {
         lock (_lock)
         {
-            return [.. _events.Values.Select(static stored => stored.Event)
-                .OrderByDescending(static one => one.Time).ThenByDescending(static one => one.Id, StringComparer.Ordinal).Take(limit)];
+            return
+            [
+                .. _events
+                    .Values.Select(static stored => stored.Event)
+                    .OrderByDescending(static one => one.Time)
+                    .ThenByDescending(static one => one.Id, StringComparer.Ordinal)
+                    .Take(limit),
+            ];
         }
     }
 
@@ -103,7 +112,9 @@ public sealed class EventLog
     {
         lock (_lock)
         {
-            return _events.Values.Where(stored => stored.Event.Kind == kind).Max(static stored => (DateTimeOffset?)stored.Event.Time);
+            return _events
+                .Values.Where(stored => stored.Event.Kind == kind)
+                .Max(static stored => (DateTimeOffset?)stored.Event.Time);
         }
     }
 
@@ -116,15 +127,23 @@ public sealed class EventLog
         lock (_lock)
         {
             long from = log == _id ? after : 0;
-            return new EventPage(_id, _revision, [.. _events.Values
-                .Where(stored => stored.Revision > from && (stored.IsToSend || !onlyToSend)).Select(static stored => stored.Event)]);
+            return new EventPage(
+                _id,
+                _revision,
+                [
+                    .. _events
+                        .Values.Where(stored => stored.Revision > from && (stored.IsToSend || !onlyToSend))
+                        .Select(static stored => stored.Event),
+                ]
+            );
         }
     }
 
     private bool IsAdmitted(string kind)
     {
         (long since, int count) = _rates.GetValueOrDefault(kind);
-        _rates[kind] = count == 0 || _time.GetElapsedTime(since) >= Minute ? (_time.GetTimestamp(), 1) : (since, count + 1);
+        _rates[kind] =
+            count == 0 || _time.GetElapsedTime(since) >= Minute ? (_time.GetTimestamp(), 1) : (since, count + 1);
         return _rates[kind].Count <= MaxPerMinute;
     }
 
@@ -147,10 +166,16 @@ public sealed class EventLog
             return;
         }
 
-        Queue<ClusterEvent>[] kinds = [.. _events.Values.Select(static stored => stored.Event)
-            .OrderBy(static one => one.Time).ThenBy(static one => one.Id, StringComparer.Ordinal)
-            .GroupBy(static one => one.Kind, StringComparer.Ordinal).OrderBy(static kind => kind.Key, StringComparer.Ordinal)
-            .Select(static kind => new Queue<ClusterEvent>(kind))];
+        Queue<ClusterEvent>[] kinds =
+        [
+            .. _events
+                .Values.Select(static stored => stored.Event)
+                .OrderBy(static one => one.Time)
+                .ThenBy(static one => one.Id, StringComparer.Ordinal)
+                .GroupBy(static one => one.Kind, StringComparer.Ordinal)
+                .OrderBy(static kind => kind.Key, StringComparer.Ordinal)
+                .Select(static kind => new Queue<ClusterEvent>(kind)),
+        ];
         while (_events.Count > IClusterEvents.MaxEvents)
         {
             _events.Remove(kinds.MaxBy(static kind => kind.Count)!.Dequeue().Id);

@@ -6,23 +6,31 @@ namespace Diststore.Grains.Events;
 
 /// <summary>Reports which nodes join the cluster, leave it or are lost. Every node observes that itself.</summary>
 internal sealed partial class MembershipEvents(
-    IClusterMembershipService membership, ILocalSiloDetails local, EventRecorder events,
-    ILogger<MembershipEvents> logger) : BackgroundService
+    IClusterMembershipService membership,
+    ILocalSiloDetails local,
+    EventRecorder events,
+    ILogger<MembershipEvents> logger
+) : BackgroundService
 {
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         // Nodes that were there before are no news, except for this one.
-        Dictionary<SiloAddress, SiloStatus> known = membership.CurrentSnapshot.Members.Values
-            .Where(member => !member.SiloAddress.Equals(local.SiloAddress))
+        Dictionary<SiloAddress, SiloStatus> known = membership
+            .CurrentSnapshot.Members.Values.Where(member => !member.SiloAddress.Equals(local.SiloAddress))
             .ToDictionary(static member => member.SiloAddress, static member => member.Status);
-        await foreach (ClusterMembershipSnapshot snapshot in membership.MembershipUpdates.WithCancellation(stoppingToken))
+        await foreach (
+            ClusterMembershipSnapshot snapshot in membership.MembershipUpdates.WithCancellation(stoppingToken)
+        )
         {
             foreach (ClusterMember member in snapshot.Members.Values)
             {
                 OnStatus(member, known.GetValueOrDefault(member.SiloAddress));
             }
 
-            known = snapshot.Members.Values.ToDictionary(static member => member.SiloAddress, static member => member.Status);
+            known = snapshot.Members.Values.ToDictionary(
+                static member => member.SiloAddress,
+                static member => member.Status
+            );
         }
     }
 

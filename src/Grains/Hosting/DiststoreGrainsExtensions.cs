@@ -45,14 +45,20 @@ public static class DiststoreGrainsExtensions
             new Random(),
             provider.GetRequiredService<ILogger<Node>>(),
             provider.GetService<IMeterFactory>(),
-            provider.GetRequiredService<EventRecorder>()));
+            provider.GetRequiredService<EventRecorder>()
+        ));
         services.AddSingleton(provider => new ClusterMembers(
-            provider.GetRequiredService<IClusterMembershipService>(), provider.GetRequiredService<ILocalSiloDetails>(), settings.Name));
+            provider.GetRequiredService<IClusterMembershipService>(),
+            provider.GetRequiredService<ILocalSiloDetails>(),
+            settings.Name
+        ));
         services.AddSingleton<ITransport, GrainTransport>();
         services.AddSingleton(new GatewayRequests(maxValueBytes));
         services.AddSingleton<ClusterMonitor>();
-        services.AddSingleton<IClusterStats>(static provider =>
-            new SharedStats(provider.GetRequiredService<ClusterMonitor>(), provider.GetRequiredService<TimeProvider>()));
+        services.AddSingleton<IClusterStats>(static provider => new SharedStats(
+            provider.GetRequiredService<ClusterMonitor>(),
+            provider.GetRequiredService<TimeProvider>()
+        ));
         services.AddEvents(settings.Name);
 
         builder.AddPlacementDirector<NodePlacement, NodePlacementDirector>();

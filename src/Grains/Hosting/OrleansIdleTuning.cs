@@ -13,7 +13,9 @@ internal static class OrleansIdleTuning
 
     public static void AddOrleansIdleTuning(this IServiceCollection services)
     {
-        services.Configure<DeploymentLoadPublisherOptions>(static options => options.DeploymentLoadPublisherRefreshTime = LoadPeriod);
+        services.Configure<DeploymentLoadPublisherOptions>(static options =>
+            options.DeploymentLoadPublisherRefreshTime = LoadPeriod
+        );
         services.Replace(ServiceDescriptor.Singleton<IEnvironmentStatisticsProvider, NoStatistics>());
     }
 

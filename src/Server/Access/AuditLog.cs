@@ -28,7 +28,15 @@ internal sealed partial class AuditLog(bool includesWrites, TimeProvider time, I
     public static string Encode(string key) => Uri.EscapeDataString(key).Replace("%2F", "/", StringComparison.Ordinal);
 
     /// <summary>Logs a line for each of the encoded keys. Of refusals, logs one a second for each address.</summary>
-    public void Record(IPAddress address, TokenPrincipal? principal, string method, string route, IReadOnlyList<string> keys, string outcome, bool isRefused)
+    public void Record(
+        IPAddress address,
+        TokenPrincipal? principal,
+        string method,
+        string route,
+        IReadOnlyList<string> keys,
+        string outcome,
+        bool isRefused
+    )
     {
         string token = principal?.Name ?? None;
         if (!isRefused)
@@ -59,14 +67,33 @@ internal sealed partial class AuditLog(bool includesWrites, TimeProvider time, I
     }
 
     [LoggerMessage(
-        1030, LogLevel.Information, "token={Token} address={Address} method={Method} route={Route} key={Key} outcome={Outcome}")]
-    private partial void LogServed(string token, IPAddress address, string method, string route, string key, string outcome);
+        1030,
+        LogLevel.Information,
+        "token={Token} address={Address} method={Method} route={Route} key={Key} outcome={Outcome}"
+    )]
+    private partial void LogServed(
+        string token,
+        IPAddress address,
+        string method,
+        string route,
+        string key,
+        string outcome
+    );
 
     [LoggerMessage(
         1031,
         LogLevel.Information,
-        "token={Token} address={Address} method={Method} route={Route} key={Key} outcome={Outcome} suppressed={Suppressed}")]
-    private partial void LogRefused(string token, IPAddress address, string method, string route, string key, string outcome, int suppressed);
+        "token={Token} address={Address} method={Method} route={Route} key={Key} outcome={Outcome} suppressed={Suppressed}"
+    )]
+    private partial void LogRefused(
+        string token,
+        IPAddress address,
+        string method,
+        string route,
+        string key,
+        string outcome,
+        int suppressed
+    );
 
     [LoggerMessage(1032, LogLevel.Information, "address={Address} suppressed={Suppressed}")]
     private partial void LogSuppressed(IPAddress address, int suppressed);

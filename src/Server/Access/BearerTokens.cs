@@ -32,8 +32,12 @@ internal sealed class BearerTokens
         {
             UInt128 digest = DigestOf(line.Hash);
             TokenPrincipal? principal = former.Find(digest);
-            bool isFormer = principal is not null && (principal.Name, principal.Role, principal.Prefix) == (line.Name, line.Role, line.Prefix);
-            _owners[digest] = isFormer ? principal! : new TokenPrincipal(Encoding.UTF8.GetBytes(line.Name), line.Role, line.Name, line.Prefix);
+            bool isFormer =
+                principal is not null
+                && (principal.Name, principal.Role, principal.Prefix) == (line.Name, line.Role, line.Prefix);
+            _owners[digest] = isFormer
+                ? principal!
+                : new TokenPrincipal(Encoding.UTF8.GetBytes(line.Name), line.Role, line.Name, line.Prefix);
         }
     }
 
@@ -41,7 +45,9 @@ internal sealed class BearerTokens
 
     /// <summary>Returns the digest of a request's token, valid or not; null if the header has no token.</summary>
     public static UInt128? DigestOf(StringValues authorization) =>
-        authorization.Count == 1 && authorization[0] is { } header && header.StartsWith(Scheme, StringComparison.OrdinalIgnoreCase)
+        authorization.Count == 1
+        && authorization[0] is { } header
+        && header.StartsWith(Scheme, StringComparison.OrdinalIgnoreCase)
             ? DigestOf(Hash(header[Scheme.Length..].Trim()))
             : null;
 

@@ -19,10 +19,18 @@ public static class SmallFile
         (length, isExposed) = (0, false);
         try
         {
-            using var file = new FileStream(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete, bufferSize: 0);
+            using var file = new FileStream(
+                path,
+                FileMode.Open,
+                FileAccess.Read,
+                FileShare.ReadWrite | FileShare.Delete,
+                bufferSize: 0
+            );
             isExposed = !OperatingSystem.IsWindows() && (File.GetUnixFileMode(file.SafeFileHandle) & Others) != 0;
             length = file.ReadAtLeast(content[..(maxBytes + 1)], maxBytes + 1, throwOnEndOfStream: false);
-            return length > maxBytes ? $"which is longer than {maxBytes} bytes" : length == 0 ? "which is empty" : null;
+            return length > maxBytes ? $"which is longer than {maxBytes} bytes"
+                : length == 0 ? "which is empty"
+                : null;
         }
         catch (Exception exception) when (exception is FileNotFoundException or DirectoryNotFoundException)
         {

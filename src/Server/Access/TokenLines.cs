@@ -63,14 +63,22 @@ internal static class TokenLines
 
     private static TokenLine? ParseLine(string line)
     {
-        if (line.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries) is not [var name, var word, var hex, .. { Length: <= 1 } rest])
+        if (
+            line.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries)
+            is not [var name, var word, var hex, .. { Length: <= 1 } rest]
+        )
         {
             return null;
         }
 
         string? prefix = null;
-        if (rest is [var encoded] && !(HeaderText.IsVisibleAscii(encoded)
-            && PercentDecoder.TryDecode(encoded, plusIsSpace: false, "the prefix", out prefix, out _)))
+        if (
+            rest is [var encoded]
+            && !(
+                HeaderText.IsVisibleAscii(encoded)
+                && PercentDecoder.TryDecode(encoded, plusIsSpace: false, "the prefix", out prefix, out _)
+            )
+        )
         {
             return null;
         }
@@ -82,8 +90,13 @@ internal static class TokenLines
             "admin" => TokenRole.Admin,
             _ => null,
         };
-        return role is not null && !(role == TokenRole.Admin && prefix is not null) && name.Length <= MaxNameLength && HeaderText.IsVisibleAscii(name)
-            && hex.Length == 2 * SHA256.HashSizeInBytes && hex.All(char.IsAsciiHexDigit)
+        return
+            role is not null
+            && !(role == TokenRole.Admin && prefix is not null)
+            && name.Length <= MaxNameLength
+            && HeaderText.IsVisibleAscii(name)
+            && hex.Length == 2 * SHA256.HashSizeInBytes
+            && hex.All(char.IsAsciiHexDigit)
             ? new TokenLine(name, role.Value, Convert.FromHexString(hex), prefix)
             : null;
     }

@@ -10,7 +10,11 @@ namespace Diststore.Server.Access;
 /// <param name="role">The role of the token.</param>
 /// <param name="name">The token's name for the audit log.</param>
 /// <param name="prefix">The prefix of the keys that the token can use; null for all keys.</param>
-[SuppressMessage("Reliability", "CA1001", Justification = "A source without a timer and without a wait handle has nothing to dispose of.")]
+[SuppressMessage(
+    "Reliability",
+    "CA1001",
+    Justification = "A source without a timer and without a wait handle has nothing to dispose of."
+)]
 internal sealed class TokenPrincipal(byte[] id, TokenRole role, string name, string? prefix = null)
     : ClaimsPrincipal(IdentityWith(role))
 {
@@ -45,8 +49,7 @@ internal sealed class TokenPrincipal(byte[] id, TokenRole role, string name, str
     private static ClaimsIdentity IdentityWith(TokenRole role)
     {
         IEnumerable<string> roles = RoleNames.All.Take((int)role + 1);
-        return new ClaimsIdentity(
-            roles.Select(static name => new Claim(ClaimTypes.Role, name)), Scheme);
+        return new ClaimsIdentity(roles.Select(static name => new Claim(ClaimTypes.Role, name)), Scheme);
     }
 
     /// <summary>Cancels <see cref="Revoked"/> on another thread, because the caller holds a lock.</summary>

@@ -34,10 +34,10 @@ public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int 
 
     /// <summary>The problems that an operator should act on, as sentences without final periods.</summary>
     public virtual IReadOnlyList<string> Warnings =>
-    [
-        .. _problem is { } problem ? [$"{problem}; the previous content stays in use"] : Array.Empty<string>(),
-        .. _isExposed ? [SmallFile.Warning(secret.Setting, secret.Path).TrimEnd('.')] : Array.Empty<string>(),
-    ];
+        [
+            .. _problem is { } problem ? [$"{problem}; the previous content stays in use"] : Array.Empty<string>(),
+            .. _isExposed ? [SmallFile.Warning(secret.Setting, secret.Path).TrimEnd('.')] : Array.Empty<string>(),
+        ];
 
     /// <summary>Identifies the content that is in use.</summary>
     internal string Version => _loaded;
@@ -68,7 +68,8 @@ public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int 
     }
 
     /// <summary>Returns the error of a file. The problem completes "SETTING names FILE, ".</summary>
-    private protected static InvalidDataException Invalid(SettingFile file, string problem) => new($"{file.Setting} names {file.Path}, {problem}");
+    private protected static InvalidDataException Invalid(SettingFile file, string problem) =>
+        new($"{file.Setting} names {file.Path}, {problem}");
 
     /// <summary>Loads the files for the first time.</summary>
     /// <exception cref="InvalidDataException">A file is invalid. The message is a sentence without a final period.</exception>

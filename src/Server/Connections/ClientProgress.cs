@@ -34,7 +34,9 @@ internal sealed class ClientProgress(TimeProvider time, Action<ConnectionAborted
     /// <summary>The timestamp since which the client has stalled; null if it makes progress.</summary>
     public long? StalledSince =>
         Math.Min(Volatile.Read(ref _unreadSince), Volatile.Read(ref _bodyDueSince)) is var since and not NotWaiting
-            && time.GetElapsedTime(since) >= ContendedStallTimeout ? since : null;
+        && time.GetElapsedTime(since) >= ContendedStallTimeout
+            ? since
+            : null;
 
     /// <summary>Waits until the client has read enough for more to be sent.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -76,7 +78,13 @@ internal sealed class ClientProgress(TimeProvider time, Action<ConnectionAborted
 
     /// <summary>Aborts after <see cref="ReadTimeout"/>, unless the timer is disposed before.</summary>
     public ITimer StartReadTimer() =>
-        time.CreateTimer(static progress => ((ClientProgress)progress!).AbortSlow(), this, ReadTimeout, Timeout.InfiniteTimeSpan);
+        time.CreateTimer(
+            static progress => ((ClientProgress)progress!).AbortSlow(),
+            this,
+            ReadTimeout,
+            Timeout.InfiniteTimeSpan
+        );
 
-    private void AbortSlow() => abort(new ConnectionAbortedException($"the client has read nothing for {ReadTimeout.TotalSeconds} s"));
+    private void AbortSlow() =>
+        abort(new ConnectionAbortedException($"the client has read nothing for {ReadTimeout.TotalSeconds} s"));
 }

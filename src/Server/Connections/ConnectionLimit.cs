@@ -70,7 +70,12 @@ internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogge
 
     /// <summary>Closes all connections after <see cref="StopTimeout"/>. Called once when the host stops.</summary>
     public void OnStopping() =>
-        _stop = time.CreateTimer(static limit => ((ConnectionLimit)limit!).AbortAll(), this, StopTimeout, Timeout.InfiniteTimeSpan);
+        _stop = time.CreateTimer(
+            static limit => ((ConnectionLimit)limit!).AbortAll(),
+            this,
+            StopTimeout,
+            Timeout.InfiniteTimeSpan
+        );
 
     /// <inheritdoc/>
     public void Dispose() => _stop?.Dispose();
@@ -114,7 +119,9 @@ internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogge
             return;
         }
 
-        closed?.Connection.Abort(new ConnectionAbortedException("replaced by a new connection, because Limits:MaxConnections is reached"));
+        closed?.Connection.Abort(
+            new ConnectionAbortedException("replaced by a new connection, because Limits:MaxConnections is reached")
+        );
         connection.Features.Set(tracked);
         connection.Features.Set(tracked.Progress);
         try
@@ -182,8 +189,10 @@ internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogge
         }
     }
 
-    private void AbortAll() => Array.ForEach(
-        Open, static connection => connection.Connection.Abort(new ConnectionAbortedException("the server is stopping")));
+    private void AbortAll() =>
+        Array.ForEach(Open, static connection =>
+            connection.Connection.Abort(new ConnectionAbortedException("the server is stopping"))
+        );
 
     private void Remove(TrackedConnection connection)
     {
@@ -200,13 +209,15 @@ internal sealed partial class ConnectionLimit(int max, TimeProvider time, ILogge
         1040,
         LogLevel.Warning,
         "Refused the client {Client}: all {Max} connections are busy. Raise Limits:MaxConnections, or add a gateway. "
-        + "Other refusals are not logged for a minute.")]
+            + "Other refusals are not logged for a minute."
+    )]
     private partial void LogConnectionRefused(EndPoint? client, int max);
 
     [LoggerMessage(
         1041,
         LogLevel.Warning,
         "Refused a subscriber: {Max} clients already subscribe, track keys or watch, half of Limits:MaxConnections. "
-        + "Raise that, or add a gateway. Other refusals are not logged for a minute.")]
+            + "Raise that, or add a gateway. Other refusals are not logged for a minute."
+    )]
     private partial void LogSubscriberRefused(int max);
 }

@@ -35,7 +35,12 @@ internal sealed class ConnectionStats
     {
         long reads = Volatile.Read(ref _reads);
         var counts = new RequestCounts(
-            reads, reads - Volatile.Read(ref _forwarded), Volatile.Read(ref _writes), Volatile.Read(ref _errors), Volatile.Read(ref _bytes));
+            reads,
+            reads - Volatile.Read(ref _forwarded),
+            Volatile.Read(ref _writes),
+            Volatile.Read(ref _errors),
+            Volatile.Read(ref _bytes)
+        );
         RequestCounts added = counts.Plus(_collected.Times(-1));
         _collected = counts;
         return added;

@@ -25,7 +25,8 @@ internal sealed class CountedTransport(IDuplexPipe transport, ConnectionStats ac
 
         public override Span<byte> GetSpan(int sizeHint = 0) => bytes.GetSpan(sizeHint);
 
-        public override ValueTask<FlushResult> FlushAsync(CancellationToken cancellationToken = default) => bytes.FlushAsync(cancellationToken);
+        public override ValueTask<FlushResult> FlushAsync(CancellationToken cancellationToken = default) =>
+            bytes.FlushAsync(cancellationToken);
 
         public override void CancelPendingFlush() => bytes.CancelPendingFlush();
 

@@ -78,9 +78,11 @@ internal sealed class Http2Requests(HttpScheduler scheduler, TimeProvider time)
 
     // Continues reads and flushes of one request on the scheduler.
     private sealed class ScheduledBodies(HttpContext context, HttpScheduler scheduler, ClientProgress progress)
-        : IRequestBodyPipeFeature, IHttpResponseBodyFeature
+        : IRequestBodyPipeFeature,
+            IHttpResponseBodyFeature
     {
-        private readonly IHttpResponseBodyFeature _response = context.Features.GetRequiredFeature<IHttpResponseBodyFeature>();
+        private readonly IHttpResponseBodyFeature _response =
+            context.Features.GetRequiredFeature<IHttpResponseBodyFeature>();
         private Stream? _stream;
 
         public PipeReader Reader { get; } = scheduler.Schedule(context.Request.BodyReader);
@@ -89,13 +91,18 @@ internal sealed class Http2Requests(HttpScheduler scheduler, TimeProvider time)
 
         public Stream Stream => _stream ??= Writer.AsStream(leaveOpen: true);
 
-        public Task StartAsync(CancellationToken cancellationToken = default) => _response.StartAsync(cancellationToken);
+        public Task StartAsync(CancellationToken cancellationToken = default) =>
+            _response.StartAsync(cancellationToken);
 
         public Task CompleteAsync() => _response.CompleteAsync();
 
         public void DisableBuffering() => _response.DisableBuffering();
 
-        public Task SendFileAsync(string path, long offset, long? count, CancellationToken cancellationToken = default) =>
-            _response.SendFileAsync(path, offset, count, cancellationToken);
+        public Task SendFileAsync(
+            string path,
+            long offset,
+            long? count,
+            CancellationToken cancellationToken = default
+        ) => _response.SendFileAsync(path, offset, count, cancellationToken);
     }
 }

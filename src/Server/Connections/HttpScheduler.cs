@@ -40,7 +40,10 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
     public async Task ServeAsync(ConnectionContext connection, ConnectionDelegate serve)
     {
         IDuplexPipe transport = connection.Transport;
-        connection.Transport = new QueuedPipe(Schedule(transport.Input), Schedule(transport.Output, connection.Features.Get<ClientProgress>()));
+        connection.Transport = new QueuedPipe(
+            Schedule(transport.Input),
+            Schedule(transport.Output, connection.Features.Get<ClientProgress>())
+        );
         try
         {
             await serve(connection);
@@ -172,7 +175,8 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
 
         public override void AdvanceTo(SequencePosition consumed) => bytes.AdvanceTo(consumed);
 
-        public override void AdvanceTo(SequencePosition consumed, SequencePosition examined) => bytes.AdvanceTo(consumed, examined);
+        public override void AdvanceTo(SequencePosition consumed, SequencePosition examined) =>
+            bytes.AdvanceTo(consumed, examined);
 
         public override void CancelPendingRead() => bytes.CancelPendingRead();
 
@@ -249,8 +253,6 @@ internal sealed class HttpScheduler : IThreadPoolWorkItem
         public void UnsafeOnCompleted(Action continuation) => add(continuation);
 
         [SuppressMessage("Performance", "CA1822", Justification = "an awaiter's shape")]
-        public void GetResult()
-        {
-        }
+        public void GetResult() { }
     }
 }

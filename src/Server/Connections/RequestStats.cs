@@ -76,7 +76,14 @@ internal sealed class RequestStats : IRequestStats
     }
 
     /// <summary>Counts a command of the Redis protocol: as one write, or as a read of each key.</summary>
-    public void OnCommand(ConnectionStats connection, bool isWrite, string[] keys, long startedAt, bool isForwarded, bool hasFailed)
+    public void OnCommand(
+        ConnectionStats connection,
+        bool isWrite,
+        string[] keys,
+        long startedAt,
+        bool isForwarded,
+        bool hasFailed
+    )
     {
         if (hasFailed)
         {
@@ -145,12 +152,16 @@ internal sealed class RequestStats : IRequestStats
             RequestCounts rates = _total.Times(1 / _window.Seconds);
             return new ProcessStats(
                 _options.Name,
-                rates with { Hits = Math.Max(0, rates.Hits) },
+                rates with
+                {
+                    Hits = Math.Max(0, rates.Hits),
+                },
                 _readLatencies.Percentile(HighPercentile),
                 _writeLatencies.Percentile(HighPercentile),
                 open,
                 _keyReads / _keyWindow.Seconds,
-                withKeys ? TopKeys() : []);
+                withKeys ? TopKeys() : []
+            );
         }
     }
 
@@ -237,10 +248,13 @@ internal sealed class RequestStats : IRequestStats
     private KeyStats[] TopKeys()
     {
         int characters = 0;
-        return [.. _keys.Items
-            .OrderByDescending(static key => key.Reads)
-            .Take(ProcessStats.MaxKeys)
-            .TakeWhile(key => (characters += key.Key.Length) <= ProcessStats.MaxKeyCharacters)
-            .Select(key => new KeyStats(key.Key, key.Reads / _keyWindow.Seconds))];
+        return
+        [
+            .. _keys
+                .Items.OrderByDescending(static key => key.Reads)
+                .Take(ProcessStats.MaxKeys)
+                .TakeWhile(key => (characters += key.Key.Length) <= ProcessStats.MaxKeyCharacters)
+                .Select(key => new KeyStats(key.Key, key.Reads / _keyWindow.Seconds)),
+        ];
     }
 }

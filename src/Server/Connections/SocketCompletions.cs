@@ -13,5 +13,6 @@ public static class SocketCompletions
     /// Applies to the whole process. Call it before the first socket is created. An existing value of the environment
     /// variable is kept.
     /// </summary>
-    public static void RunInline() => Environment.SetEnvironmentVariable(Name, Environment.GetEnvironmentVariable(Name) ?? "1");
+    public static void RunInline() =>
+        Environment.SetEnvironmentVariable(Name, Environment.GetEnvironmentVariable(Name) ?? "1");
 }

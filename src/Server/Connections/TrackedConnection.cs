@@ -32,7 +32,11 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     public long? IdleSince => Volatile.Read(ref _running) == 0 ? Volatile.Read(ref _idleSince) : StalledSince;
 
     /// <summary>Whether the connection has sent a valid token, or needs none.</summary>
-    public bool IsKnown { get => Volatile.Read(ref _isKnown); set => Volatile.Write(ref _isKnown, value); }
+    public bool IsKnown
+    {
+        get => Volatile.Read(ref _isKnown);
+        set => Volatile.Write(ref _isKnown, value);
+    }
 
     // Null if the connection must stay open. A connection without a valid token can always be closed.
     private long? ClosableSince => IsKnown ? IdleSince : Volatile.Read(ref _idleSince);
@@ -41,7 +45,8 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
 
     /// <summary>Whether to close this connection rather than the other one.</summary>
     public bool GoesBefore(TrackedConnection? other) =>
-        ClosableSince is { } since && (other is null || (IsKnown == other.IsKnown ? since < other.ClosableSince : !IsKnown));
+        ClosableSince is { } since
+        && (other is null || (IsKnown == other.IsKnown ? since < other.ClosableSince : !IsKnown));
 
     /// <summary>Begins a request. Returns false if the connection is being closed.</summary>
     public bool TryBegin()
@@ -67,14 +72,17 @@ internal sealed class TrackedConnection(ConnectionContext connection, TimeProvid
     }
 
     /// <summary>Rejects further requests. Returns false if the connection must stay open.</summary>
-    public bool TryClose() => Interlocked.CompareExchange(ref _running, Closed, 0) == 0 || !IsKnown || StalledSince is not null;
+    public bool TryClose() =>
+        Interlocked.CompareExchange(ref _running, Closed, 0) == 0 || !IsKnown || StalledSince is not null;
 
     /// <summary>Closes the connection when the client has read the last response. Kestrel would wait forever.</summary>
     public async Task CloseAsync()
     {
         var closed = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        await using CancellationTokenRegistration closes =
-            connection.ConnectionClosed.UnsafeRegister(static closed => ((TaskCompletionSource)closed!).SetResult(), closed);
+        await using CancellationTokenRegistration closes = connection.ConnectionClosed.UnsafeRegister(
+            static closed => ((TaskCompletionSource)closed!).SetResult(),
+            closed
+        );
         using ITimer timeout = Progress.StartReadTimer();
         await connection.Transport.Input.CompleteAsync();
         await connection.Transport.Output.CompleteAsync();

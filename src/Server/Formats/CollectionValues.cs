@@ -31,17 +31,19 @@ internal static class CollectionValues
     private const string Prefix = "application/vnd.diststore.";
 
     /// <summary>Returns the type of a value with this media type.</summary>
-    public static ValueKind KindOf(string? mediaType) => mediaType switch
-    {
-        Prefix + "hash" => ValueKind.Hash,
-        Prefix + "list" => ValueKind.List,
-        Prefix + "set" => ValueKind.Set,
-        Prefix + "zset" => ValueKind.SortedSet,
-        _ => ValueKind.String,
-    };
+    public static ValueKind KindOf(string? mediaType) =>
+        mediaType switch
+        {
+            Prefix + "hash" => ValueKind.Hash,
+            Prefix + "list" => ValueKind.List,
+            Prefix + "set" => ValueKind.Set,
+            Prefix + "zset" => ValueKind.SortedSet,
+            _ => ValueKind.String,
+        };
 
     /// <summary>Returns the name of a type in Redis.</summary>
-    public static string NameOf(ValueKind kind) => kind == ValueKind.SortedSet ? "zset" : kind.ToString().ToLowerInvariant();
+    public static string NameOf(ValueKind kind) =>
+        kind == ValueKind.SortedSet ? "zset" : kind.ToString().ToLowerInvariant();
 
     public static string MediaTypeOf(ValueKind kind) => Prefix + NameOf(kind);
 
@@ -52,7 +54,11 @@ internal static class CollectionValues
     public static List<string>? Decode(ValueKind kind, ReadOnlySpan<byte> value)
     {
         var items = new List<string>();
-        while (value.Length <= MaxBytes && BinaryPrimitives.TryReadUInt32BigEndian(value, out uint length) && length <= value.Length - LengthBytes)
+        while (
+            value.Length <= MaxBytes
+            && BinaryPrimitives.TryReadUInt32BigEndian(value, out uint length)
+            && length <= value.Length - LengthBytes
+        )
         {
             items.Add(Encoding.Latin1.GetString(value.Slice(LengthBytes, (int)length)));
             value = value[(LengthBytes + (int)length)..];

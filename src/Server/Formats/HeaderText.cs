@@ -6,5 +6,6 @@ namespace Diststore.Server.Formats;
 internal static class HeaderText
 {
     /// <summary>Returns whether Kestrel accepts a text as a header value.</summary>
-    public static bool IsVisibleAscii(string text) => Ascii.IsValid(text) && !text.AsSpan().ContainsAnyExceptInRange(' ', '~');
+    public static bool IsVisibleAscii(string text) =>
+        Ascii.IsValid(text) && !text.AsSpan().ContainsAnyExceptInRange(' ', '~');
 }

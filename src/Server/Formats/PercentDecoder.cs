@@ -16,7 +16,11 @@ internal static class PercentDecoder
             byte value = text[read];
             if (value == '%')
             {
-                if (read + 2 >= text.Length || !char.IsAsciiHexDigit((char)text[read + 1]) || !char.IsAsciiHexDigit((char)text[read + 2]))
+                if (
+                    read + 2 >= text.Length
+                    || !char.IsAsciiHexDigit((char)text[read + 1])
+                    || !char.IsAsciiHexDigit((char)text[read + 2])
+                )
                 {
                     return -1;
                 }
@@ -43,7 +47,13 @@ internal static class PercentDecoder
     /// <param name="what">The name of the part in error messages, like "the key".</param>
     /// <param name="value">The decoded text.</param>
     /// <param name="problem">The error message, or null.</param>
-    public static bool TryDecode(ReadOnlySpan<char> text, bool plusIsSpace, string what, out string value, out string? problem)
+    public static bool TryDecode(
+        ReadOnlySpan<char> text,
+        bool plusIsSpace,
+        string what,
+        out string value,
+        out string? problem
+    )
     {
         value = "";
         if (text.Length > 3 * KeyRules.MaxBytes)
@@ -63,7 +73,8 @@ internal static class PercentDecoder
         Span<byte> bytes = stackalloc byte[9 * KeyRules.MaxBytes];
         bytes = bytes[..Encoding.UTF8.GetBytes(text, bytes)];
         int length = DecodeInPlace(bytes, plusIsSpace);
-        problem = length < 0 ? $"{what} has an invalid percent-encoding: each % must be followed by two hexadecimal digits"
+        problem =
+            length < 0 ? $"{what} has an invalid percent-encoding: each % must be followed by two hexadecimal digits"
             : length > KeyRules.MaxBytes ? TooLong(what)
             : bytes[..length].Contains((byte)0) ? $"{what} contains NUL"
             : !Utf8.IsValid(bytes[..length]) ? $"{what} is not valid UTF-8"

@@ -42,17 +42,18 @@ public abstract record CommonSettings
 #pragma warning restore CS1591
 
     /// <summary>The options of each section, by its name.</summary>
-    public virtual Dictionary<string, object> Sections => new(StringComparer.OrdinalIgnoreCase)
-    {
-        ["Node"] = Node,
-        ["Http"] = Http,
-        ["Https"] = Https,
-        ["Redis"] = Redis,
-        ["Cluster"] = Cluster,
-        ["Copies"] = Copies,
-        ["Limits"] = Limits,
-        ["Security"] = Security,
-    };
+    public virtual Dictionary<string, object> Sections =>
+        new(StringComparer.OrdinalIgnoreCase)
+        {
+            ["Node"] = Node,
+            ["Http"] = Http,
+            ["Https"] = Https,
+            ["Redis"] = Redis,
+            ["Cluster"] = Cluster,
+            ["Copies"] = Copies,
+            ["Limits"] = Limits,
+            ["Security"] = Security,
+        };
 
     /// <summary>The certificate of the HTTP API, or <see langword="null"/> if it is not served with TLS.</summary>
     public CertificateFiles? Certificate { get; private set; }
@@ -73,20 +74,23 @@ public abstract record CommonSettings
     public bool HasTokens => Security.Tokens is not null || TokensFile is not null;
 
     /// <summary>The URL of the HTTP API, without TLS if possible.</summary>
-    public string Url => Http.Enabled
-        ? $"http://{new IPEndPoint(Address, Http.Port)}"
-        : $"https://{new IPEndPoint(Address, Https.Port)}";
+    public string Url =>
+        Http.Enabled
+            ? $"http://{new IPEndPoint(Address, Http.Port)}"
+            : $"https://{new IPEndPoint(Address, Https.Port)}";
 
     /// <summary>The address of the Redis protocol. Programs on the internet look for open ports of Redis, so others need a token.</summary>
     public IPAddress RedisAddress => HasTokens || IPAddress.IsLoopback(Address) ? Address : IPAddress.Loopback;
 
     /// <summary>The ports of the Redis protocol that are set, with the names of their settings.</summary>
     public IEnumerable<(string Name, int Port)> RedisPorts =>
-        new[] { ("Redis:Port", Redis.Port), ("Redis:CopiesPort", Redis.CopiesPort) }
-            .Where(static one => one.Item2 != 0);
+        new[] { ("Redis:Port", Redis.Port), ("Redis:CopiesPort", Redis.CopiesPort) }.Where(static one =>
+            one.Item2 != 0
+        );
 
     /// <summary>The same for the lines that a program prints when it starts.</summary>
-    public string RedisPortsText => (Redis.Port == 0 ? "" : $"  Redis {RedisAddress}:{Redis.Port}")
+    public string RedisPortsText =>
+        (Redis.Port == 0 ? "" : $"  Redis {RedisAddress}:{Redis.Port}")
         + (Redis.CopiesPort == 0 ? "" : $"  Redis copies {RedisAddress}:{Redis.CopiesPort}");
 
     /// <summary>The name and the URL of the HTTP API, separated by a space.</summary>
@@ -131,17 +135,22 @@ public abstract record CommonSettings
         {
             var endpoint = new IPEndPoint(RedisAddress, port);
             builder.ListenForRedis(
-                new RedisPort(endpoint, port == Redis.CopiesPort, Certificate, !Http.Enabled), store, Redis.AllowFlush);
+                new RedisPort(endpoint, port == Redis.CopiesPort, Certificate, !Http.Enabled),
+                store,
+                Redis.AllowFlush
+            );
         }
     }
 
     /// <summary>Adds the guard of connections inside the cluster to a host.</summary>
-    public void AddConnectionGuard(IServiceCollection services) => services.AddSingleton(provider => new ConnectionGuard(
-        Cluster.Id,
-        TimeProvider.System,
-        provider.GetRequiredService<ILogger<ConnectionGuard>>(),
-        provider.GetRequiredService<IMeterFactory>().CreateFor(Node.Name, ConnectionGuard.MeterName),
-        provider.GetService<EventRecorder>()));
+    public void AddConnectionGuard(IServiceCollection services) =>
+        services.AddSingleton(provider => new ConnectionGuard(
+            Cluster.Id,
+            TimeProvider.System,
+            provider.GetRequiredService<ILogger<ConnectionGuard>>(),
+            provider.GetRequiredService<IMeterFactory>().CreateFor(Node.Name, ConnectionGuard.MeterName),
+            provider.GetService<EventRecorder>()
+        ));
 
     /// <summary>Binds and validates the settings, and reads the files that they name.</summary>
     /// <exception cref="ConfigurationException">A setting is unknown or invalid.</exception>
@@ -159,7 +168,8 @@ public abstract record CommonSettings
         {
             Warnings.Add(
                 $"the Redis protocol listens on {RedisAddress} only, and not on {Address}, because it needs no token. "
-                + "For clients on other machines, set Diststore:Security:TokensFile.");
+                    + "For clients on other machines, set Diststore:Security:TokensFile."
+            );
         }
     }
 
@@ -217,9 +227,12 @@ public abstract record CommonSettings
     private static bool IsToken(string text) => text.Length > 0 && !text.ContainsAnyExceptInRange('!', '~');
 
     // The error omits the value, because an operator may have given the secret in place of its file.
-    private static string ExistingFile(string setting, string path) => Path.Exists(path)
-        ? path
-        : throw new ConfigurationException($"{setting} names a file that does not exist, or is in a closed folder.");
+    private static string ExistingFile(string setting, string path) =>
+        Path.Exists(path)
+            ? path
+            : throw new ConfigurationException(
+                $"{setting} names a file that does not exist, or is in a closed folder."
+            );
 
     private void ReadClusterKey()
     {
@@ -261,7 +274,10 @@ public abstract record CommonSettings
             {
                 SettingFile? authorities = Https.ClientCaFile is { } path ? new("Https:ClientCaFile", path) : null;
                 Certificate = CertificateFiles.Open(
-                    new("Https:CertificateFile", certificate), new("Https:KeyFile", key), authorities);
+                    new("Https:CertificateFile", certificate),
+                    new("Https:KeyFile", key),
+                    authorities
+                );
             }
         }
         catch (InvalidDataException exception)

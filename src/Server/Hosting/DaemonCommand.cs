@@ -105,7 +105,8 @@ public abstract class DaemonCommand : Command
             }
         }
 
-        var shortForms = _shortForms.Where(form => parsed.GetResult(form.Value) is not null)
+        var shortForms = _shortForms
+            .Where(form => parsed.GetResult(form.Value) is not null)
             .ToDictionary(static form => form.Key, form => parsed.GetValue(form.Value));
         return new ConfigurationBuilder()
             .AddCommandLine([.. parsed.UnmatchedTokens])
@@ -123,9 +124,12 @@ public abstract class DaemonCommand : Command
     {
         IConfiguration arguments = ReadArguments(parsed);
         string[] secrets = ["Diststore:Security:ClusterKey", "Diststore:Security:Tokens"];
-        IEnumerable<string> exposed = secrets.Where(name => arguments.GetSection(name).Exists()).Select(static name =>
-            $"{name} on the command line can be read by every user of this machine. "
-            + "Put secrets into files or into the environment.");
+        IEnumerable<string> exposed = secrets
+            .Where(name => arguments.GetSection(name).Exists())
+            .Select(static name =>
+                $"{name} on the command line can be read by every user of this machine. "
+                + "Put secrets into files or into the environment."
+            );
         string warning = string.Join(' ', exposed.Concat(settings.Warnings));
         return warning.Length > 0 ? warning : null;
     }

@@ -11,7 +11,9 @@ public static class ProductVersion
 
     /// <summary>The version from the build, such as <c>0.3.0</c>.</summary>
     public static string Text { get; } =
-        typeof(ProductVersion).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()!.InformationalVersion;
+        typeof(ProductVersion)
+            .Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()!
+            .InformationalVersion;
 
     /// <summary>Adds a metric whose label is the version, until the meter is disposed.</summary>
     public static Meter CreateMeter()
@@ -21,7 +23,8 @@ public static class ProductVersion
             "diststore.build.info",
             static () => new Measurement<int>(1, new KeyValuePair<string, object?>("version", Text)),
             unit: null,
-            "Always 1. The label is the version of this process.");
+            "Always 1. The label is the version of this process."
+        );
         return meter;
     }
 }

@@ -11,12 +11,13 @@ namespace Diststore.Server.Hosting;
 public readonly record struct ServiceState(bool IsReady, string Status)
 {
     /// <summary>Combines the reasons of the health checks, which are null if all is well.</summary>
-    public static ServiceState Of(string? notReadyReason, string? notWritableReason) => (notReadyReason, notWritableReason) switch
-    {
-        ({ } reason, _) => new(false, $"Not ready: {reason}"),
-        (_, { } reason) => new(true, $"Ready, but not writable: {reason}"),
-        _ => new(true, "Ready"),
-    };
+    public static ServiceState Of(string? notReadyReason, string? notWritableReason) =>
+        (notReadyReason, notWritableReason) switch
+        {
+            ({ } reason, _) => new(false, $"Not ready: {reason}"),
+            (_, { } reason) => new(true, $"Ready, but not writable: {reason}"),
+            _ => new(true, "Ready"),
+        };
 }
 
 /// <summary>
@@ -24,7 +25,11 @@ public readonly record struct ServiceState(bool IsReady, string Status)
 /// report readiness as soon as a host has started, and has no watchdog.
 /// </summary>
 public sealed class ServiceReport(
-    ISystemdNotifier notifier, Func<ServiceState> getState, Func<Task<bool>> isAlive, TimeProvider time)
+    ISystemdNotifier notifier,
+    Func<ServiceState> getState,
+    Func<Task<bool>> isAlive,
+    TimeProvider time
+)
 {
     private static readonly TimeSpan StartPeriod = TimeSpan.FromMilliseconds(100); // before readiness, and for retries
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
@@ -41,7 +46,11 @@ public sealed class ServiceReport(
     /// <param name="time">The clock.</param>
     /// <param name="stop">Cancelled when the shutdown begins.</param>
     public static Task RunAsync(
-        Func<ServiceState> state, Func<Task<bool>> isAlive, TimeProvider time, CancellationToken stop)
+        Func<ServiceState> state,
+        Func<Task<bool>> isAlive,
+        TimeProvider time,
+        CancellationToken stop
+    )
     {
         var notifier = new SystemdNotifier();
         if (!notifier.IsEnabled)
@@ -54,9 +63,8 @@ public sealed class ServiceReport(
 
     internal async Task RunAsync(TimeSpan watchdogTimeout, CancellationToken stop)
     {
-        Task watchdog = watchdogTimeout > TimeSpan.Zero
-            ? NotifyWatchdogAsync(watchdogTimeout / 2, stop)
-            : Task.CompletedTask;
+        Task watchdog =
+            watchdogTimeout > TimeSpan.Zero ? NotifyWatchdogAsync(watchdogTimeout / 2, stop) : Task.CompletedTask;
         await ReportStateAsync(stop);
         TryNotify("STOPPING=1\nSTATUS=Stopping");
         await watchdog;
@@ -95,7 +103,8 @@ public sealed class ServiceReport(
                 reported = status;
             }
 
-            await Task.Delay(isReadyReported ? Period : StartPeriod, time, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(isReadyReported ? Period : StartPeriod, time, stop)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 

@@ -45,7 +45,9 @@ public static class DiststoreHttp
     /// <param name="services">The services of a host that serves nothing else.</param>
     /// <param name="configure">Configures the API.</param>
     public static IServiceCollection AddDiststoreHttp(
-        this IServiceCollection services, Action<ServerOptions>? configure = null)
+        this IServiceCollection services,
+        Action<ServerOptions>? configure = null
+    )
     {
         ArgumentNullException.ThrowIfNull(services);
         var options = new ServerOptions();
@@ -54,7 +56,10 @@ public static class DiststoreHttp
         services.Configure<KestrelServerOptions>(kestrel => Limit(kestrel, options));
         services.Configure<SocketTransportOptions>(static sockets =>
         {
-            (sockets.MaxReadBufferSize, sockets.MaxWriteBufferSize) = (RequestBufferBytes, ClientPorts.ResponseBufferBytes);
+            (sockets.MaxReadBufferSize, sockets.MaxWriteBufferSize) = (
+                RequestBufferBytes,
+                ClientPorts.ResponseBufferBytes
+            );
             sockets.Backlog = AcceptQueue;
             sockets.CreateBoundListenSocket = ClientSockets.CreateListenSocket;
 
@@ -64,7 +69,10 @@ public static class DiststoreHttp
         services.TryAddSingleton(TimeProvider.System);
         services.AddSingleton(static provider => new MemoryLimiter(Options(provider).MaxBytesInFlight, Time(provider)));
         services.AddSingleton(static provider => new ConnectionLimit(
-            Options(provider).MaxConnections, Time(provider), provider.GetRequiredService<ILogger<ConnectionLimit>>()));
+            Options(provider).MaxConnections,
+            Time(provider),
+            provider.GetRequiredService<ILogger<ConnectionLimit>>()
+        ));
         services.AddSingleton(static _ => new HttpScheduler());
         services.AddSingleton<RequestStats>();
         services.AddSingleton<IRequestStats>(static provider => provider.GetRequiredService<RequestStats>());
@@ -85,7 +93,8 @@ public static class DiststoreHttp
             // AddAuthentication would add data protection, which writes keys into the home directory.
             services.AddTransient<TokenAuthenticationHandler>();
             services.AddAuthenticationCore(static schemes =>
-                schemes.AddScheme<TokenAuthenticationHandler>(TokenPrincipal.Scheme, displayName: null));
+                schemes.AddScheme<TokenAuthenticationHandler>(TokenPrincipal.Scheme, displayName: null)
+            );
             services.AddAuthorization(RolePolicies.Configure);
         }
         else
@@ -94,11 +103,13 @@ public static class DiststoreHttp
             services.Configure<RouteOptions>(static routes => routes.SuppressCheckForUnhandledSecurityMetadata = true);
         }
 
-        services.AddLogging(static logging => logging
-            // At any other level this category creates an unused activity and a log scope for each request.
-            .AddFilter("Microsoft.AspNetCore.Hosting.Diagnostics", LogLevel.None)
-            // It would log each probe of a node that is not ready. The node logs the reason once.
-            .AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.None));
+        services.AddLogging(static logging =>
+            logging
+                // At any other level this category creates an unused activity and a log scope for each request.
+                .AddFilter("Microsoft.AspNetCore.Hosting.Diagnostics", LogLevel.None)
+                // It would log each probe of a node that is not ready. The node logs the reason once.
+                .AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.None)
+        );
         services.AddTelemetry(static provider => Options(provider).Name);
         return services;
     }
@@ -107,29 +118,39 @@ public static class DiststoreHttp
     /// Listens for HTTP/1.1. If there are certificates, listens for HTTP/1.1 and HTTP/2 with TLS. Port 0 selects a free
     /// port.
     /// </summary>
-    public static WebApplicationBuilder ListenOn(this WebApplicationBuilder builder, IPAddress address, int port, CertificateFiles? certificates = null)
+    public static WebApplicationBuilder ListenOn(
+        this WebApplicationBuilder builder,
+        IPAddress address,
+        int port,
+        CertificateFiles? certificates = null
+    )
     {
         ArgumentNullException.ThrowIfNull(builder);
         builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(address, port, listen =>
-        {
-            listen.Protocols = HttpProtocols.Http1;
-            IServiceProvider services = listen.ApplicationServices;
-            listen.UseLimits();
-
-            // Within the limit, which counts handshakes too, and on the scheduler, because a handshake takes long.
-            if (certificates is not null)
             {
-                ServerOptions options = Options(services);
+                listen.Protocols = HttpProtocols.Http1;
+                IServiceProvider services = listen.ApplicationServices;
+                listen.UseLimits();
 
-                // So all HTTP/2 requests together are at most as many as with HTTP/1.1: one for each connection.
-                int maxHttp2 = Math.Max(1, options.MaxConnections / Http2Requests.MaxAtOnce);
-                services.GetRequiredService<FileWatcher>().Add(certificates);
-                certificates.Observe(services.GetRequiredService<IMeterFactory>(), options.Name);
-                var refusals = services.GetRequiredService<TlsRefusals>();
-                new HttpsConnections(certificates, maxHttp2, services.GetRequiredService<HttpScheduler>(), Time(services), refusals)
-                    .AddTo(listen, options.TlsHandshakeTimeout);
-            }
-        }));
+                // Within the limit, which counts handshakes too, and on the scheduler, because a handshake takes long.
+                if (certificates is not null)
+                {
+                    ServerOptions options = Options(services);
+
+                    // So all HTTP/2 requests together are at most as many as with HTTP/1.1: one for each connection.
+                    int maxHttp2 = Math.Max(1, options.MaxConnections / Http2Requests.MaxAtOnce);
+                    services.GetRequiredService<FileWatcher>().Add(certificates);
+                    certificates.Observe(services.GetRequiredService<IMeterFactory>(), options.Name);
+                    var refusals = services.GetRequiredService<TlsRefusals>();
+                    new HttpsConnections(
+                        certificates,
+                        maxHttp2,
+                        services.GetRequiredService<HttpScheduler>(),
+                        Time(services),
+                        refusals
+                    ).AddTo(listen, options.TlsHandshakeTimeout);
+                }
+            }));
         return builder;
     }
 
@@ -185,7 +206,13 @@ public static class DiststoreHttp
         Task RefuseAsync(HttpContext context)
         {
             string type = context.Request.IsRead() ? ProblemType.NotKnown : ProblemType.NothingDone;
-            var problem = new ApiProblem(StatusCodes.Status503ServiceUnavailable, type, reason(), Node: node, Closes: true);
+            var problem = new ApiProblem(
+                StatusCodes.Status503ServiceUnavailable,
+                type,
+                reason(),
+                Node: node,
+                Closes: true
+            );
             return Problems.WriteAsync(context, problem);
         }
     }
@@ -211,8 +238,7 @@ public static class DiststoreHttp
         return next(context);
     }
 
-    private static ServerOptions Options(IServiceProvider services) =>
-        services.GetRequiredService<ServerOptions>();
+    private static ServerOptions Options(IServiceProvider services) => services.GetRequiredService<ServerOptions>();
 
     private static TimeProvider Time(IServiceProvider services) => services.GetRequiredService<TimeProvider>();
 
@@ -231,7 +257,10 @@ public static class DiststoreHttp
 
         Http2Limits http2 = kestrel.Limits.Http2;
         http2.MaxStreamsPerConnection = Http2Requests.MaxAtOnce;
-        (http2.InitialStreamWindowSize, http2.InitialConnectionWindowSize) = (Http2RequestWindowBytes, Http2ConnectionWindowBytes);
+        (http2.InitialStreamWindowSize, http2.InitialConnectionWindowSize) = (
+            Http2RequestWindowBytes,
+            Http2ConnectionWindowBytes
+        );
 
         // Finds clients that are gone while one of their responses waits for them.
         http2.KeepAlivePingDelay = ClientProgress.ReadTimeout;

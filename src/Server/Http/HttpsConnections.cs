@@ -13,7 +13,13 @@ namespace Diststore.Server.Http;
 /// Begins TLS on HTTP connections. Offers HTTP/2 while fewer than <paramref name="maxHttp2"/> connections use it, and
 /// only HTTP/1.1 to further clients.
 /// </summary>
-internal sealed class HttpsConnections(CertificateFiles certificates, int maxHttp2, HttpScheduler scheduler, TimeProvider time, TlsRefusals refusals)
+internal sealed class HttpsConnections(
+    CertificateFiles certificates,
+    int maxHttp2,
+    HttpScheduler scheduler,
+    TimeProvider time,
+    TlsRefusals refusals
+)
 {
     private int _http2; // connections that use HTTP/2 or were offered it; interlocked
 
@@ -21,41 +27,53 @@ internal sealed class HttpsConnections(CertificateFiles certificates, int maxHtt
     public void AddTo(ListenOptions listen, TimeSpan handshakeTimeout)
     {
         listen.Protocols = HttpProtocols.Http1AndHttp2;
-        listen.Use(next => async connection =>
-        {
-            try
+        listen.Use(next =>
+            async connection =>
             {
-                await next(connection);
+                try
+                {
+                    await next(connection);
+                }
+                finally
+                {
+                    EndHttp2(connection);
+                }
             }
-            finally
+        );
+        listen.UseHttps(
+            new TlsHandshakeCallbackOptions
             {
-                EndHttp2(connection);
+                HandshakeTimeout = handshakeTimeout,
+                OnConnection = context => new(OptionsFor(context.Connection)),
             }
-        });
-        listen.UseHttps(new TlsHandshakeCallbackOptions
-        {
-            HandshakeTimeout = handshakeTimeout,
-            OnConnection = context => new(OptionsFor(context.Connection)),
-        });
+        );
         listen.UseCloseNotify();
-        listen.Use(next => connection =>
-        {
-            if (connection.Features.Get<ITlsApplicationProtocolFeature>()!.ApplicationProtocol.Span.SequenceEqual("h2"u8))
+        listen.Use(next =>
+            connection =>
             {
-                connection.Features.Get<TrackedConnection>()!.Http2 = new Http2Requests(scheduler, time);
-            }
-            else
-            {
-                EndHttp2(connection);
-            }
+                if (
+                    connection
+                        .Features.Get<ITlsApplicationProtocolFeature>()!
+                        .ApplicationProtocol.Span.SequenceEqual("h2"u8)
+                )
+                {
+                    connection.Features.Get<TrackedConnection>()!.Http2 = new Http2Requests(scheduler, time);
+                }
+                else
+                {
+                    EndHttp2(connection);
+                }
 
-            return next(connection);
-        });
+                return next(connection);
+            }
+        );
     }
 
     private SslServerAuthenticationOptions OptionsFor(ConnectionContext connection)
     {
-        SslServerAuthenticationOptions options = certificates.ForServer(problem => refusals.Log(connection.RemoteEndPoint, problem));
+        SslServerAuthenticationOptions options = certificates.ForServer(problem =>
+            refusals.Log(connection.RemoteEndPoint, problem)
+        );
         options.AllowRenegotiation = false; // RFC 9113, section 9.2.1
         options.ApplicationProtocols = TryBeginHttp2(connection)
             ? [SslApplicationProtocol.Http2, SslApplicationProtocol.Http11]

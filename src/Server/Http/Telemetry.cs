@@ -31,39 +31,54 @@ public static class Telemetry
     /// <param name="process">Returns the name of the node or gateway.</param>
     internal static void AddTelemetry(this IServiceCollection services, Func<IServiceProvider, string> process)
     {
-        OpenTelemetryBuilder telemetry = services.AddOpenTelemetry()
+        OpenTelemetryBuilder telemetry = services
+            .AddOpenTelemetry()
             .WithMetrics(static metrics => metrics.AddMeter("Diststore.*", "System.Runtime").AddPrometheusExporter());
         if (!IsExported)
         {
-            telemetry.ConfigureResource(static resource => resource.AddService("diststore", autoGenerateServiceInstanceId: false));
+            telemetry.ConfigureResource(static resource =>
+                resource.AddService("diststore", autoGenerateServiceInstanceId: false)
+            );
             return;
         }
 
-        services.ConfigureOpenTelemetryTracerProvider((provider, traces) => traces.ConfigureResource(resource => Describe(resource, process(provider))));
-        services.ConfigureOpenTelemetryMeterProvider((provider, metrics) => metrics.ConfigureResource(resource => Describe(resource, process(provider))));
-        services.ConfigureOpenTelemetryLoggerProvider((provider, logs) => logs.ConfigureResource(resource => Describe(resource, process(provider))));
+        services.ConfigureOpenTelemetryTracerProvider(
+            (provider, traces) => traces.ConfigureResource(resource => Describe(resource, process(provider)))
+        );
+        services.ConfigureOpenTelemetryMeterProvider(
+            (provider, metrics) => metrics.ConfigureResource(resource => Describe(resource, process(provider)))
+        );
+        services.ConfigureOpenTelemetryLoggerProvider(
+            (provider, logs) => logs.ConfigureResource(resource => Describe(resource, process(provider)))
+        );
         services.Configure<OpenTelemetryLoggerOptions>(static logs => logs.IncludeFormattedMessage = true);
-        telemetry.WithTracing(static traces =>
-        {
-            traces.AddSource(RequestTrace.SourceName, "Microsoft.Orleans.Application")
-                .AddAspNetCoreInstrumentation(static requests => requests.Filter = IsTraced);
-            if (string.IsNullOrEmpty(Environment.GetEnvironmentVariable(Sampler)))
+        telemetry
+            .WithTracing(static traces =>
             {
-                traces.SetSampler(new ParentBasedSampler(new RequestSampler()));
-            }
-        }).UseOtlpExporter();
+                traces
+                    .AddSource(RequestTrace.SourceName, "Microsoft.Orleans.Application")
+                    .AddAspNetCoreInstrumentation(static requests => requests.Filter = IsTraced);
+                if (string.IsNullOrEmpty(Environment.GetEnvironmentVariable(Sampler)))
+                {
+                    traces.SetSampler(new ParentBasedSampler(new RequestSampler()));
+                }
+            })
+            .UseOtlpExporter();
     }
 
     /// <summary>Sends the logs of a factory outside of the host, if a receiver is configured.</summary>
     /// <param name="logging">The logging of the factory.</param>
     /// <param name="process">The name of the node or gateway.</param>
-    public static ILoggingBuilder AddExporter(this ILoggingBuilder logging, string process) => !IsExported ? logging : logging.AddOpenTelemetry(logs =>
-    {
-        var resource = ResourceBuilder.CreateDefault();
-        Describe(resource, process);
-        logs.SetResourceBuilder(resource).AddOtlpExporter();
-        logs.IncludeFormattedMessage = true;
-    });
+    public static ILoggingBuilder AddExporter(this ILoggingBuilder logging, string process) =>
+        !IsExported
+            ? logging
+            : logging.AddOpenTelemetry(logs =>
+            {
+                var resource = ResourceBuilder.CreateDefault();
+                Describe(resource, process);
+                logs.SetResourceBuilder(resource).AddOtlpExporter();
+                logs.IncludeFormattedMessage = true;
+            });
 
     // OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES come last, so that they override these names.
     internal static ResourceBuilder Describe(ResourceBuilder resource, string process) =>
@@ -71,7 +86,8 @@ public static class Telemetry
 
     // Probes and scrapes would use up the samples.
     private static bool IsTraced(HttpContext context) =>
-        !context.Request.Path.StartsWithSegments("/health", StringComparison.Ordinal) && context.Request.Path != "/metrics";
+        !context.Request.Path.StartsWithSegments("/health", StringComparison.Ordinal)
+        && context.Request.Path != "/metrics";
 
     /// <summary>Samples a limited number of requests. Calls between nodes are traced only as a part of a request.</summary>
     private sealed class RequestSampler : Sampler
@@ -80,7 +96,11 @@ public static class Telemetry
         private int _taken; // within that second
 
         public override SamplingResult ShouldSample(in SamplingParameters samplingParameters) =>
-            new(samplingParameters.Name == RequestActivityName && TryTake() ? SamplingDecision.RecordAndSample : SamplingDecision.Drop);
+            new(
+                samplingParameters.Name == RequestActivityName && TryTake()
+                    ? SamplingDecision.RecordAndSample
+                    : SamplingDecision.Drop
+            );
 
         private bool TryTake()
         {

@@ -63,7 +63,11 @@ internal sealed class MemoryLimiter : IDisposable
         MaxBytes = maxBytes;
         Time = time;
         _timer = time.CreateTimer(
-            static limiter => ((MemoryLimiter)limiter!).DisconnectSlow(), this, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+            static limiter => ((MemoryLimiter)limiter!).DisconnectSlow(),
+            this,
+            Timeout.InfiniteTimeSpan,
+            Timeout.InfiniteTimeSpan
+        );
     }
 
     /// <summary>The limit in bytes.</summary>
@@ -90,7 +94,8 @@ internal sealed class MemoryLimiter : IDisposable
     public MemoryLease Open(MemoryUse use) => new(this, use, Time.GetTimestamp());
 
     /// <summary>Creates an empty lease for a request's body, whose length can be unknown.</summary>
-    public MemoryLease OpenForBody(long? length) => Open(length > SmallBodyBytes ? MemoryUse.LargeBody : MemoryUse.SmallBody);
+    public MemoryLease OpenForBody(long? length) =>
+        Open(length > SmallBodyBytes ? MemoryUse.LargeBody : MemoryUse.SmallBody);
 
     /// <inheritdoc/>
     public void Dispose() => _timer.Dispose();
@@ -194,7 +199,8 @@ internal sealed class MemoryLimiter : IDisposable
     private bool TryReserve(MemoryLease lease, long bytes)
     {
         // A body of unknown length counts as small until it is too long.
-        MemoryUse use = lease.Use == MemoryUse.SmallBody && lease.Held + bytes > SmallBodyBytes ? MemoryUse.LargeBody : lease.Use;
+        MemoryUse use =
+            lease.Use == MemoryUse.SmallBody && lease.Held + bytes > SmallBodyBytes ? MemoryUse.LargeBody : lease.Use;
         bool isAlone = Total == 0;
         _reserved[(int)lease.Use] -= lease.Held;
         bool fits = Fits(use, lease.Held + bytes, isAlone);
@@ -217,13 +223,15 @@ internal sealed class MemoryLimiter : IDisposable
 
         long maxShare = MaxBytes - (MaxBytes / 4);
         (long small, long large, long responses) = (_reserved[0], _reserved[1], _reserved[2]);
-        bool exceedsShare = Total + bytes > MaxBytes
+        bool exceedsShare =
+            Total + bytes > MaxBytes
             || (use != MemoryUse.Response && small + large + bytes > maxShare)
             || (use != MemoryUse.SmallBody && large + responses + bytes > maxShare);
         return !exceedsShare && (use == MemoryUse.SmallBody || _reserved[(int)use] + bytes <= MaxBytes / 2);
     }
 
-    private bool CouldEverFit(MemoryUse use, long bytes) => bytes <= (use == MemoryUse.SmallBody ? MaxBytes - (MaxBytes / 4) : MaxBytes / 2);
+    private bool CouldEverFit(MemoryUse use, long bytes) =>
+        bytes <= (use == MemoryUse.SmallBody ? MaxBytes - (MaxBytes / 4) : MaxBytes / 2);
 
     private void StartTimer(bool isNeeded)
     {

@@ -27,7 +27,12 @@ internal sealed class RefusalLimit(TimeProvider time, TimeSpan period)
             bool isKnown = _addresses.TryGetValue(address, out (long AdmittedAt, int Suppressed) last);
             suppressed = last.Suppressed;
             bool isAdmitted = !isKnown || time.GetElapsedTime(last.AdmittedAt) >= period;
-            _addresses[address] = isAdmitted ? (time.GetTimestamp(), 0) : last with { Suppressed = last.Suppressed + 1 };
+            _addresses[address] = isAdmitted
+                ? (time.GetTimestamp(), 0)
+                : last with
+                {
+                    Suppressed = last.Suppressed + 1,
+                };
             return isAdmitted;
         }
     }

@@ -35,13 +35,15 @@ internal sealed partial class DisconnectLog(TimeProvider time, ILogger<Disconnec
         1210,
         LogLevel.Warning,
         "Disconnected the Redis client {Client}, so that it subscribes, tracks or loads its script again: {Error}. "
-        + "Others are not logged for a minute.")]
+            + "Others are not logged for a minute."
+    )]
     private partial void LogSetupFailed(string client, string error);
 
     [LoggerMessage(
         1211,
         LogLevel.Warning,
         "Disconnected the Redis client {Client}: it reads no replies, and its commands exceed Limits:MaxBytesInFlight. "
-        + "Others are not logged for a minute.")]
+            + "Others are not logged for a minute."
+    )]
     private partial void LogPipelineTooLong(string client);
 }

@@ -65,11 +65,18 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     public RedisConnection(ConnectionContext connection, RedisServices services, bool readsCopies)
     {
-        (_connection, _services, _tracked) = (connection, services, connection.Features.GetRequiredFeature<TrackedConnection>());
-        _stopping = connection.Features.GetRequiredFeature<IConnectionLifetimeNotificationFeature>()
+        (_connection, _services, _tracked) = (
+            connection,
+            services,
+            connection.Features.GetRequiredFeature<TrackedConnection>()
+        );
+        _stopping = connection
+            .Features.GetRequiredFeature<IConnectionLifetimeNotificationFeature>()
             .ConnectionClosedRequested;
         _session = new Session(services.Backend, this, readsCopies);
-        _reader = new RespReader(services.Backend.MaxValueBytes, bytes => TryHold(ref _commandMemory, _session.HeldBytes + bytes, MemoryUse.SmallBody));
+        _reader = new RespReader(services.Backend.MaxValueBytes, bytes =>
+            TryHold(ref _commandMemory, _session.HeldBytes + bytes, MemoryUse.SmallBody)
+        );
         Use(null);
     }
 
@@ -88,16 +95,22 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     /// <summary>Serves the client until it has gone, or the host stops. Commands that have arrived get some more time.</summary>
     public async Task RunAsync()
     {
-        await using CancellationTokenRegistration stops =
-            _stopping.UnsafeRegister(static input => ((PipeReader)input!).CancelPendingRead(), Input);
+        await using CancellationTokenRegistration stops = _stopping.UnsafeRegister(
+            static input => ((PipeReader)input!).CancelPendingRead(),
+            Input
+        );
         try
         {
             while (!_hasInputEnded && !_session.IsClosing)
             {
                 ValueTask<ReadResult> read = Input.ReadAsync();
-                Receive(await (read.IsCompleted || (_session.Replies.Length == 0 && _session.Mailbox is null)
-                    ? read
-                    : SendWhileReadingAsync(read.AsTask())));
+                Receive(
+                    await (
+                        read.IsCompleted || (_session.Replies.Length == 0 && _session.Mailbox is null)
+                            ? read
+                            : SendWhileReadingAsync(read.AsTask())
+                    )
+                );
                 if (_session.HasCommands)
                 {
                     await ExecuteAsync();
@@ -158,17 +171,33 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     public void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded)
     {
         string? code = Errors.In(reply)?.Split(' ', 2)[0];
-        bool isRefused = code is "NOAUTH" or "NOPERM" or "WRONGPASS", isWrite = info.Writes || (info.Name == "exec" && keys.Length > 0);
+        bool isRefused = code is "NOAUTH" or "NOPERM" or "WRONGPASS",
+            isWrite = info.Writes || (info.Name == "exec" && keys.Length > 0);
         _services.Instruments.OnCommand(info, code is not null);
         if (isRefused || (isWrite && (info.Name is "flushdb" or "flushall" || _services.Audit.IncludesWrites)))
         {
             IPAddress address = (_connection.RemoteEndPoint as IPEndPoint)?.Address ?? IPAddress.None;
-            _services.Audit.Record(address, _principal, "REDIS", info.Name.ToUpperInvariant(), [.. keys.Select(AuditLog.Encode)], code ?? "OK", isRefused);
+            _services.Audit.Record(
+                address,
+                _principal,
+                "REDIS",
+                info.Name.ToUpperInvariant(),
+                [.. keys.Select(AuditLog.Encode)],
+                code ?? "OK",
+                isRefused
+            );
         }
 
         if (!isRefused && (isWrite || info.Kind is not (CommandKind.Session or CommandKind.Listen)))
         {
-            _services.Activity.OnCommand(_tracked.Activity, isWrite, keys, _receivedAt, isForwarded, hasFailed: Errors.IsFailure(code));
+            _services.Activity.OnCommand(
+                _tracked.Activity,
+                isWrite,
+                keys,
+                _receivedAt,
+                isForwarded,
+                hasFailed: Errors.IsFailure(code)
+            );
         }
     }
 
@@ -182,7 +211,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
     }
 
-    public void Disconnect() => ThreadPool.UnsafeQueueUserWorkItem(static connection => connection.Abort(), _connection, preferLocal: false);
+    public void Disconnect() =>
+        ThreadPool.UnsafeQueueUserWorkItem(static connection => connection.Abort(), _connection, preferLocal: false);
 
     public async ValueTask YieldAsync() => await _services.Scheduler.GiveWay();
 
@@ -195,17 +225,23 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
 
         _principal = principal;
-        Rights = _services.Tokens.IsOpen ? Rights.Admin : principal?.Role switch
-        {
-            null => Rights.None,
-            TokenRole.Read => Rights.Read,
-            TokenRole.Write => Rights.Write,
-            _ => Rights.Admin,
-        };
+        Rights = _services.Tokens.IsOpen
+            ? Rights.Admin
+            : principal?.Role switch
+            {
+                null => Rights.None,
+                TokenRole.Read => Rights.Read,
+                TokenRole.Write => Rights.Write,
+                _ => Rights.Admin,
+            };
         _reader.IsTrusted = _tracked.IsKnown = Rights != Rights.None;
         _services.Activity.SetToken(_tracked.Activity, principal?.Name);
         _revoked.Unregister();
-        _revoked = principal?.Revoked.UnsafeRegister(static connection => ((ConnectionContext)connection!).Abort(), _connection) ?? default;
+        _revoked = principal?.Revoked.UnsafeRegister(
+            static connection => ((ConnectionContext)connection!).Abort(),
+            _connection
+        )
+            ?? default;
     }
 
     // Takes the commands that have arrived, until so many bytes wait. Returns whether it has taken all.
@@ -253,9 +289,13 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     }
 
     // Before the client has authenticated, each command runs before the next one is read: it may be AUTH.
-    private bool HasRoom(int maxWaitingBytes) => !_session.HasCommands
-        || (_reader.IsTrusted && _session.WaitingBytes < maxWaitingBytes
-            && TryHoldCommands(_session.HeldBytes + RespReader.MaxLineBytes));
+    private bool HasRoom(int maxWaitingBytes) =>
+        !_session.HasCommands
+        || (
+            _reader.IsTrusted
+            && _session.WaitingBytes < maxWaitingBytes
+            && TryHoldCommands(_session.HeldBytes + RespReader.MaxLineBytes)
+        );
 
     private async ValueTask ExecuteAsync()
     {
@@ -341,8 +381,15 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     private async ValueTask SendAsync()
     {
         RespWriter replies = _session.Replies;
-        if (replies.Length == 0
-            || (!_sending.IsCompleted && _reader.IsTrusted && replies.Length < Pipeline.MaxBytes && TryHoldReplies(replies.Length + FreeBytes)))
+        if (
+            replies.Length == 0
+            || (
+                !_sending.IsCompleted
+                && _reader.IsTrusted
+                && replies.Length < Pipeline.MaxBytes
+                && TryHoldReplies(replies.Length + FreeBytes)
+            )
+        )
         {
             return;
         }
@@ -444,7 +491,9 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     private async ValueTask<ReadResult> SendWhileReadingAsync(Task<ReadResult> read)
     {
-        while (!read.IsCompleted && (_session.Replies.Length > 0 ? _sending : _session.Mailbox?.WaitAsync()) is { } next)
+        while (
+            !read.IsCompleted && (_session.Replies.Length > 0 ? _sending : _session.Mailbox?.WaitAsync()) is { } next
+        )
         {
             await (next.IsCompleted ? YieldAsync() : new ValueTask(Task.WhenAny(read, next)));
             _session.TakePushes(RespWriter.MaxKeptBytes / 2);
@@ -484,7 +533,9 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         if (lease is null)
         {
             lease = _services.Memory.Open(use);
-            lease.EnforceMinimumRate().UnsafeRegister(static connection => ((ConnectionContext)connection!).Abort(), _connection);
+            lease
+                .EnforceMinimumRate()
+                .UnsafeRegister(static connection => ((ConnectionContext)connection!).Abort(), _connection);
             if (_isExecuting)
             {
                 lease.StopEnforcingRate();

@@ -29,7 +29,12 @@ namespace Diststore.Server.Redis;
 /// <param name="ReadsCopies">Whether reads return what this process has, and not the newest value.</param>
 /// <param name="Certificates">With these, a connection that begins with a TLS handshake gets TLS.</param>
 /// <param name="RequiresTls">Whether clear text is refused.</param>
-public sealed record RedisPort(IPEndPoint Endpoint, bool ReadsCopies, CertificateFiles? Certificates = null, bool RequiresTls = false);
+public sealed record RedisPort(
+    IPEndPoint Endpoint,
+    bool ReadsCopies,
+    CertificateFiles? Certificates = null,
+    bool RequiresTls = false
+);
 
 /// <summary>Adds the Redis protocol to a host that has the HTTP API. Both share tokens, limits, the audit log and the activity.</summary>
 public static class RedisServer
@@ -41,18 +46,29 @@ public static class RedisServer
     /// <param name="port">The port.</param>
     /// <param name="store">Returns the node or the gateway.</param>
     /// <param name="allowsFlush">Whether clients may delete all keys of database 0.</param>
-    public static void ListenForRedis(this WebApplicationBuilder builder, RedisPort port, Func<IServiceProvider, IDiststore> store, bool allowsFlush)
+    public static void ListenForRedis(
+        this WebApplicationBuilder builder,
+        RedisPort port,
+        Func<IServiceProvider, IDiststore> store,
+        bool allowsFlush
+    )
     {
         ArgumentNullException.ThrowIfNull(builder);
         builder.Services.TryAddSingleton(services => new Backend(
-            store(services), services.GetService<TimeProvider>() ?? TimeProvider.System, Random.Shared, services.GetRequiredService<ILogger<Backend>>())
+            store(services),
+            services.GetService<TimeProvider>() ?? TimeProvider.System,
+            Random.Shared,
+            services.GetRequiredService<ILogger<Backend>>()
+        )
         {
             MaxValueBytes = services.GetRequiredService<ServerOptions>().MaxValueBytes,
             AllowsFlush = allowsFlush,
             Stopping = services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping,
         });
         builder.Services.TryAddSingleton(static services => new DisconnectLog(
-            services.GetRequiredService<Backend>().Time, services.GetRequiredService<ILogger<DisconnectLog>>()));
+            services.GetRequiredService<Backend>().Time,
+            services.GetRequiredService<ILogger<DisconnectLog>>()
+        ));
         builder.Services.TryAddSingleton<RedisInstruments>();
         builder.Services.TryAddSingleton<RedisServices>();
         builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(port.Endpoint, listen => Configure(listen, port)));
@@ -65,23 +81,30 @@ public static class RedisServer
         listen.UseLimits(refusal: RespWriter.ErrorOf(Errors.MaxClients));
         if (port.Certificates is { } certificates)
         {
-            listen.Use(withTls => async connection =>
-            {
-                if (await BeginsWithTlsAsync(connection))
+            listen.Use(withTls =>
+                async connection =>
                 {
-                    await withTls(connection);
+                    if (await BeginsWithTlsAsync(connection))
+                    {
+                        await withTls(connection);
+                    }
+                    else
+                    {
+                        await (port.RequiresTls ? RefuseAsync(connection) : ServeAsync(connection));
+                    }
                 }
-                else
-                {
-                    await (port.RequiresTls ? RefuseAsync(connection) : ServeAsync(connection));
-                }
-            });
+            );
             var refusals = services.GetRequiredService<TlsRefusals>();
-            listen.UseHttps(new TlsHandshakeCallbackOptions
-            {
-                HandshakeTimeout = services.GetRequiredService<ServerOptions>().TlsHandshakeTimeout,
-                OnConnection = context => new(certificates.ForServer(problem => refusals.Log(context.Connection.RemoteEndPoint, problem))),
-            });
+            listen.UseHttps(
+                new TlsHandshakeCallbackOptions
+                {
+                    HandshakeTimeout = services.GetRequiredService<ServerOptions>().TlsHandshakeTimeout,
+                    OnConnection = context =>
+                        new(
+                            certificates.ForServer(problem => refusals.Log(context.Connection.RemoteEndPoint, problem))
+                        ),
+                }
+            );
             listen.UseCloseNotify();
         }
 
@@ -89,7 +112,11 @@ public static class RedisServer
 
         async Task ServeAsync(ConnectionContext connection)
         {
-            await using var redis = new RedisConnection(connection, services.GetRequiredService<RedisServices>(), port.ReadsCopies);
+            await using var redis = new RedisConnection(
+                connection,
+                services.GetRequiredService<RedisServices>(),
+                port.ReadsCopies
+            );
             await redis.RunAsync();
         }
     }
@@ -111,7 +138,9 @@ public static class RedisServer
     }
 
     private static async Task RefuseAsync(ConnectionContext connection) =>
-        await connection.Transport.Output.WriteAsync(RespWriter.ErrorOf("ERR this port requires TLS, because Http:Enabled is false"));
+        await connection.Transport.Output.WriteAsync(
+            RespWriter.ErrorOf("ERR this port requires TLS, because Http:Enabled is false")
+        );
 }
 
 /// <summary>What all connections of a host share.</summary>
@@ -124,12 +153,16 @@ internal sealed record RedisServices(
     ConnectionLimit Connections,
     DisconnectLog Disconnects,
     HttpScheduler Scheduler,
-    RequestStats Activity);
+    RequestStats Activity
+);
 
 /// <summary>The metrics of the Redis protocol. Thread-safe.</summary>
 internal sealed class RedisInstruments
 {
-    private readonly Dictionary<string, long[]> _counts = CommandTable.All.ToDictionary(static command => command.Name, static _ => new long[2]);
+    private readonly Dictionary<string, long[]> _counts = CommandTable.All.ToDictionary(
+        static command => command.Name,
+        static _ => new long[2]
+    );
 
     public RedisInstruments(IMeterFactory meters, ServerOptions options, Backend backend)
     {
@@ -139,15 +172,29 @@ internal sealed class RedisInstruments
             "diststore.redis.script.repeats",
             () => new Measurement<long>(backend.ScriptRunner.Repeats, node),
             "{script}",
-            "Scripts that ran again, because one of their keys had changed.");
+            "Scripts that ran again, because one of their keys had changed."
+        );
         meter.CreateObservableCounter(
             "diststore.redis.commands",
-            () => _counts.SelectMany(command => command.Value
-                .Select((count, i) => new Measurement<long>(count, node, new("command", command.Key), new("outcome", i == 0 ? "ok" : "error")))
-                .Where(static counted => counted.Value > 0)),
+            () =>
+                _counts.SelectMany(command =>
+                    command
+                        .Value.Select(
+                            (count, i) =>
+                                new Measurement<long>(
+                                    count,
+                                    node,
+                                    new("command", command.Key),
+                                    new("outcome", i == 0 ? "ok" : "error")
+                                )
+                        )
+                        .Where(static counted => counted.Value > 0)
+                ),
             "{command}",
-            "Commands of Redis clients.");
+            "Commands of Redis clients."
+        );
     }
 
-    public void OnCommand(CommandInfo info, bool isError) => Interlocked.Increment(ref _counts[info.Name][isError ? 1 : 0]);
+    public void OnCommand(CommandInfo info, bool isError) =>
+        Interlocked.Increment(ref _counts[info.Name][isError ? 1 : 0]);
 }

@@ -9,7 +9,9 @@ internal static class SettingsBinder
     /// <exception cref="ConfigurationException">A setting is unknown or invalid.</exception>
     public static void Bind(IConfiguration configuration, IReadOnlyDictionary<string, object> sections)
     {
-        var settings = configuration.GetSection("Diststore").AsEnumerable(makePathsRelative: true)
+        var settings = configuration
+            .GetSection("Diststore")
+            .AsEnumerable(makePathsRelative: true)
             .Where(static setting => setting.Value is not null)
             .OrderBy(static setting => setting.Key, StringComparer.OrdinalIgnoreCase);
         foreach ((string name, string? value) in settings)

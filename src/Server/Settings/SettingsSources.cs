@@ -27,7 +27,8 @@ internal static class SettingsSources
             if (file.GetChildren().FirstOrDefault(static section => !IsSection(section.Key)) is { } unknown)
             {
                 throw new ConfigurationException(
-                    $"{path} has the unknown section '{unknown.Key}'. Only Diststore and Logging are allowed.");
+                    $"{path} has the unknown section '{unknown.Key}'. Only Diststore and Logging are allowed."
+                );
             }
 
             builder.AddInMemoryCollection(ValuesOf(file));
@@ -49,12 +50,14 @@ internal static class SettingsSources
         foreach (string name in Environment.GetEnvironmentVariables().Keys)
         {
             string section = name.Split("__")[0];
-            bool isSimilar = section.StartsWith("dis", StringComparison.OrdinalIgnoreCase)
+            bool isSimilar =
+                section.StartsWith("dis", StringComparison.OrdinalIgnoreCase)
                 && section.EndsWith("tore", StringComparison.OrdinalIgnoreCase);
             if (isSimilar && section != name && !IsSection(section))
             {
                 throw new ConfigurationException(
-                    $"The environment variable {name} is misspelt. Settings begin with Diststore__.");
+                    $"The environment variable {name} is misspelt. Settings begin with Diststore__."
+                );
             }
         }
     }

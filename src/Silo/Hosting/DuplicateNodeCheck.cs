@@ -14,8 +14,13 @@ internal sealed class JoinRefusedException(string message) : Exception(message);
 /// copied. Only a reply proves a duplicate. The check waits for a former incarnation that has not ended yet.
 /// </summary>
 internal sealed class DuplicateNodeCheck(
-    IGrainFactory grains, ClusterMembers members, ILocalSiloDetails local, Node node, HostedNodeSettings settings,
-    TimeProvider time)
+    IGrainFactory grains,
+    ClusterMembers members,
+    ILocalSiloDetails local,
+    Node node,
+    HostedNodeSettings settings,
+    TimeProvider time
+)
 {
     /// <summary>The limit for waiting until a former incarnation of this node has ended or is declared dead.</summary>
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(30);
@@ -53,9 +58,16 @@ internal sealed class DuplicateNodeCheck(
             using var timer = new PeriodicTimer(Period, time);
             while (await timer.WaitForNextTickAsync(stopping))
             {
-                foreach (SiloAddress namesake in members.Current.DuplicateSilos.Where(other => MemberSet.HasPrecedenceOver(other, local.SiloAddress)))
+                foreach (
+                    SiloAddress namesake in members.Current.DuplicateSilos.Where(other =>
+                        MemberSet.HasPrecedenceOver(other, local.SiloAddress)
+                    )
+                )
                 {
-                    if (await PingAsync(MemberSet.KeyOf(namesake)) is { IsLeaving: false } reply && reply.Id.IncarnationId != node.Id.IncarnationId)
+                    if (
+                        await PingAsync(MemberSet.KeyOf(namesake)) is { IsLeaving: false } reply
+                        && reply.Id.IncarnationId != node.Id.IncarnationId
+                    )
                     {
                         return NameTaken(namesake);
                     }
@@ -94,15 +106,19 @@ internal sealed class DuplicateNodeCheck(
         PingReply? twin = replies.OfType<PingReply>().FirstOrDefault(reply => reply.Id.StoreId == node.Id.StoreId);
         if (silent is null && !ignoresSilence && Array.IndexOf(replies, null) is >= 0 and var first)
         {
-            silent = new Problem($"{others[first]} does not reply, and may use the data in {settings.DataPath} too.", IsCertain: false);
+            silent = new Problem(
+                $"{others[first]} does not reply, and may use the data in {settings.DataPath} too.",
+                IsCertain: false
+            );
         }
 
         return twin is null
             ? silent
             : new Problem(
                 $"The data in {settings.DataPath} belongs to {twin.Id.Name}, which runs at {current.EndpointOf(twin.Id.Name)}. Two nodes cannot use "
-                + "copies of one data directory. Set Diststore:Data:Path to another directory.",
-                IsCertain: !twin.IsLeaving);
+                    + "copies of one data directory. Set Diststore:Data:Path to another directory.",
+                IsCertain: !twin.IsLeaving
+            );
     }
 
     private string NameTaken(SiloAddress namesake) =>

@@ -25,9 +25,18 @@ internal sealed class NodeGroup : IAsyncDisposable
             foreach ((int number, SiloSettings settings) in options.Nodes.Index())
             {
                 (ILoggerFactory loggers, EventLog events) = logs[number];
-                nodes.Add(new NodeSupervisor(
-                    settings, OpenStore(settings, time, loggers, events), events, clustering, options.Configuration,
-                    console, loggers.CreateLogger<NodeSupervisor>(), time));
+                nodes.Add(
+                    new NodeSupervisor(
+                        settings,
+                        OpenStore(settings, time, loggers, events),
+                        events,
+                        clustering,
+                        options.Configuration,
+                        console,
+                        loggers.CreateLogger<NodeSupervisor>(),
+                        time
+                    )
+                );
             }
         }
         catch (ConfigurationException)
@@ -40,9 +49,11 @@ internal sealed class NodeGroup : IAsyncDisposable
     }
 
     /// <summary>The combined health of all nodes. Thread-safe.</summary>
-    public ServiceState State => ServiceState.Of(
-        _nodes.Select(static node => node.NotReadyReason).FirstOrDefault(static reason => reason is not null),
-        _nodes.Select(static node => node.NotWritableReason).FirstOrDefault(static reason => reason is not null));
+    public ServiceState State =>
+        ServiceState.Of(
+            _nodes.Select(static node => node.NotReadyReason).FirstOrDefault(static reason => reason is not null),
+            _nodes.Select(static node => node.NotWritableReason).FirstOrDefault(static reason => reason is not null)
+        );
 
     /// <summary>Waits until every node has run a task. Returns whether none has failed for good. Thread-safe.</summary>
     public async Task<bool> IsAliveAsync()
@@ -82,7 +93,11 @@ internal sealed class NodeGroup : IAsyncDisposable
     }
 
     private static NodeStore OpenStore(
-        SiloSettings settings, TimeProvider time, ILoggerFactory loggers, EventLog events)
+        SiloSettings settings,
+        TimeProvider time,
+        ILoggerFactory loggers,
+        EventLog events
+    )
     {
         try
         {
@@ -90,9 +105,12 @@ internal sealed class NodeGroup : IAsyncDisposable
         }
         catch (StoreOpenException exception)
         {
-            throw new ConfigurationException($"{settings.Node.Name} cannot start: {exception.Message} (Diststore:Data:Path).");
+            throw new ConfigurationException(
+                $"{settings.Node.Name} cannot start: {exception.Message} (Diststore:Data:Path)."
+            );
         }
     }
 
-    public async ValueTask DisposeAsync() => await Task.WhenAll(_nodes.Select(static node => node.DisposeAsync().AsTask()));
+    public async ValueTask DisposeAsync() =>
+        await Task.WhenAll(_nodes.Select(static node => node.DisposeAsync().AsTask()));
 }

@@ -31,8 +31,15 @@ internal static class NodeHostFactory
 
     /// <summary>Builds the host of the node. Just before it listens for HTTP, it stops <paramref name="outage"/>.</summary>
     public static async Task<WebApplication> BuildAsync(
-        SiloSettings settings, IStore store, EventLog events, Clustering clustering, IConfiguration configuration, ConsoleLog console,
-        SiloFault fault, OutageServer outage)
+        SiloSettings settings,
+        IStore store,
+        EventLog events,
+        Clustering clustering,
+        IConfiguration configuration,
+        ConsoleLog console,
+        SiloFault fault,
+        OutageServer outage
+    )
     {
         // Hosted services start in this order and stop in reverse. Kestrel starts last and stops first.
         WebApplicationBuilder builder = CreateBuilder(configuration, console);
@@ -63,7 +70,12 @@ internal static class NodeHostFactory
     }
 
     /// <summary>Builds a host that only answers HTTP requests, while the node itself is down.</summary>
-    public static WebApplication BuildOutage(SiloSettings settings, IConfiguration configuration, ConsoleLog console, Func<string> reason)
+    public static WebApplication BuildOutage(
+        SiloSettings settings,
+        IConfiguration configuration,
+        ConsoleLog console,
+        Func<string> reason
+    )
     {
         WebApplicationBuilder builder = CreateBuilder(configuration, console);
         AddHttp(builder, settings);
@@ -75,7 +87,9 @@ internal static class NodeHostFactory
 
     private static WebApplicationBuilder CreateBuilder(IConfiguration configuration, ConsoleLog console)
     {
-        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ApplicationName = "Diststore.Silo" });
+        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(
+            new WebApplicationOptions { ApplicationName = "Diststore.Silo" }
+        );
         builder.Configuration.AddConfiguration(configuration);
         console.AddTo(builder.Logging);
         AddLifetime(builder.Services);
@@ -89,53 +103,91 @@ internal static class NodeHostFactory
         services.Configure<HostOptions>(static options => options.ShutdownTimeout = ShutdownTimeout);
     }
 
-    private static void AddSilo(ISiloBuilder silo, SiloSettings settings, IStore store, Clustering clustering, SiloFault fault)
+    private static void AddSilo(
+        ISiloBuilder silo,
+        SiloSettings settings,
+        IStore store,
+        Clustering clustering,
+        SiloFault fault
+    )
     {
         silo.Configure<SiloOptions>(options => options.SiloName = settings.Node.Name);
-        silo.Configure<ClusterOptions>(options => (options.ClusterId, options.ServiceId) = (settings.Cluster.Id, settings.Cluster.Id));
+        silo.Configure<ClusterOptions>(options =>
+            (options.ClusterId, options.ServiceId) = (settings.Cluster.Id, settings.Cluster.Id)
+        );
         silo.ConfigureEndpoints(settings.Address, settings.Silo.Port, settings.Silo.GatewayPort);
         clustering.Configure(silo);
         if (settings.Cluster.Join.Count > 0)
         {
-            silo.Configure<SiloMessagingOptions>(static options => options.ClientGatewayShutdownNotificationTimeout = GatewayDrainTime);
+            silo.Configure<SiloMessagingOptions>(static options =>
+                options.ClientGatewayShutdownNotificationTimeout = GatewayDrainTime
+            );
         }
 
-        PeerIdentity? identity = settings.HasClusterKey ? ClusterKey.IdentityOf(settings.ClusterKeys[0], PeerRole.Node, settings.Node.Name) : null;
+        PeerIdentity? identity = settings.HasClusterKey
+            ? ClusterKey.IdentityOf(settings.ClusterKeys[0], PeerRole.Node, settings.Node.Name)
+            : null;
         if (identity is not null)
         {
             GuardPorts(silo.Services, settings, identity);
         }
 
-        NodeSettings node = settings.ToNodeSettings() with { Voters = () => clustering.Voters, Down = () => clustering.Roster.Down };
+        NodeSettings node = settings.ToNodeSettings() with
+        {
+            Voters = () => clustering.Voters,
+            Down = () => clustering.Roster.Down,
+        };
         silo.AddDiststoreGrains(node, (int)settings.Limits.MaxValueBytes.Bytes);
         if (Telemetry.IsExported)
         {
             silo.AddRequestTracing();
         }
 
-        silo.Services.Replace(ServiceDescriptor.Singleton<ITransport>(
-            services => new MasterTransport(services, identity, services.GetRequiredService<HostedNodeSettings>().Node.ReplyTimeout)));
-        silo.Services.AddOptions<SiloConnectionOptions>().Configure<IServiceProvider>((connections, services) =>
-            connections.ConfigureSiloInboundConnection(connection => MasterTransport.Accept(connection, services)));
+        silo.Services.Replace(
+            ServiceDescriptor.Singleton<ITransport>(services => new MasterTransport(
+                services,
+                identity,
+                services.GetRequiredService<HostedNodeSettings>().Node.ReplyTimeout
+            ))
+        );
+        silo.Services.AddOptions<SiloConnectionOptions>()
+            .Configure<IServiceProvider>(
+                (connections, services) =>
+                    connections.ConfigureSiloInboundConnection(connection =>
+                        MasterTransport.Accept(connection, services)
+                    )
+            );
         InlineSockets.AddTo(silo.Services);
         silo.Services.AddSingleton(store);
         silo.Services.AddSingleton<NodeFailureHandler>(exception => fault.OnFatalException(null, null, exception));
         silo.Services.Replace(ServiceDescriptor.Singleton<IFatalErrorHandler>(fault));
         silo.Services.AddSingleton<OperatorCheck>(static provider => provider.IsAdmin);
         silo.Services.AddSingleton<LocalSilo>();
-        silo.Services.Replace(ServiceDescriptor.Singleton<ILocalSiloDetails>(static provider => provider.GetRequiredService<LocalSilo>()));
+        silo.Services.Replace(
+            ServiceDescriptor.Singleton<ILocalSiloDetails>(static provider => provider.GetRequiredService<LocalSilo>())
+        );
         silo.Services.AddHostedService<MembershipTableRepair>();
     }
 
     private static void GuardPorts(IServiceCollection services, SiloSettings settings, PeerIdentity identity)
     {
         settings.AddConnectionGuard(services);
-        services.AddOptions<SiloConnectionOptions>().Configure<ConnectionGuard>((connections, guard) =>
-        {
-            connections.ConfigureSiloInboundConnection(connection => guard.Accept(connection, ClusterPort.Silo, settings.ClusterKeys));
-            connections.ConfigureSiloOutboundConnection(connection => guard.Connect(connection, ClusterPort.Silo, identity));
-            connections.ConfigureGatewayInboundConnection(connection => guard.Accept(connection, ClusterPort.Gateway, settings.ClusterKeys));
-        });
+        services
+            .AddOptions<SiloConnectionOptions>()
+            .Configure<ConnectionGuard>(
+                (connections, guard) =>
+                {
+                    connections.ConfigureSiloInboundConnection(connection =>
+                        guard.Accept(connection, ClusterPort.Silo, settings.ClusterKeys)
+                    );
+                    connections.ConfigureSiloOutboundConnection(connection =>
+                        guard.Connect(connection, ClusterPort.Silo, identity)
+                    );
+                    connections.ConfigureGatewayInboundConnection(connection =>
+                        guard.Accept(connection, ClusterPort.Gateway, settings.ClusterKeys)
+                    );
+                }
+            );
     }
 
     private static void AddNode(IServiceCollection services, SiloSettings settings)

@@ -20,8 +20,6 @@ internal sealed class NodeLogs(StartupOptions options, ConsoleLog console) : IDi
     private static NodeLog Create(string node, ConsoleLog console)
     {
         var events = new EventLog(node, TimeProvider.System);
-        return new NodeLog(
-            LoggerFactory.Create(logging => console.AddTo(logging).AddExporter(node)),
-            events);
+        return new NodeLog(LoggerFactory.Create(logging => console.AddTo(logging).AddExporter(node)), events);
     }
 }

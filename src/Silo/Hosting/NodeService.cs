@@ -15,8 +15,14 @@ internal delegate void NodeFailureHandler(Exception exception);
 /// transfer its role.
 /// </summary>
 internal sealed partial class NodeService(
-    Node node, DatagramSockets sockets, DuplicateNodeCheck check, HostedNodeSettings settings,
-    NodeFailureHandler onFailed, EventRecorder events, ILogger<NodeService> logger) : IHostedService, IDisposable
+    Node node,
+    DatagramSockets sockets,
+    DuplicateNodeCheck check,
+    HostedNodeSettings settings,
+    NodeFailureHandler onFailed,
+    EventRecorder events,
+    ILogger<NodeService> logger
+) : IHostedService, IDisposable
 {
     private readonly CancellationTokenSource _stopping = new();
     private Task _watch = Task.CompletedTask;
@@ -31,12 +37,13 @@ internal sealed partial class NodeService(
             events.JoinRefused(problem);
             throw new JoinRefusedException(
                 $"{node.Name} cannot join the cluster '{settings.ClusterId}': {problem}. "
-                + "Either this node or the cluster may have the newer data, so first copy this node's directory "
-                + "and run 'diststore backup'. If the data of this node does not count, run "
-                + "'diststore restore --empty' here, and the node joins. If it counts and that of the cluster "
-                + $"does not, stop all nodes and gateways, and run 'diststore restore --source {node.Name}' here "
-                + "and 'diststore restore --empty' on every other machine. Both commands take the node's --config. "
-                + $"The data is in {settings.DataPath}.");
+                    + "Either this node or the cluster may have the newer data, so first copy this node's directory "
+                    + "and run 'diststore backup'. If the data of this node does not count, run "
+                    + "'diststore restore --empty' here, and the node joins. If it counts and that of the cluster "
+                    + $"does not, stop all nodes and gateways, and run 'diststore restore --source {node.Name}' here "
+                    + "and 'diststore restore --empty' on every other machine. Both commands take the node's --config. "
+                    + $"The data is in {settings.DataPath}."
+            );
         }
 
         _watch = WatchAsync();

@@ -47,10 +47,17 @@ internal sealed partial class NodeStore : IAsyncDisposable
     /// <summary>Opens the store. If the disk is full, <see cref="ReopenAsync"/> can open it later.</summary>
     /// <exception cref="StoreOpenException">The store cannot be opened. Nothing was overwritten.</exception>
     public static NodeStore Open(
-        HostedNodeSettings settings, TimeProvider time, ILoggerFactory loggers, EventRecorder events) =>
-        new(settings, time, loggers, events);
+        HostedNodeSettings settings,
+        TimeProvider time,
+        ILoggerFactory loggers,
+        EventRecorder events
+    ) => new(settings, time, loggers, events);
 
-    public static RocksStoreOptions OptionsOf(HostedNodeSettings settings, TimeProvider time, ILogger<RocksStore>? logger)
+    public static RocksStoreOptions OptionsOf(
+        HostedNodeSettings settings,
+        TimeProvider time,
+        ILogger<RocksStore>? logger
+    )
     {
         var options = new RocksStoreOptions
         {
@@ -68,7 +75,12 @@ internal sealed partial class NodeStore : IAsyncDisposable
     /// <exception cref="StoreOpenException">The store cannot be opened now. Try again later.</exception>
     public async Task ReopenAsync(Exception? failure)
     {
-        if (Current is { } store && (failure is StoreFailedException || _isClosed || store.Failure is not null || store.IsMarkedForQuarantine))
+        if (
+            Current is { } store
+            && (
+                failure is StoreFailedException || _isClosed || store.Failure is not null || store.IsMarkedForQuarantine
+            )
+        )
         {
             _isClosed = true;
             await store.DisposeAsync().AsTask().WaitAsync(CloseTimeout, _time);
@@ -89,11 +101,18 @@ internal sealed partial class NodeStore : IAsyncDisposable
         {
             return Open(options, kept);
         }
-        catch (StoreOpenException exception) when (exception.Problem == StoreOpenProblem.DiskFull && kept.All is { Count: > 0 } stores)
+        catch (StoreOpenException exception)
+            when (exception.Problem == StoreOpenProblem.DiskFull && kept.All is { Count: > 0 } stores)
         {
-            string megabytes = (stores.Sum(static store => store.Bytes) >> 20).ToString("N0", CultureInfo.InvariantCulture);
+            string megabytes = (stores.Sum(static store => store.Bytes) >> 20).ToString(
+                "N0",
+                CultureInfo.InvariantCulture
+            );
             throw new StoreOpenException(
-                exception.Problem, $"{exception.Message}; the stores that {_settings.Name} has kept in {kept.Path} occupy {megabytes} MiB", exception);
+                exception.Problem,
+                $"{exception.Message}; the stores that {_settings.Name} has kept in {kept.Path} occupy {megabytes} MiB",
+                exception
+            );
         }
     }
 
@@ -146,10 +165,17 @@ internal sealed partial class NodeStore : IAsyncDisposable
         }
     }
 
-    [LoggerMessage(EventId = 3010, Level = LogLevel.Error,
-        Message = "{Node} keeps its damaged store in {Folder} and goes on with an empty one: {Reason}")]
+    [LoggerMessage(
+        EventId = 3010,
+        Level = LogLevel.Error,
+        Message = "{Node} keeps its damaged store in {Folder} and goes on with an empty one: {Reason}"
+    )]
     private static partial void LogQuarantined(ILogger logger, string node, string folder, string reason);
 
-    [LoggerMessage(EventId = 3011, Level = LogLevel.Information, Message = "{Node} has taken {Entries} local-only entries from a store that it keeps")]
+    [LoggerMessage(
+        EventId = 3011,
+        Level = LogLevel.Information,
+        Message = "{Node} has taken {Entries} local-only entries from a store that it keeps"
+    )]
     private static partial void LogCopied(ILogger logger, string node, int entries);
 }

@@ -39,10 +39,23 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     private volatile Node? _node; // null unless the host runs
 
     public NodeSupervisor(
-        SiloSettings settings, NodeStore store, EventLog events, Clustering clustering, IConfiguration configuration, ConsoleLog console,
-        ILogger<NodeSupervisor> logger, TimeProvider time)
+        SiloSettings settings,
+        NodeStore store,
+        EventLog events,
+        Clustering clustering,
+        IConfiguration configuration,
+        ConsoleLog console,
+        ILogger<NodeSupervisor> logger,
+        TimeProvider time
+    )
     {
-        (_settings, _store, _events, _clustering, _configuration) = (settings, store, events, clustering, configuration);
+        (_settings, _store, _events, _clustering, _configuration) = (
+            settings,
+            store,
+            events,
+            clustering,
+            configuration
+        );
         (_console, _logger, _time) = (console, logger, time);
         _notRunningReason = $"{settings.Node.Name} is starting";
         _outage = new OutageServer(settings, configuration, console, logger, () => _notRunningReason);
@@ -85,11 +98,13 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         {
             _fault.OnFatalException(this, Innermost(exception), null); // the voters were there before, and will be again
         }
-        catch (Exception exception) when (exception.GetBaseException() is OperationCanceledException && _fault.Reason.IsCompleted)
+        catch (Exception exception)
+            when (exception.GetBaseException() is OperationCanceledException && _fault.Reason.IsCompleted)
         {
             // The node has failed while its host started, for instance because it keeps its store. WatchAsync reports that.
         }
-        catch (Exception exception) when (exception is not (ConfigurationException or JoinRefusedException) && !stop.IsCancellationRequested)
+        catch (Exception exception)
+            when (exception is not (ConfigurationException or JoinRefusedException) && !stop.IsCancellationRequested)
         {
             throw new ConfigurationException($"{_settings.Node.Name} could not start: {Innermost(exception)}");
         }
@@ -111,7 +126,8 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
             }
 
             pause = NextPause(pause, _time.GetElapsedTime(startedAt));
-            _notRunningReason = $"{_settings.Node.Name} is down and tries to start again at least every "
+            _notRunningReason =
+                $"{_settings.Node.Name} is down and tries to start again at least every "
                 + $"{MaxPause.TotalSeconds} s: {failure.Message}";
             if (_failures.OnFailure(failure.Message))
             {
@@ -156,7 +172,9 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
         catch (Exception exception) when (exception is not JoinRefusedException)
         {
-            return stop.IsCancellationRequested ? null : _fault.Reason.IsCompleted ? await _fault.Reason : exception;
+            return stop.IsCancellationRequested ? null
+                : _fault.Reason.IsCompleted ? await _fault.Reason
+                : exception;
         }
     }
 
@@ -169,7 +187,10 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
 
         Task joining = _clustering.JoinAsync(
-            _store.Current!.Id, reason => _notRunningReason = $"{_settings.Node.Name} is waiting for the voters: {reason}", stop);
+            _store.Current!.Id,
+            reason => _notRunningReason = $"{_settings.Node.Name} is waiting for the voters: {reason}",
+            stop
+        );
         if (await Task.WhenAny(joining, Task.Delay(MinPause, _time, stop)) != joining)
         {
             await _outage.StartAsync();
@@ -183,17 +204,34 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     private async Task StartHostAsync(CancellationToken stop)
     {
         await JoinAsync(stop);
-        _app = await NodeHostFactory.BuildAsync(_settings, _store.Current!, _events, _clustering, _configuration, _console, _fault, _outage);
+        _app = await NodeHostFactory.BuildAsync(
+            _settings,
+            _store.Current!,
+            _events,
+            _clustering,
+            _configuration,
+            _console,
+            _fault,
+            _outage
+        );
 
         // A host also stops by itself if one of its services fails.
-        _app.Lifetime.ApplicationStopping.Register(static fault => ((SiloFault)fault!).OnFatalException(null, "its host has stopped", null), _fault);
+        _app.Lifetime.ApplicationStopping.Register(
+            static fault => ((SiloFault)fault!).OnFatalException(null, "its host has stopped", null),
+            _fault
+        );
         try
         {
             await LogSlowStartAsync(_app.StartAsync(stop).WaitAsync(stop));
             _node = _app.Services.GetRequiredService<Node>();
         }
-        catch (Exception exception) when (exception is JoinRefusedException
-            || (stop.IsCancellationRequested && _app.Services.GetRequiredService<ISiloStatusOracle>().CurrentStatus == SiloStatus.Active))
+        catch (Exception exception)
+            when (exception is JoinRefusedException
+                || (
+                    stop.IsCancellationRequested
+                    && _app.Services.GetRequiredService<ISiloStatusOracle>().CurrentStatus == SiloStatus.Active
+                )
+            )
         {
             // The silo has joined the membership already and must leave it. Otherwise the node would count as down.
             await EndHostAsync(orderly: true);
@@ -225,7 +263,8 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
             try
             {
                 // With a cancelled token the host skips the steps of an orderly stop, which need the cluster.
-                await app.StopAsync(new CancellationToken(canceled: !orderly)).WaitAsync(orderly ? StopTimeout : EndTimeout, _time);
+                await app.StopAsync(new CancellationToken(canceled: !orderly))
+                    .WaitAsync(orderly ? StopTimeout : EndTimeout, _time);
             }
             catch (OperationCanceledException) when (!orderly)
             {
@@ -263,16 +302,27 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     [LoggerMessage(EventId = 3001, Level = LogLevel.Warning, Message = "{Node} cannot go on: {Reason}")]
     private partial void LogFailed(string node, string reason);
 
-    [LoggerMessage(EventId = 3002, Level = LogLevel.Information,
-        Message = "{Node} starts again in {Seconds} s. It tries until it succeeds, at least every {MaxSeconds} s")]
+    [LoggerMessage(
+        EventId = 3002,
+        Level = LogLevel.Information,
+        Message = "{Node} starts again in {Seconds} s. It tries until it succeeds, at least every {MaxSeconds} s"
+    )]
     private partial void LogStartingAgain(string node, double seconds, double maxSeconds);
 
     [LoggerMessage(EventId = 3003, Level = LogLevel.Information, Message = "{Node} has started again")]
     private partial void LogStarted(string node);
 
-    [LoggerMessage(EventId = 3004, Level = LogLevel.Warning, Message = "{Node} did not stop in an orderly way: {Reason}")]
+    [LoggerMessage(
+        EventId = 3004,
+        Level = LogLevel.Warning,
+        Message = "{Node} did not stop in an orderly way: {Reason}"
+    )]
     private partial void LogDidNotStop(string node, string reason);
 
-    [LoggerMessage(EventId = 3005, Level = LogLevel.Warning, Message = "{Node} has not joined the cluster yet and keeps trying.")]
+    [LoggerMessage(
+        EventId = 3005,
+        Level = LogLevel.Warning,
+        Message = "{Node} has not joined the cluster yet and keeps trying."
+    )]
     private partial void LogStillStarting(string node);
 }

@@ -17,28 +17,34 @@ internal static class OfflineOperations
 {
     /// <summary>Runs the request and returns the text for the operator.</summary>
     /// <exception cref="ConfigurationException">The request failed.</exception>
-    public static async Task<string> RunAsync(OfflineRequest request, SiloSettings settings) => request.Action switch
-    {
-        OfflineAction.Verify => Verify(request.Argument),
-        OfflineAction.GatewayKey => GatewayKey(request.Argument, settings),
-        OfflineAction.Voters => await AskVotersAsync(settings, voters => voters.RunAsync(request.Argument)),
-        OfflineAction.Forget => await AskVotersAsync(settings, voters => voters.ForgetAsync(request.Argument)),
-        OfflineAction.Empty => Empty(settings, request.IsDryRun),
-        _ => Begin(request, settings),
-    };
+    public static async Task<string> RunAsync(OfflineRequest request, SiloSettings settings) =>
+        request.Action switch
+        {
+            OfflineAction.Verify => Verify(request.Argument),
+            OfflineAction.GatewayKey => GatewayKey(request.Argument, settings),
+            OfflineAction.Voters => await AskVotersAsync(settings, voters => voters.RunAsync(request.Argument)),
+            OfflineAction.Forget => await AskVotersAsync(settings, voters => voters.ForgetAsync(request.Argument)),
+            OfflineAction.Empty => Empty(settings, request.IsDryRun),
+            _ => Begin(request, settings),
+        };
 
-    private static string GatewayKey(string gateway, SiloSettings settings) => settings.HasClusterKey && NodeNames.IsValid(gateway)
-        ? ClusterKey.GatewayKey(settings.ClusterKeys, gateway)
-        : throw new ConfigurationException(settings.HasClusterKey
-            ? $"--gateway-key takes the gateway's name: {NodeNames.Format}."
-            : "--gateway-key needs the cluster key. Name the node's settings with --config, or set Diststore:Security:ClusterKeyFile.");
+    private static string GatewayKey(string gateway, SiloSettings settings) =>
+        settings.HasClusterKey && NodeNames.IsValid(gateway)
+            ? ClusterKey.GatewayKey(settings.ClusterKeys, gateway)
+            : throw new ConfigurationException(
+                settings.HasClusterKey
+                    ? $"--gateway-key takes the gateway's name: {NodeNames.Format}."
+                    : "--gateway-key needs the cluster key. Name the node's settings with --config, or set Diststore:Security:ClusterKeyFile."
+            );
 
     private static async Task<string> AskVotersAsync(SiloSettings settings, Func<VoterOperator, Task<string>> ask)
     {
         using var voters = new VoterOperator(settings.Voter, settings);
         return settings.Cluster.Join.Count > 0
             ? await ask(voters)
-            : throw new ConfigurationException("Cluster:Join is not set, so the voters are unknown. Name the node's settings with --config FILE.");
+            : throw new ConfigurationException(
+                "Cluster:Join is not set, so the voters are unknown. Name the node's settings with --config FILE."
+            );
     }
 
     // Begins a new cluster with a backup, or with the store of this node.
@@ -49,13 +55,15 @@ internal static class OfflineOperations
         {
             throw new ConfigurationException(
                 $"Nothing was changed: this node is {settings.Node.Name}, not {request.Argument}. "
-                + "To delete its store, so that it takes its data from the others, run 'diststore restore --empty'.");
+                    + "To delete its store, so that it takes its data from the others, run 'diststore restore --empty'."
+            );
         }
 
         if (!settings.Masters.Eligible)
         {
             throw new ConfigurationException(
-                $"Nothing was changed: {settings.Node.Name} has Masters:Eligible=false, so a cluster cannot begin there. Use another node.");
+                $"Nothing was changed: {settings.Node.Name} has Masters:Eligible=false, so a cluster cannot begin there. Use another node."
+            );
         }
 
         if (request.IsDryRun)
@@ -103,17 +111,20 @@ internal static class OfflineOperations
         {
             throw new ConfigurationException(
                 $"The data is ready, but the masters' view was not replaced: {exception.GetBaseException().Message.Split('\n')[0].Trim()} "
-                + $"To try again, run 'diststore restore --source {settings.Node.Name}' here.");
+                    + $"To try again, run 'diststore restore --source {settings.Node.Name}' here."
+            );
         }
     }
 
-    private static MasterView FirstView(SiloSettings settings, BegunCluster begun) => new(
-        begun.State.HighestEpoch + 1,
-        Guid.NewGuid(),
-        new MasterId(settings.Node.Name, begun.StoreId, Guid.NewGuid()),
-        Other: null,
-        OtherInSync: false,
-        ClusterIdentity: begun.State.ClusterIdentity);
+    private static MasterView FirstView(SiloSettings settings, BegunCluster begun) =>
+        new(
+            begun.State.HighestEpoch + 1,
+            Guid.NewGuid(),
+            new MasterId(settings.Node.Name, begun.StoreId, Guid.NewGuid()),
+            Other: null,
+            OtherInSync: false,
+            ClusterIdentity: begun.State.ClusterIdentity
+        );
 
     private static string Empty(SiloSettings settings, bool isDryRun)
     {
@@ -148,7 +159,12 @@ internal static class OfflineOperations
     {
         BackupInfo found = ReadBackup(file);
         var backup = new VerifiedBackup(
-            found.ClusterId, found.Entries, found.Bytes, found.Applied.Sequence, found.Applied.Epoch);
+            found.ClusterId,
+            found.Entries,
+            found.Bytes,
+            found.Applied.Sequence,
+            found.Applied.Epoch
+        );
         return JsonSerializer.Serialize(backup, OutputJson.Default.VerifiedBackup);
     }
 
@@ -196,7 +212,9 @@ internal static class OfflineOperations
         }
         catch (StoreOpenException exception)
         {
-            throw new ConfigurationException($"Cannot start a new cluster with the store in {settings.DataPath}: {exception.Message}.");
+            throw new ConfigurationException(
+                $"Cannot start a new cluster with the store in {settings.DataPath}: {exception.Message}."
+            );
         }
     }
 

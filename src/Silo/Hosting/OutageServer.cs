@@ -9,7 +9,12 @@ namespace Diststore.Silo.Hosting;
 /// ready, and the reason.
 /// </summary>
 internal sealed partial class OutageServer(
-    SiloSettings settings, IConfiguration configuration, ConsoleLog console, ILogger logger, Func<string> reason)
+    SiloSettings settings,
+    IConfiguration configuration,
+    ConsoleLog console,
+    ILogger logger,
+    Func<string> reason
+)
 {
     private WebApplication? _app;
 
@@ -46,7 +51,10 @@ internal sealed partial class OutageServer(
         }
     }
 
-    [LoggerMessage(EventId = 3006, Level = LogLevel.Warning,
-        Message = "{Node} cannot answer HTTP requests on port {Port} before it runs again: {Reason}")]
+    [LoggerMessage(
+        EventId = 3006,
+        Level = LogLevel.Warning,
+        Message = "{Node} cannot answer HTTP requests on port {Port} before it runs again: {Reason}"
+    )]
     private partial void LogNotListening(string node, int port, string reason);
 }

@@ -47,7 +47,8 @@ internal static class PortCheck
         {
             throw new ConfigurationException(
                 $"{settings.Node.Name} cannot join the multicast group {group} at {settings.Address}: "
-                + $"{exception.Message}. Change Diststore:Multicast:Group and Port, or set Diststore:Multicast:Enabled=false.");
+                    + $"{exception.Message}. Change Diststore:Multicast:Group and Port, or set Diststore:Multicast:Enabled=false."
+            );
         }
     }
 
@@ -57,7 +58,11 @@ internal static class PortCheck
         string kind = type == SocketType.Stream ? "TCP" : "UDP";
         try
         {
-            using var socket = new Socket(AddressFamily.InterNetwork, type, type == SocketType.Stream ? ProtocolType.Tcp : ProtocolType.Udp);
+            using var socket = new Socket(
+                AddressFamily.InterNetwork,
+                type,
+                type == SocketType.Stream ? ProtocolType.Tcp : ProtocolType.Udp
+            );
             socket.Bind(new IPEndPoint(address, port));
         }
         catch (SocketException exception)
@@ -66,11 +71,14 @@ internal static class PortCheck
             {
                 SocketError.AddressAlreadyInUse => new ConfigurationException(
                     $"{settings.Node.Name} cannot use {kind} port {port} on {address}: it is in use. "
-                    + $"Stop the other process, or change Diststore:{name}."),
+                        + $"Stop the other process, or change Diststore:{name}."
+                ),
                 SocketError.AddressNotAvailable => new ConfigurationException(
-                    $"Diststore:Node:Address takes an IPv4 address of this machine, not {settings.Address}."),
+                    $"Diststore:Node:Address takes an IPv4 address of this machine, not {settings.Address}."
+                ),
                 _ => new ConfigurationException(
-                    $"{settings.Node.Name} cannot use {kind} port {port} on {address} (Diststore:{name}): {exception.Message}."),
+                    $"{settings.Node.Name} cannot use {kind} port {port} on {address} (Diststore:{name}): {exception.Message}."
+                ),
             };
         }
     }

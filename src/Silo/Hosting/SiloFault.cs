@@ -20,8 +20,10 @@ internal sealed class SiloFault : IFatalErrorHandler
         exception ??= new OrleansException(context ?? "unknown error");
 
         // The message of Orleans goes on with the whole membership.
-        _reason.TrySetResult(exception.Message.StartsWith(OrleansInternals.DeclaredDead, StringComparison.Ordinal)
-            ? new OrleansException("the other nodes declared it dead, because it did not answer for too long")
-            : exception);
+        _reason.TrySetResult(
+            exception.Message.StartsWith(OrleansInternals.DeclaredDead, StringComparison.Ordinal)
+                ? new OrleansException("the other nodes declared it dead, because it did not answer for too long")
+                : exception
+        );
     }
 }

@@ -23,7 +23,9 @@ internal sealed class InlineSockets(ILoggerFactory loggers) : IConnectionFactory
     private const long MaxUnsentBytes = 256 << 20;
 
     private readonly SocketConnectionContextFactory _connections = new(
-        new SocketConnectionFactoryOptions { UnsafePreferInlineScheduling = true, MaxWriteBufferSize = MaxUnsentBytes }, loggers.CreateLogger<InlineSockets>());
+        new SocketConnectionFactoryOptions { UnsafePreferInlineScheduling = true, MaxWriteBufferSize = MaxUnsentBytes },
+        loggers.CreateLogger<InlineSockets>()
+    );
 
     /// <summary>Makes Orleans use these sockets.</summary>
     public static void AddTo(IServiceCollection services)
@@ -36,16 +38,24 @@ internal sealed class InlineSockets(ILoggerFactory loggers) : IConnectionFactory
                 continue;
             }
 
-            services[i] = service.ServiceType == typeof(IConnectionListenerFactory)
-                ? ServiceDescriptor.KeyedSingleton<IConnectionListenerFactory>(key, static (provider, _) => CreateListeners(provider))
+            services[i] =
+                service.ServiceType == typeof(IConnectionListenerFactory)
+                    ? ServiceDescriptor.KeyedSingleton<IConnectionListenerFactory>(key, static (provider, _) =>
+                        CreateListeners(provider)
+                    )
                 : service.ServiceType == typeof(IConnectionFactory)
-                ? ServiceDescriptor.KeyedSingleton<IConnectionFactory>(key, static (provider, _) => provider.GetRequiredService<InlineSockets>())
+                    ? ServiceDescriptor.KeyedSingleton<IConnectionFactory>(key, static (provider, _) =>
+                        provider.GetRequiredService<InlineSockets>()
+                    )
                 : service;
         }
     }
 
     /// <inheritdoc/>
-    public async ValueTask<ConnectionContext> ConnectAsync(EndPoint endpoint, CancellationToken cancellationToken = default)
+    public async ValueTask<ConnectionContext> ConnectAsync(
+        EndPoint endpoint,
+        CancellationToken cancellationToken = default
+    )
     {
         var socket = new Socket(endpoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         try
@@ -66,7 +76,11 @@ internal sealed class InlineSockets(ILoggerFactory loggers) : IConnectionFactory
 
     private static SocketTransportFactory CreateListeners(IServiceProvider services)
     {
-        var options = new SocketTransportOptions { UnsafePreferInlineScheduling = true, MaxWriteBufferSize = MaxUnsentBytes };
+        var options = new SocketTransportOptions
+        {
+            UnsafePreferInlineScheduling = true,
+            MaxWriteBufferSize = MaxUnsentBytes,
+        };
         Func<EndPoint, Socket> listen = options.CreateBoundListenSocket;
         options.CreateBoundListenSocket = endpoint =>
         {
@@ -81,7 +95,15 @@ internal sealed class InlineSockets(ILoggerFactory loggers) : IConnectionFactory
     {
         socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
         socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, Times.KeepAliveTimeSeconds);
-        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, Times.KeepAliveIntervalSeconds);
-        socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveRetryCount, Times.KeepAliveRetryCount);
+        socket.SetSocketOption(
+            SocketOptionLevel.Tcp,
+            SocketOptionName.TcpKeepAliveInterval,
+            Times.KeepAliveIntervalSeconds
+        );
+        socket.SetSocketOption(
+            SocketOptionLevel.Tcp,
+            SocketOptionName.TcpKeepAliveRetryCount,
+            Times.KeepAliveRetryCount
+        );
     }
 }

@@ -73,7 +73,9 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
     {
         if (Volatile.Read(ref _waiting) >= MaxCalls)
         {
-            return Task.FromException<TReply>(new IOException($"{MaxCalls} calls on the connection between the masters wait for replies"));
+            return Task.FromException<TReply>(
+                new IOException($"{MaxCalls} calls on the connection between the masters wait for replies")
+            );
         }
 
         var call = new PendingCall<TReply>();
@@ -98,17 +100,19 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
     {
         try
         {
-            await ReadAsync((number, _, content) =>
-            {
-                if (_calls.TryGetValue(number, out PendingCall? call))
+            await ReadAsync(
+                (number, _, content) =>
                 {
-                    call.Read(serializer, content); // if this throws, the call ends with the connection
-                    _calls.TryRemove(number, out PendingCall? _);
-                    Volatile.Write(ref _waitingSince, time.GetTimestamp());
-                    Interlocked.Decrement(ref _waiting);
-                    call.Complete();
+                    if (_calls.TryGetValue(number, out PendingCall? call))
+                    {
+                        call.Read(serializer, content); // if this throws, the call ends with the connection
+                        _calls.TryRemove(number, out PendingCall? _);
+                        Volatile.Write(ref _waitingSince, time.GetTimestamp());
+                        Interlocked.Decrement(ref _waiting);
+                        call.Complete();
+                    }
                 }
-            });
+            );
         }
         finally
         {
@@ -141,17 +145,25 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
 
             Task answered = kind switch
             {
-                MasterCall.Replicate => node().ReplicateAsync(serializer.Deserialize<ReplicateRequest>(content)!, reply => Answer(number, kind, reply)),
-                MasterCall.Confirm => node().ConfirmEpochAsync(serializer.Deserialize<ConfirmRequest>(content)!, reply => Answer(number, kind, reply)),
+                MasterCall.Replicate => node()
+                    .ReplicateAsync(serializer.Deserialize<ReplicateRequest>(content)!, reply =>
+                        Answer(number, kind, reply)
+                    ),
+                MasterCall.Confirm => node()
+                    .ConfirmEpochAsync(serializer.Deserialize<ConfirmRequest>(content)!, reply =>
+                        Answer(number, kind, reply)
+                    ),
                 _ => throw new InvalidDataException($"unknown call {kind}"),
             };
 
             // Without a reply the caller makes a grain call, which reports the error.
             answered.ContinueWith(
-                failed => Abort($"the node could not answer: {failed.Exception?.InnerException?.Message ?? "it stops"}"),
+                failed =>
+                    Abort($"the node could not answer: {failed.Exception?.InnerException?.Message ?? "it stops"}"),
                 CancellationToken.None,
                 TaskContinuationOptions.NotOnRanToCompletion | TaskContinuationOptions.ExecuteSynchronously,
-                TaskScheduler.Default);
+                TaskScheduler.Default
+            );
         }
 
         void Answer<T>(int number, MasterCall kind, T reply)
@@ -166,7 +178,8 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
 
     private void Send<T>(int number, MasterCall kind, T message)
     {
-        bool isFull, isWriting;
+        bool isFull,
+            isWriting;
         lock (_sending)
         {
             (isFull, isWriting) = (_next.WrittenCount > MaxWaitingBytes, _isWriting);
@@ -209,7 +222,8 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
                 await _transport.Output.WriteAsync(messages);
             }
         }
-        catch (Exception exception) when (exception is IOException or OperationCanceledException or InvalidOperationException)
+        catch (Exception exception)
+            when (exception is IOException or OperationCanceledException or InvalidOperationException)
         {
             Abort($"sending failed: {exception.Message}"); // the pipe may be closed already
         }
@@ -247,7 +261,12 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
     }
 
     // Takes a message from the start of the bytes, if it has arrived.
-    private static bool TryTake(ref ReadOnlySequence<byte> bytes, out int number, out MasterCall kind, out ReadOnlySequence<byte> content)
+    private static bool TryTake(
+        ref ReadOnlySequence<byte> bytes,
+        out int number,
+        out MasterCall kind,
+        out ReadOnlySequence<byte> content
+    )
     {
         (number, kind, content) = (0, default, default);
         if (bytes.Length < HeaderBytes)
@@ -302,7 +321,8 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
 
         public Task<T> Task => _reply.Task;
 
-        public override void Read(Serializer serializer, ReadOnlySequence<byte> content) => _content = serializer.Deserialize<T>(content);
+        public override void Read(Serializer serializer, ReadOnlySequence<byte> content) =>
+            _content = serializer.Deserialize<T>(content);
 
         public override void Complete()
         {
@@ -311,6 +331,7 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
             NodeScheduler.LendThread(before);
         }
 
-        public override void End() => _reply.TrySetException(new IOException("the connection between the masters has ended"));
+        public override void End() =>
+            _reply.TrySetException(new IOException("the connection between the masters has ended"));
     }
 }

@@ -63,27 +63,33 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     public IRegistry Registry => _grains.Registry;
 
     /// <summary>Serves connections of masters on the silo port, and passes those of Orleans on.</summary>
-    public static void Accept(IConnectionBuilder builder, IServiceProvider services) => builder.Use(next => async connection =>
-    {
-        PipeReader input = connection.Transport.Input;
-        ReadResult read = await input.ReadAtLeastAsync(MasterConnection.Magic.Length);
-        if (read.Buffer.Length < MasterConnection.Magic.Length)
-        {
-            return; // the other end has closed it, or this node stops
-        }
+    public static void Accept(IConnectionBuilder builder, IServiceProvider services) =>
+        builder.Use(next =>
+            async connection =>
+            {
+                PipeReader input = connection.Transport.Input;
+                ReadResult read = await input.ReadAtLeastAsync(MasterConnection.Magic.Length);
+                if (read.Buffer.Length < MasterConnection.Magic.Length)
+                {
+                    return; // the other end has closed it, or this node stops
+                }
 
-        bool isMaster = IsMagic(read);
-        input.AdvanceTo(isMaster ? read.Buffer.GetPosition(MasterConnection.Magic.Length) : read.Buffer.Start);
-        if (!isMaster)
-        {
-            await next(connection);
-            return;
-        }
+                bool isMaster = IsMagic(read);
+                input.AdvanceTo(isMaster ? read.Buffer.GetPosition(MasterConnection.Magic.Length) : read.Buffer.Start);
+                if (!isMaster)
+                {
+                    await next(connection);
+                    return;
+                }
 
-        await connection.Transport.Output.WriteAsync(MasterConnection.Magic.ToArray());
-        await new MasterConnection(connection, services.GetRequiredService<Serializer>(), services.GetRequiredService<TimeProvider>())
-            .ServeAsync(services.GetRequiredService<Node>);
-    });
+                await connection.Transport.Output.WriteAsync(MasterConnection.Magic.ToArray());
+                await new MasterConnection(
+                    connection,
+                    services.GetRequiredService<Serializer>(),
+                    services.GetRequiredService<TimeProvider>()
+                ).ServeAsync(services.GetRequiredService<Node>);
+            }
+        );
 
     /// <inheritdoc/>
     public IPeer Peer(string node) => _grains.Peer(node);
@@ -93,10 +99,12 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
 
     /// <inheritdoc/>
     public Task<ReplicateReply> ReplicateAsync(string master, ReplicateRequest request) =>
-        (request.Batch?.Entries.Sum(static entry => (long)entry.SizeBytes) ?? 0) <= MaxBatchBytes && FindConnection(master) is { } connection
+        (request.Batch?.Entries.Sum(static entry => (long)entry.SizeBytes) ?? 0) <= MaxBatchBytes
+        && FindConnection(master) is { } connection
             ? CallAsync(
                 () => connection.CallAsync<ReplicateRequest, ReplicateReply>(MasterCall.Replicate, request),
-                () => Peer(master).ReplicateAsync(request))
+                () => Peer(master).ReplicateAsync(request)
+            )
             : Peer(master).ReplicateAsync(request);
 
     /// <inheritdoc/>
@@ -104,7 +112,8 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
         FindConnection(master) is { } connection
             ? CallAsync(
                 () => connection.CallAsync<ConfirmRequest, MasterReply>(MasterCall.Confirm, request),
-                () => Peer(master).ConfirmEpochAsync(request))
+                () => Peer(master).ConfirmEpochAsync(request)
+            )
             : Peer(master).ConfirmEpochAsync(request);
 
     /// <inheritdoc/>
@@ -190,7 +199,8 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
             connection.Features.Set(target);
             await _connect(connection);
         }
-        catch (Exception exception) when (exception is IOException or SocketException or OperationCanceledException or ObjectDisposedException)
+        catch (Exception exception)
+            when (exception is IOException or SocketException or OperationCanceledException or ObjectDisposedException)
         {
             // Grain calls take its place until the next try. The guard has logged what the operator must know.
         }
@@ -232,7 +242,11 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
     [LoggerMessage(1110, LogLevel.Information, "Batches to {Master} have a connection of their own")]
     private partial void LogConnected(string master);
 
-    [LoggerMessage(1111, LogLevel.Warning, "The connection for batches to {Master} failed, and grain calls replace it: {Reason}")]
+    [LoggerMessage(
+        1111,
+        LogLevel.Warning,
+        "The connection for batches to {Master} failed, and grain calls replace it: {Reason}"
+    )]
     private partial void LogFailed(string master, string reason);
 
     /// <summary>The other master. Thread-safe, except for <see cref="TriedAt"/>.</summary>
@@ -250,7 +264,11 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
         public MasterConnection? Connection => _connection;
 
         /// <summary>Whether a connection is open or being opened.</summary>
-        public bool IsConnecting { get => _isConnecting; set => _isConnecting = value; }
+        public bool IsConnecting
+        {
+            get => _isConnecting;
+            set => _isConnecting = value;
+        }
 
         /// <summary>When the last try began. Node scheduler only.</summary>
         public long? TriedAt { get; set; }

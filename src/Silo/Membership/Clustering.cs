@@ -27,8 +27,13 @@ internal abstract class Clustering(MetadataClient register, Func<string?>? voter
     /// <param name="events">Records connections that the voter refuses; optional.</param>
     /// <exception cref="ConfigurationException">Its port or its folder cannot be used.</exception>
     public static async Task<Clustering> OpenAsync(
-        SiloSettings settings, ILoggerFactory loggers, EventRecorder? events = null) =>
-        settings.Cluster.Join.Count == 0 ? new LoneCluster(loggers) : await VotersCluster.StartAsync(settings, loggers, events);
+        SiloSettings settings,
+        ILoggerFactory loggers,
+        EventRecorder? events = null
+    ) =>
+        settings.Cluster.Join.Count == 0
+            ? new LoneCluster(loggers)
+            : await VotersCluster.StartAsync(settings, loggers, events);
 
     /// <summary>Waits until membership and view can be read, before the first node starts.</summary>
     /// <param name="storeId">The store of the first node.</param>
@@ -43,7 +48,8 @@ internal abstract class Clustering(MetadataClient register, Func<string?>? voter
             register,
             () => services.GetService<Node>()?.Id.StoreId ?? Guid.Empty,
             services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping,
-            Roster));
+            Roster
+        ));
         silo.Services.AddHostedService<RosterRefresh>();
         silo.Services.AddSingleton<IViewStorage>(Views);
     }

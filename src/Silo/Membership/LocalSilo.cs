@@ -20,9 +20,14 @@ internal sealed class LocalSilo : ILocalSiloDetails
         DnsHostName = Dns.GetHostName();
         EndpointOptions own = endpoints.Value;
         Endpoint = new IPEndPoint(own.AdvertisedIPAddress!, own.SiloPort);
-        _address = new Lazy<SiloAddress>(() => SiloAddress.New(
-            Endpoint, Math.Max(SiloAddress.AllocateNewGeneration(), Math.Min(_highestGeneration, int.MaxValue - 1) + 1)));
-        GatewayAddress = own.GatewayPort == 0 ? null! : SiloAddress.New(new IPEndPoint(Endpoint.Address, own.GatewayPort), 0);
+        _address = new Lazy<SiloAddress>(() =>
+            SiloAddress.New(
+                Endpoint,
+                Math.Max(SiloAddress.AllocateNewGeneration(), Math.Min(_highestGeneration, int.MaxValue - 1) + 1)
+            )
+        );
+        GatewayAddress =
+            own.GatewayPort == 0 ? null! : SiloAddress.New(new IPEndPoint(Endpoint.Address, own.GatewayPort), 0);
     }
 
     public string Name { get; }
@@ -44,8 +49,8 @@ internal sealed class LocalSilo : ILocalSiloDetails
     {
         await table.InitializeMembershipTableAsync(true);
         MembershipTableData rows = await table.ReadAllAsync();
-        _highestGeneration = rows.Members
-            .Select(static row => row.Item1.SiloAddress)
+        _highestGeneration = rows
+            .Members.Select(static row => row.Item1.SiloAddress)
             .Where(address => address.Endpoint.Equals(Endpoint))
             .Select(static address => address.Generation)
             .DefaultIfEmpty()

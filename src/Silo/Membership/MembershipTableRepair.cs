@@ -13,7 +13,8 @@ internal sealed partial class MembershipTableRepair(
     IClusterMembershipService membership,
     LocalSilo local,
     TimeProvider time,
-    ILogger<MembershipTableRepair> logger) : BackgroundService
+    ILogger<MembershipTableRepair> logger
+) : BackgroundService
 {
     /// <summary>The limit for waiting for the rows of other silos, which may have died.</summary>
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(15);
@@ -62,7 +63,8 @@ internal sealed partial class MembershipTableRepair(
 
         // After a loss, the new table can reach the version of the old one. Then it has other silos, and Orleans ignores it too.
         // A newer table without this silo means that the silo was declared dead. Orleans handles that.
-        bool isLost = rows.Version.Version < known.Version.Value
+        bool isLost =
+            rows.Version.Version < known.Version.Value
             || (rows.Version.Version == known.Version.Value && !Live(known).ToHashSet().SetEquals(Live(rows)));
         if (!isActive || !isLost)
         {
@@ -92,18 +94,19 @@ internal sealed partial class MembershipTableRepair(
     }
 
     // The same row that Orleans writes when a silo joins.
-    private MembershipEntry OwnRow() => new()
-    {
-        SiloAddress = local.SiloAddress,
-        HostName = local.DnsHostName,
-        SiloName = local.Name,
-        Status = SiloStatus.Active,
-        ProxyPort = local.GatewayAddress?.Endpoint.Port ?? 0,
-        RoleName = nameof(Diststore),
-        SuspectTimes = [],
-        StartTime = _began,
-        IAmAliveTime = time.GetUtcNow().UtcDateTime,
-    };
+    private MembershipEntry OwnRow() =>
+        new()
+        {
+            SiloAddress = local.SiloAddress,
+            HostName = local.DnsHostName,
+            SiloName = local.Name,
+            Status = SiloStatus.Active,
+            ProxyPort = local.GatewayAddress?.Endpoint.Port ?? 0,
+            RoleName = nameof(Diststore),
+            SuspectTimes = [],
+            StartTime = _began,
+            IAmAliveTime = time.GetUtcNow().UtcDateTime,
+        };
 
     // The silo with the lowest address does it when all live silos have written their rows. After the timeout, any may.
     private bool ShouldRaiseVersion(MembershipTableData rows, ClusterMembershipSnapshot known)
@@ -114,10 +117,15 @@ internal sealed partial class MembershipTableRepair(
     }
 
     private static IEnumerable<SiloAddress> Live(ClusterMembershipSnapshot known) =>
-        known.Members.Values.Where(static member => member.Status == SiloStatus.Active).Select(static member => member.SiloAddress);
+        known
+            .Members.Values.Where(static member => member.Status == SiloStatus.Active)
+            .Select(static member => member.SiloAddress);
 
     private static IEnumerable<SiloAddress> Live(MembershipTableData rows) =>
-        rows.Members.Select(static row => row.Item1).Where(static row => row.Status == SiloStatus.Active).Select(static row => row.SiloAddress);
+        rows
+            .Members.Select(static row => row.Item1)
+            .Where(static row => row.Status == SiloStatus.Active)
+            .Select(static row => row.SiloAddress);
 
     private async Task RaiseVersionAsync(long known)
     {
@@ -139,19 +147,36 @@ internal sealed partial class MembershipTableRepair(
             await table.UpdateRowAsync(own.Item1, own.Item2, row.Version.Next());
         }
 
-        throw new InvalidOperationException($"the version of the membership table is still not above {known} after {MaxSteps} steps");
+        throw new InvalidOperationException(
+            $"the version of the membership table is still not above {known} after {MaxSteps} steps"
+        );
     }
 
-    [LoggerMessage(EventId = 3101, Level = LogLevel.Warning, Message =
-        "The voters have lost the cluster membership: they have version {Version}, this node knows {Known}. The nodes restore it")]
+    [LoggerMessage(
+        EventId = 3101,
+        Level = LogLevel.Warning,
+        Message = "The voters have lost the cluster membership: they have version {Version}, this node knows {Known}. The nodes restore it"
+    )]
     private partial void LogLost(int version, long known);
 
-    [LoggerMessage(EventId = 3102, Level = LogLevel.Information, Message = "The cluster membership is restored, at version {Version}")]
+    [LoggerMessage(
+        EventId = 3102,
+        Level = LogLevel.Information,
+        Message = "The cluster membership is restored, at version {Version}"
+    )]
     private partial void LogRestored(int version);
 
-    [LoggerMessage(EventId = 3103, Level = LogLevel.Warning, Message = "Cannot access the cluster membership, trying again: {Reason}")]
+    [LoggerMessage(
+        EventId = 3103,
+        Level = LogLevel.Warning,
+        Message = "Cannot access the cluster membership, trying again: {Reason}"
+    )]
     private partial void LogUnreadable(string reason);
 
-    [LoggerMessage(EventId = 3104, Level = LogLevel.Information, Message = "The cluster membership is accessible again")]
+    [LoggerMessage(
+        EventId = 3104,
+        Level = LogLevel.Information,
+        Message = "The cluster membership is accessible again"
+    )]
     private partial void LogReadable();
 }

@@ -13,7 +13,8 @@ public sealed class Roster(Func<string?>? voter = null)
     public string? Voter => voter?.Invoke();
 
     /// <summary>The nodes that are down.</summary>
-    public IReadOnlyList<DownNode> Down => [.. _table.FindDown(DateTime.UtcNow).Select(static row => new DownNode(row.Name, row.DeadSince))];
+    public IReadOnlyList<DownNode> Down =>
+        [.. _table.FindDown(DateTime.UtcNow).Select(static row => new DownNode(row.Name, row.DeadSince))];
 
     /// <summary>Adds the names of the nodes to the voters, where the table has them.</summary>
     public VoterReport WithNames(VoterReport report)
@@ -22,7 +23,15 @@ public sealed class Roster(Func<string?>? voter = null)
         MembershipRow[] rows = _table.Rows;
         return report with
         {
-            Voters = [.. report.Voters.Select(one => one with { Name = rows.LastOrDefault(row => row.Role == one.Address)?.Name })],
+            Voters =
+            [
+                .. report.Voters.Select(one =>
+                    one with
+                    {
+                        Name = rows.LastOrDefault(row => row.Role == one.Address)?.Name,
+                    }
+                ),
+            ],
         };
     }
 
@@ -38,7 +47,9 @@ internal sealed class RosterRefresh(IMembershipTable table, IClusterMembershipSe
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
         int known = 0;
-        await foreach (ClusterMembershipSnapshot snapshot in membership.MembershipUpdates.WithCancellation(stoppingToken))
+        await foreach (
+            ClusterMembershipSnapshot snapshot in membership.MembershipUpdates.WithCancellation(stoppingToken)
+        )
         {
             int dead = snapshot.Members.Values.Count(static member => member.Status == SiloStatus.Dead);
             if (dead > known)

@@ -28,8 +28,10 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
     /// <summary>Starts the voter of this process.</summary>
     /// <exception cref="ConfigurationException">Its port or its folder cannot be used.</exception>
     public static async Task<VotersCluster> StartAsync(
-        SiloSettings settings, ILoggerFactory loggers, EventRecorder? events) =>
-        new(await VoterProcess.StartAsync(settings.Voter, settings, loggers, events), settings);
+        SiloSettings settings,
+        ILoggerFactory loggers,
+        EventRecorder? events
+    ) => new(await VoterProcess.StartAsync(settings.Voter, settings, loggers, events), settings);
 
     /// <summary>
     /// Makes the next start of this node replace the masters' view. The voters keep it, and while all nodes are stopped there is no
@@ -44,7 +46,10 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
             string file = Path.Combine(settings.VoterPath, FirstViewName);
 
             // If this node has refused the last restore, the operator knows what the cluster had then.
-            Guid known = File.Exists(file) && Read(file).Refused is var refused && refused != Guid.Empty ? refused : ReadKnown(settings.VoterPath);
+            Guid known =
+                File.Exists(file) && Read(file).Refused is var refused && refused != Guid.Empty
+                    ? refused
+                    : ReadKnown(settings.VoterPath);
             Write(file, new FirstView(view, TimeProvider.System.GetUtcNow(), known));
             return true;
         });
@@ -74,7 +79,9 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
 
             if (!await Views.TryReplaceAsync(stored, first.View, committed: null))
             {
-                throw new ConfigurationException("The masters' view was changed by another node. Start this node again.");
+                throw new ConfigurationException(
+                    "The masters' view was changed by another node. Start this node again."
+                );
             }
         }
 
@@ -82,16 +89,24 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
     }
 
     // The backup may have been forgotten here while the others went on. Returns the view that was checked.
-    private async Task<StoredView> RefuseNewerDataAsync(FirstView first, string file, StoredView before, CancellationToken stop)
+    private async Task<StoredView> RefuseNewerDataAsync(
+        FirstView first,
+        string file,
+        StoredView before,
+        CancellationToken stop
+    )
     {
         SignsOfLife signs = await voter.Register.GetSignsAsync();
         await Task.Delay(LookTime, TimeProvider.System, stop);
         Guid tag = (await voter.Register.GetAsync()).View.Tag;
         StoredView stored = await Views.ReadAsync();
-        string? newer = stored.Committed is null ? null
+        string? newer =
+            stored.Committed is null ? null
             : before.View?.Primary != stored.View?.Primary ? $"{stored.View?.Primary.Name} was elected just now"
-            : await FindLiveMasterAsync(signs, stored.View) is { } master ? $"the master {master.Name} runs with its data"
-            : tag != first.Known && stored.Committed.At > first.Restored ? $"its last write is from {stored.Committed.At.UtcDateTime:u}"
+            : await FindLiveMasterAsync(signs, stored.View) is { } master
+                ? $"the master {master.Name} runs with its data"
+            : tag != first.Known && stored.Committed.At > first.Restored
+                ? $"its last write is from {stored.Committed.At.UtcDateTime:u}"
             : null;
         if (newer is null)
         {
@@ -101,8 +116,9 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
         Write(file, first with { Refused = tag });
         throw new ConfigurationException(
             $"A backup was restored here, but the cluster has newer data: {newer}. To keep that, run 'diststore restore --empty' here and "
-            + "start this node, which then copies it. To lose it and use the backup, stop all nodes, run 'diststore restore --source "
-            + $"{settings.Node.Name}' here and 'diststore restore --empty' on all others, then start all.");
+                + "start this node, which then copies it. To lose it and use the backup, stop all nodes, run 'diststore restore --source "
+                + $"{settings.Node.Name}' here and 'diststore restore --empty' on all others, then start all."
+        );
     }
 
     // A power loss must leave the former file or the new one. The node cannot start with a part of it.

@@ -15,11 +15,16 @@ internal sealed class DatagramInstruments : IDisposable
     {
         _node = NodeMeters.TagOf(node);
         _meter = meters.CreateFor(node, "Diststore.Datagrams");
-        _dropped = _meter.CreateCounter<long>("diststore.datagrams.dropped", "{datagram}", "Datagrams from unknown senders, or too long.");
+        _dropped = _meter.CreateCounter<long>(
+            "diststore.datagrams.dropped",
+            "{datagram}",
+            "Datagrams from unknown senders, or too long."
+        );
         _failed = _meter.CreateCounter<long>("diststore.datagrams.failed", "{error}", "Socket errors.");
     }
 
-    public void Dropped(bool unknownSender) => _dropped.Add(1, _node, new("reason", unknownSender ? "unknown-sender" : "too-long"));
+    public void Dropped(bool unknownSender) =>
+        _dropped.Add(1, _node, new("reason", unknownSender ? "unknown-sender" : "too-long"));
 
     public void Failed() => _failed.Add(1, _node);
 

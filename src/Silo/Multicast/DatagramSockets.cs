@@ -11,7 +11,9 @@ namespace Diststore.Silo.Multicast;
 /// The <em>own</em> socket sends everything and receives unicast. It has the endpoint of the silo, so the membership
 /// identifies the sender. Datagrams from other endpoints are dropped.
 /// </summary>
-internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMembers members, IMeterFactory meters) : IDatagrams, IDisposable
+internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMembers members, IMeterFactory meters)
+    : IDatagrams,
+        IDisposable
 {
     /// <summary>The limit of a datagram in bytes. It fits into an Ethernet frame.</summary>
     public const int MaxDatagramBytes = 1200;
@@ -30,11 +32,18 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
     /// <summary>Binds the sockets. Datagrams that are sent earlier are lost.</summary>
     public void Open()
     {
-        _own = new Socket(settings.Endpoint.AddressFamily, SocketType.Dgram, ProtocolType.Udp) { ReceiveBufferSize = ReceiveBufferBytes };
+        _own = new Socket(settings.Endpoint.AddressFamily, SocketType.Dgram, ProtocolType.Udp)
+        {
+            ReceiveBufferSize = ReceiveBufferBytes,
+        };
         _own.Bind(settings.Endpoint);
         if (settings.Group is not null)
         {
-            _own.SetSocketOption(SocketOptionLevel.IP, SocketOptionName.MulticastInterface, settings.Endpoint.Address.GetAddressBytes());
+            _own.SetSocketOption(
+                SocketOptionLevel.IP,
+                SocketOptionName.MulticastInterface,
+                settings.Endpoint.Address.GetAddressBytes()
+            );
             _own.SetSocketOption(SocketOptionLevel.IP, SocketOptionName.MulticastTimeToLive, MulticastHops);
             _own.SetSocketOption(SocketOptionLevel.IP, SocketOptionName.MulticastLoopback, true);
             _group = OpenGroup(settings.Group, settings.Endpoint.Address);
@@ -93,9 +102,11 @@ internal sealed class DatagramSockets(HostedNodeSettings settings, ClusterMember
     /// Passes every datagram of another live node to <paramref name="handler"/>, which must not block. Each socket has
     /// its own thread, because the thread pool would wake two or three for each query.
     /// </summary>
-    public Task ReceiveAsync(DatagramHandler handler, CancellationToken cancellationToken) => Task.WhenAll(
-        _own is null ? Task.CompletedTask : StartReceiving(_own, handler, cancellationToken),
-        _group is null ? Task.CompletedTask : StartReceiving(_group, handler, cancellationToken));
+    public Task ReceiveAsync(DatagramHandler handler, CancellationToken cancellationToken) =>
+        Task.WhenAll(
+            _own is null ? Task.CompletedTask : StartReceiving(_own, handler, cancellationToken),
+            _group is null ? Task.CompletedTask : StartReceiving(_group, handler, cancellationToken)
+        );
 
     public void Dispose()
     {

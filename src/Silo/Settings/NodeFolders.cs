@@ -24,23 +24,44 @@ internal static class NodeFolders
     public static string[] Choose(int count, Func<string, SiloSettings> settingsOf)
     {
         string[] first = [.. Enumerable.Range(1, count).Select(NameOf)];
-        SiloSettings[] stored = [.. Enumerable.Range(1, SiloSettings.MaxNodes).Select(NameOf).Select(settingsOf)
-            .Where(static node => DataDirectory.ContainsStore(node.DataPath))];
-        if (stored.All(node => first.Contains(node.Node.Name)) || stored.Select(ReadState).MaxBy(static state => state?.View?.Epoch) is not { View: { } view })
+        SiloSettings[] stored =
+        [
+            .. Enumerable
+                .Range(1, SiloSettings.MaxNodes)
+                .Select(NameOf)
+                .Select(settingsOf)
+                .Where(static node => DataDirectory.ContainsStore(node.DataPath)),
+        ];
+        if (
+            stored.All(node => first.Contains(node.Node.Name))
+            || stored.Select(ReadState).MaxBy(static state => state?.View?.Epoch) is not { View: { } view }
+        )
         {
             return first;
         }
 
         // The registry also waits for a learner, which may have joined the in-sync set.
-        string[] masters = [.. new[] { view.Primary, view.Other }.OfType<MasterId>().Select(static master => master.Name)];
-        return [.. masters.Union(first).Take(Math.Max(count, masters.Length)).OrderBy(static name => name.Length).ThenBy(static name => name)];
+        string[] masters =
+        [
+            .. new[] { view.Primary, view.Other }.OfType<MasterId>().Select(static master => master.Name),
+        ];
+        return
+        [
+            .. masters
+                .Union(first)
+                .Take(Math.Max(count, masters.Length))
+                .OrderBy(static name => name.Length)
+                .ThenBy(static name => name),
+        ];
     }
 
     private static StoreState? ReadState(SiloSettings node)
     {
         try
         {
-            RocksStore store = RocksStore.Open(NodeStore.OptionsOf(node.ToHostedSettings(), TimeProvider.System, logger: null));
+            RocksStore store = RocksStore.Open(
+                NodeStore.OptionsOf(node.ToHostedSettings(), TimeProvider.System, logger: null)
+            );
             StoreState state = store.State;
             store.DisposeAsync().AsTask().Wait();
             return state;

@@ -9,7 +9,12 @@ namespace Diststore.Silo.Settings;
 /// <param name="Configuration">The configuration for logging.</param>
 /// <param name="Offline">The operation to run instead of the nodes, or <see langword="null"/>.</param>
 /// <param name="Warning">A warning about exposed secrets, or <see langword="null"/>.</param>
-internal sealed record StartupOptions(IReadOnlyList<SiloSettings> Nodes, IConfiguration Configuration, OfflineRequest? Offline, string? Warning);
+internal sealed record StartupOptions(
+    IReadOnlyList<SiloSettings> Nodes,
+    IConfiguration Configuration,
+    OfflineRequest? Offline,
+    string? Warning
+);
 
 /// <summary>Operations on backups, the data of a stopped node and the voters.</summary>
 internal enum OfflineAction
@@ -62,7 +67,10 @@ internal sealed class SiloCommand : DaemonCommand
             [OfflineAction.Empty] = AddFlag("--empty", "Delete the node's store, which then syncs from the others."),
             [OfflineAction.GatewayKey] = AddOption("--gateway-key", "NAME", "Print a gateway's Security:ClusterKey."),
             [OfflineAction.Voters] = AddOption(
-                "--voters", "REQUEST", "Ask the voters: show, new, add HOST..., remove HOST..., replace HOST HOST."),
+                "--voters",
+                "REQUEST",
+                "Ask the voters: show, new, add HOST..., remove HOST..., replace HOST HOST."
+            ),
             [OfflineAction.Forget] = AddOption("--forget", "NODE", "Stop reporting a node that will not come back."),
         };
         _dryRun = AddFlag("--dry-run", "With --restore, --source or --empty: only check, and say what would change.");
@@ -86,7 +94,8 @@ internal sealed class SiloCommand : DaemonCommand
         if (ChangesData(offline) && nodes.Count > 1)
         {
             throw new ConfigurationException(
-                "--restore, --source and --empty work on the data directory of one node. Remove --nodes.");
+                "--restore, --source and --empty work on the data directory of one node. Remove --nodes."
+            );
         }
 
         return new StartupOptions(nodes, configuration, offline, WarningOf(parsed, nodes[0]));
@@ -114,7 +123,8 @@ internal sealed class SiloCommand : DaemonCommand
             if (request is not null)
             {
                 throw new ConfigurationException(
-                    $"{_operations[request.Action].Name} and {option.Name} cannot be combined.");
+                    $"{_operations[request.Action].Name} and {option.Name} cannot be combined."
+                );
             }
 
             request = new OfflineRequest(action, given.Tokens is [var value] ? value.Value : "", isDryRun);

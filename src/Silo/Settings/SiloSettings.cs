@@ -29,13 +29,14 @@ internal sealed record SiloSettings : CommonSettings
 
     public MastersOptions Masters { get; } = new();
 
-    public override Dictionary<string, object> Sections => new(base.Sections, StringComparer.OrdinalIgnoreCase)
-    {
-        ["Silo"] = Silo,
-        ["Data"] = Data,
-        ["Multicast"] = Multicast,
-        ["Masters"] = Masters,
-    };
+    public override Dictionary<string, object> Sections =>
+        new(base.Sections, StringComparer.OrdinalIgnoreCase)
+        {
+            ["Silo"] = Silo,
+            ["Data"] = Data,
+            ["Multicast"] = Multicast,
+            ["Masters"] = Masters,
+        };
 
     /// <summary>The full path of the data directory.</summary>
     public string DataPath => Path.GetFullPath(Data.Path ?? Path.Combine(DataFolder, Node.Name));
@@ -53,9 +54,10 @@ internal sealed record SiloSettings : CommonSettings
     public VoterOptions Voter => new(new IPEndPoint(Address, Cluster.Port), Cluster.Join, VoterPath, ClusterKeys);
 
     /// <summary>A warning if the ports inside the cluster are open, or <see langword="null"/>.</summary>
-    public string? OpenPortsWarning => HasClusterKey
-        ? null
-        : $"there is no Diststore:Security:ClusterKey, so every program that reaches {Address}:{Silo.Port} can read and change all data.";
+    public string? OpenPortsWarning =>
+        HasClusterKey
+            ? null
+            : $"there is no Diststore:Security:ClusterKey, so every program that reaches {Address}:{Silo.Port} can read and change all data.";
 
     /// <summary>Returns the settings of each node. <paramref name="count"/> is the value of <c>--nodes</c>.</summary>
     /// <exception cref="ConfigurationException">A setting is unknown or invalid.</exception>
@@ -72,7 +74,8 @@ internal sealed record SiloSettings : CommonSettings
         if (configuration["Diststore:Node:Name"] is not null)
         {
             throw new ConfigurationException(
-                "Diststore:Node:Name cannot be combined with --nodes, which names the nodes node-1, node-2 and so on.");
+                "Diststore:Node:Name cannot be combined with --nodes, which names the nodes node-1, node-2 and so on."
+            );
         }
 
         // A trial has Redis ports beside its usual HTTP ports. With other ones, a second trial may run on this machine.
@@ -88,44 +91,47 @@ internal sealed record SiloSettings : CommonSettings
         if (settings.Cluster.Join.Count > 0 && names.Length > 1)
         {
             throw new ConfigurationException(
-                "Diststore:Cluster:Join cannot be combined with --nodes, which runs a whole cluster in one process.");
+                "Diststore:Cluster:Join cannot be combined with --nodes, which runs a whole cluster in one process."
+            );
         }
 
         settings.CheckPorts(names.Length);
         return [.. names.Select(settings.ForNode)];
     }
 
-    public NodeSettings ToNodeSettings() => new()
-    {
-        Name = Node.Name,
-        Url = Url,
-        Warnings = () => CurrentWarnings,
-        Version = ProductVersion.Text,
-        RequiresToken = HasTokens,
-        Commands = CommandEvaluator.Instance,
-        ClusterKeys = [.. ClusterKeys.Select(static key => (ReadOnlyMemory<byte>)Encoding.UTF8.GetBytes(key))],
-        DataMaxBytes = Data.MaxBytes.Bytes,
-        LocalMaxBytes = Data.LocalMaxBytes.Bytes,
-        CopiesMaxBytes = Copies.MaxBytes.Bytes,
-        MaxStaleness = Copies.MaxStaleness.Value,
-        WhoHasTimeout = TimeSpan.FromMilliseconds(Multicast.TimeoutMilliseconds),
-        IsEligible = Masters.Eligible,
-        MinInSync = Masters.MinInSync,
-        TombstoneRetention = Masters.TombstoneRetention.Value,
-        RestartGrace = Masters.RestartGrace.Value,
-        IdempotencyRetention = Masters.IdempotencyRetention.Value,
-        ReplyTimeout = Masters.ReplyTimeout.Value,
-    };
+    public NodeSettings ToNodeSettings() =>
+        new()
+        {
+            Name = Node.Name,
+            Url = Url,
+            Warnings = () => CurrentWarnings,
+            Version = ProductVersion.Text,
+            RequiresToken = HasTokens,
+            Commands = CommandEvaluator.Instance,
+            ClusterKeys = [.. ClusterKeys.Select(static key => (ReadOnlyMemory<byte>)Encoding.UTF8.GetBytes(key))],
+            DataMaxBytes = Data.MaxBytes.Bytes,
+            LocalMaxBytes = Data.LocalMaxBytes.Bytes,
+            CopiesMaxBytes = Copies.MaxBytes.Bytes,
+            MaxStaleness = Copies.MaxStaleness.Value,
+            WhoHasTimeout = TimeSpan.FromMilliseconds(Multicast.TimeoutMilliseconds),
+            IsEligible = Masters.Eligible,
+            MinInSync = Masters.MinInSync,
+            TombstoneRetention = Masters.TombstoneRetention.Value,
+            RestartGrace = Masters.RestartGrace.Value,
+            IdempotencyRetention = Masters.IdempotencyRetention.Value,
+            ReplyTimeout = Masters.ReplyTimeout.Value,
+        };
 
-    public HostedNodeSettings ToHostedSettings() => new()
-    {
-        Node = ToNodeSettings(),
-        ClusterId = Cluster.Id,
-        DataPath = DataPath,
-        DataCacheBytes = Data.CacheBytes.Bytes,
-        Endpoint = new IPEndPoint(Address, Silo.Port),
-        Group = Group,
-    };
+    public HostedNodeSettings ToHostedSettings() =>
+        new()
+        {
+            Node = ToNodeSettings(),
+            ClusterId = Cluster.Id,
+            DataPath = DataPath,
+            DataCacheBytes = Data.CacheBytes.Bytes,
+            Endpoint = new IPEndPoint(Address, Silo.Port),
+            Group = Group,
+        };
 
     protected override IEnumerable<string> Validate()
     {
@@ -178,24 +184,30 @@ internal sealed record SiloSettings : CommonSettings
             : null;
 
     // Returns the settings of one of several nodes. Their ports are consecutive.
-    private SiloSettings ForNode(string name, int index) => this with
-    {
-        Node = Node with { Name = name },
-        Data = Data with { Path = Path.Combine(Data.Path ?? DataFolder, name) },
-        Http = Http with { Port = Http.Port + index },
-        Https = Https with { Port = Https.Port + index },
-        Silo = Silo with { Port = Silo.Port + index, GatewayPort = Silo.GatewayPort + index },
-        Redis = Redis with
+    private SiloSettings ForNode(string name, int index) =>
+        this with
         {
-            Port = Redis.Port == 0 ? 0 : Redis.Port + index,
-            CopiesPort = Redis.CopiesPort == 0 ? 0 : Redis.CopiesPort + index,
-        },
-    };
+            Node = Node with { Name = name },
+            Data = Data with { Path = Path.Combine(Data.Path ?? DataFolder, name) },
+            Http = Http with { Port = Http.Port + index },
+            Https = Https with { Port = Https.Port + index },
+            Silo = Silo with { Port = Silo.Port + index, GatewayPort = Silo.GatewayPort + index },
+            Redis = Redis with
+            {
+                Port = Redis.Port == 0 ? 0 : Redis.Port + index,
+                CopiesPort = Redis.CopiesPort == 0 ? 0 : Redis.CopiesPort + index,
+            },
+        };
 
     private void CheckPorts(int nodes)
     {
         List<(string Name, int Port)> ports =
-            [("Http:Port", Http.Port), ("Silo:Port", Silo.Port), ("Silo:GatewayPort", Silo.GatewayPort), .. RedisPorts];
+        [
+            ("Http:Port", Http.Port),
+            ("Silo:Port", Silo.Port),
+            ("Silo:GatewayPort", Silo.GatewayPort),
+            .. RedisPorts,
+        ];
         if (Certificate is not null)
         {
             ports.Add(("Https:Port", Https.Port));

@@ -12,8 +12,13 @@ internal static class HostNames
     /// <exception cref="ConfigurationException">There is such a name.</exception>
     public static async Task CheckAsync(IEnumerable<string> listed)
     {
-        IPAddress[] own = [.. NetworkInterface.GetAllNetworkInterfaces()
-            .SelectMany(static card => card.GetIPProperties().UnicastAddresses).Select(static one => one.Address)];
+        IPAddress[] own =
+        [
+            .. NetworkInterface
+                .GetAllNetworkInterfaces()
+                .SelectMany(static card => card.GetIPProperties().UnicastAddresses)
+                .Select(static one => one.Address),
+        ];
         await Task.WhenAll(listed.Select(static entry => entry[..entry.LastIndexOf(':')]).Select(CheckOneAsync));
 
         async Task CheckOneAsync(string host)
@@ -22,7 +27,8 @@ internal static class HostNames
             if (found.Any(IsLocal) && !found.All(IsLocal))
             {
                 throw new ConfigurationException(
-                    $"Diststore:Cluster:Join has {host}, which names several machines: {string.Join(", ", found.AsEnumerable())}. Name each voter.");
+                    $"Diststore:Cluster:Join has {host}, which names several machines: {string.Join(", ", found.AsEnumerable())}. Name each voter."
+                );
             }
         }
 

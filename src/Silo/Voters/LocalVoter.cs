@@ -11,10 +11,15 @@ internal sealed class LocalVoter(Voter voter, TaskScheduler scheduler) : IVoter
 
     public Task<VoterReply> PrepareAsync(Guid id, Ballot ballot) => RunAsync(v => v.PrepareAsync(id, ballot));
 
-    public Task<VoterReply> AcceptAsync(Guid id, Ballot ballot, MetadataValue value, IReadOnlyDictionary<Guid, long> counts) =>
-        RunAsync(v => v.AcceptAsync(id, ballot, value, counts));
+    public Task<VoterReply> AcceptAsync(
+        Guid id,
+        Ballot ballot,
+        MetadataValue value,
+        IReadOnlyDictionary<Guid, long> counts
+    ) => RunAsync(v => v.AcceptAsync(id, ballot, value, counts));
 
-    public Task<VoterReply> KeepCountsAsync(Guid id, IReadOnlyDictionary<Guid, long> counts) => RunAsync(v => v.KeepCountsAsync(id, counts));
+    public Task<VoterReply> KeepCountsAsync(Guid id, IReadOnlyDictionary<Guid, long> counts) =>
+        RunAsync(v => v.KeepCountsAsync(id, counts));
 
     public Task<MetadataValue> GetAsync() => RunAsync(static v => v.GetAsync());
 

@@ -18,7 +18,15 @@ public sealed class LoneVoter : IVoterTransport, IVoterStorage
     public LoneVoter(ILoggerFactory loggers)
     {
         ArgumentNullException.ThrowIfNull(loggers);
-        var context = new VoterContext(Address, [Address], this, this, TimeProvider.System, new Random(), loggers.CreateLogger<Voter>());
+        var context = new VoterContext(
+            Address,
+            [Address],
+            this,
+            this,
+            TimeProvider.System,
+            new Random(),
+            loggers.CreateLogger<Voter>()
+        );
         _voter = new LocalVoter(new Voter(context, state: null), new NodeScheduler());
         Register = new MetadataClient(this, static () => [Address], TimeProvider.System);
     }

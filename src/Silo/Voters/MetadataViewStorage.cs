@@ -20,9 +20,10 @@ public sealed partial class MetadataViewStorage(MetadataClient register, TimePro
     public async Task<StoredView> ReadAsync()
     {
         MetadataDocument stored = await ReadDocumentAsync();
-        ViewDocument? document = stored.Content.Length == 0
-            ? null
-            : JsonSerializer.Deserialize(stored.Content, ViewJson.Default.ViewDocument);
+        ViewDocument? document =
+            stored.Content.Length == 0
+                ? null
+                : JsonSerializer.Deserialize(stored.Content, ViewJson.Default.ViewDocument);
         return new StoredView(document?.View, stored.Tag, document?.Committed);
     }
 
@@ -51,7 +52,9 @@ public sealed partial class MetadataViewStorage(MetadataClient register, TimePro
         }
 
         byte[] content = JsonSerializer.SerializeToUtf8Bytes(
-            new ViewDocument(next, committed), ViewJson.Default.ViewDocument);
+            new ViewDocument(next, committed),
+            ViewJson.Default.ViewDocument
+        );
         var change = new DocumentChange(Guid.NewGuid(), DocumentKind.View, tag, content);
         ChangeOutcome outcome = (await TryAsync(() => register.ChangeAsync(change))).Outcome;
         return outcome == ChangeOutcome.Unknown

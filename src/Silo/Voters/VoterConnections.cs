@@ -35,12 +35,15 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
             ConnectTimeout = ConnectTimeout,
             PooledConnectionLifetime = ConnectionLifetime,
             UseProxy = false,
-            ConnectCallback = async (target, cancellationToken) => new NetworkStream(await OpenAsync(target.DnsEndPoint, cancellationToken), ownsSocket: true),
+            ConnectCallback = async (target, cancellationToken) =>
+                new NetworkStream(await OpenAsync(target.DnsEndPoint, cancellationToken), ownsSocket: true),
         };
         if (identity is not null)
         {
             _sockets = new SocketConnectionContextFactory(
-                new SocketConnectionFactoryOptions(), services.GetRequiredService<ILogger<VoterConnections>>());
+                new SocketConnectionFactoryOptions(),
+                services.GetRequiredService<ILogger<VoterConnections>>()
+            );
             var builder = new ConnectionBuilder(services);
             services.GetRequiredService<ConnectionGuard>().Connect(builder, ClusterPort.Voter, identity);
             builder.Run(static async connection =>
@@ -52,7 +55,8 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
                 }
             });
             _guarded = builder.Build();
-            handler.ConnectCallback = (target, cancellationToken) => ConnectAsync(target.DnsEndPoint, cancellationToken);
+            handler.ConnectCallback = (target, cancellationToken) =>
+                ConnectAsync(target.DnsEndPoint, cancellationToken);
         }
 
         _http = new HttpClient(handler) { MaxResponseContentBufferSize = VoterServer.MaxBytes, Timeout = CallTimeout };
@@ -62,7 +66,8 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
     /// If this process has no cluster key: the addresses that probably require one, sorted. A voter with a key closes the connection
     /// of a process that sends no handshake.
     /// </summary>
-    public IReadOnlyList<string> RequiringKey => _guarded is null ? [.. _refusing.Keys.Order(StringComparer.Ordinal)] : [];
+    public IReadOnlyList<string> RequiringKey =>
+        _guarded is null ? [.. _refusing.Keys.Order(StringComparer.Ordinal)] : [];
 
     /// <inheritdoc/>
     public IVoter At(string address) => new RemoteVoter(_http, address, _refusing);
@@ -99,7 +104,9 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
         ConnectionContext connection = _sockets!.Create(socket);
         connection.Features.Set(opened);
         _ = ServeAsync(connection, opened);
-        await using CancellationTokenRegistration timeout = cancellationToken.Register(() => opened.TrySetCanceled(cancellationToken));
+        await using CancellationTokenRegistration timeout = cancellationToken.Register(() =>
+            opened.TrySetCanceled(cancellationToken)
+        );
         return await opened.Task;
     }
 
@@ -120,27 +127,36 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
         }
     }
 
-    private sealed class RemoteVoter(HttpClient http, string address, ConcurrentDictionary<string, bool> refusing) : IVoter
+    private sealed class RemoteVoter(HttpClient http, string address, ConcurrentDictionary<string, bool> refusing)
+        : IVoter
     {
         public Task<VoterInfo> DescribeAsync(Guid asking) => CallAsync<VoterInfo>("describe", new VoterCall(asking));
 
         public Task<VoterReply> ReadAcceptedAsync(Guid voter) => CallAsync<VoterReply>("read", new VoterCall(voter));
 
-        public Task<VoterReply> PrepareAsync(Guid voter, Ballot ballot) => CallAsync<VoterReply>("prepare", new VoterCall(voter, ballot));
+        public Task<VoterReply> PrepareAsync(Guid voter, Ballot ballot) =>
+            CallAsync<VoterReply>("prepare", new VoterCall(voter, ballot));
 
-        public Task<VoterReply> AcceptAsync(Guid voter, Ballot ballot, MetadataValue value, IReadOnlyDictionary<Guid, long> counts) =>
-            CallAsync<VoterReply>("accept", new VoterCall(voter, ballot, value, Counts: counts));
+        public Task<VoterReply> AcceptAsync(
+            Guid voter,
+            Ballot ballot,
+            MetadataValue value,
+            IReadOnlyDictionary<Guid, long> counts
+        ) => CallAsync<VoterReply>("accept", new VoterCall(voter, ballot, value, Counts: counts));
 
         public Task<VoterReply> KeepCountsAsync(Guid voter, IReadOnlyDictionary<Guid, long> counts) =>
             CallAsync<VoterReply>("counts", new VoterCall(voter, Counts: counts));
 
         public Task<MetadataValue> GetAsync() => CallAsync<MetadataValue>("get", new VoterCall());
 
-        public Task<ChangeReply> ChangeAsync(MetadataChange change) => CallAsync<ChangeReply>("change", new VoterCall(Change: change));
+        public Task<ChangeReply> ChangeAsync(MetadataChange change) =>
+            CallAsync<ChangeReply>("change", new VoterCall(Change: change));
 
-        public Task<SignsOfLife> ReportAliveAsync(SignOfLife? own) => CallAsync<SignsOfLife>("alive", new VoterCall(Alive: own));
+        public Task<SignsOfLife> ReportAliveAsync(SignOfLife? own) =>
+            CallAsync<SignsOfLife>("alive", new VoterCall(Alive: own));
 
-        public Task<VoterInfo> StartNewClusterAsync(long generation) => CallAsync<VoterInfo>("new", new VoterCall(Generation: generation));
+        public Task<VoterInfo> StartNewClusterAsync(long generation) =>
+            CallAsync<VoterInfo>("new", new VoterCall(Generation: generation));
 
         private async Task<T> CallAsync<T>(string method, VoterCall call)
         {
@@ -168,7 +184,9 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
             }
             catch (HttpRequestException exception)
             {
-                isRefused = exception.HttpRequestError is not (HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError);
+                isRefused =
+                    exception.HttpRequestError
+                        is not (HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError);
                 throw;
             }
             catch (SocketException exception)

@@ -41,19 +41,30 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
         {
             for (int i = 0; i < FileCount; i++)
             {
-                files.Add(File.OpenHandle(Path.Combine(path, $"voter.{i}"), FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None));
+                files.Add(
+                    File.OpenHandle(
+                        Path.Combine(path, $"voter.{i}"),
+                        FileMode.OpenOrCreate,
+                        FileAccess.ReadWrite,
+                        FileShare.None
+                    )
+                );
             }
 
             VoterState?[][] copies = [.. files.Select(Read)];
             VoterState?[] states = [.. copies.Select(static copy => copy[0] ?? copy[1])];
             var folder = new VoterFolder([.. files])
             {
-                WasDamaged = files.Zip(copies).Any(static one => RandomAccess.GetLength(one.First) > 0 && one.Second.Contains(null)),
+                WasDamaged = files
+                    .Zip(copies)
+                    .Any(static one => RandomAccess.GetLength(one.First) > 0 && one.Second.Contains(null)),
             };
             folder._current = states[1]?.Syncs > (states[0]?.Syncs ?? -1) ? 1 : 0;
             folder.Saved = states[folder._current];
             return folder.Saved is null && files.Exists(static file => RandomAccess.GetLength(file) > HashLength)
-                ? throw new InvalidDataException($"the files in {path} are damaged. Delete the folder: this voter then begins anew, and the others accept it")
+                ? throw new InvalidDataException(
+                    $"the files in {path} are damaged. Delete the folder: this voter then begins anew, and the others accept it"
+                )
                 : folder;
         }
         catch (Exception)
@@ -68,7 +79,13 @@ public sealed class VoterFolder : IVoterStorage, IDisposable
     {
         ArgumentNullException.ThrowIfNull(state);
         byte[] content = JsonSerializer.SerializeToUtf8Bytes(state, VoterJson.Default.VoterState);
-        byte[] record = [.. Encoding.ASCII.GetBytes(Convert.ToHexStringLower(SHA256.HashData(content))), (byte)'\n', .. content, (byte)'\n'];
+        byte[] record =
+        [
+            .. Encoding.ASCII.GetBytes(Convert.ToHexStringLower(SHA256.HashData(content))),
+            (byte)'\n',
+            .. content,
+            (byte)'\n',
+        ];
         byte[] bytes = [.. record, .. record];
 
         // The other file stays as it is until this write has succeeded, however often it fails.

@@ -9,7 +9,8 @@ namespace Diststore.Silo.Voters;
     JsonSerializerDefaults.Web,
     DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingDefault,
     MaxDepth = 16,
-    RespectNullableAnnotations = true)]
+    RespectNullableAnnotations = true
+)]
 [JsonSerializable(typeof(ChangeReply))]
 [JsonSerializable(typeof(MembershipDocument))]
 [JsonSerializable(typeof(SignsOfLife))]
@@ -21,5 +22,11 @@ internal sealed partial class VoterJson : JsonSerializerContext;
 
 /// <summary>The arguments of a call to a voter. Each method uses some of them.</summary>
 internal sealed record VoterCall(
-    Guid Voter = default, Ballot Ballot = default, MetadataValue? Value = null, MetadataChange? Change = null, SignOfLife? Alive = null, long Generation = 0,
-    IReadOnlyDictionary<Guid, long>? Counts = null);
+    Guid Voter = default,
+    Ballot Ballot = default,
+    MetadataValue? Value = null,
+    MetadataChange? Change = null,
+    SignOfLife? Alive = null,
+    long Generation = 0,
+    IReadOnlyDictionary<Guid, long>? Counts = null
+);

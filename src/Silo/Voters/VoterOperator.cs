@@ -35,7 +35,10 @@ public sealed class VoterOperator : IDisposable
         _options = options;
         _services = services.BuildServiceProvider();
         _connections = new VoterConnections(
-            _services, options.Endpoint.Address, clusterKeys.Count > 0 ? ClusterKey.IdentityOf(clusterKeys[0], PeerRole.Node, settings.Node.Name) : null);
+            _services,
+            options.Endpoint.Address,
+            clusterKeys.Count > 0 ? ClusterKey.IdentityOf(clusterKeys[0], PeerRole.Node, settings.Node.Name) : null
+        );
     }
 
     /// <summary>The time in which new voters must answer. An operator has often just started them.</summary>
@@ -50,25 +53,33 @@ public sealed class VoterOperator : IDisposable
         string[] hosts = [.. words.Skip(1).Select(_options.WithPort).Distinct()];
         return await ExplainFailureAsync(async () =>
         {
-            await (words switch
-            {
-                ["show"] => Task.CompletedTask,
-                ["new"] => StartNewClusterAsync(),
-                ["add", _, ..] => ReplaceAsync([], hosts),
-                ["remove", _, ..] => ReplaceAsync(hosts, []),
-                ["replace", _, _] when hosts.Length == 2 => ReplaceAsync(hosts[..1], hosts[1..]),
-                _ => throw new ConfigurationException($"--voters takes {Usage}, not '{request}'."),
-            });
+            await (
+                words switch
+                {
+                    ["show"] => Task.CompletedTask,
+                    ["new"] => StartNewClusterAsync(),
+                    ["add", _, ..] => ReplaceAsync([], hosts),
+                    ["remove", _, ..] => ReplaceAsync(hosts, []),
+                    ["replace", _, _] when hosts.Length == 2 => ReplaceAsync(hosts[..1], hosts[1..]),
+                    _ => throw new ConfigurationException($"--voters takes {Usage}, not '{request}'."),
+                }
+            );
             return await ShowAsync();
         });
     }
 
     /// <summary>Removes a node that is down from the membership, and returns a sentence for the operator.</summary>
     /// <exception cref="ConfigurationException">The node is not down, or the voters cannot do it now.</exception>
-    public Task<string> ForgetAsync(string node) => ExplainFailureAsync(async () =>
-        await new MetadataMembershipTable(OpenMetadata(), static () => Guid.Empty, CancellationToken.None).ForgetAsync(node)
-            ? $"{node} is forgotten. The nodes learn that within 10 seconds. If it was a voter, replace it with 'diststore voters'."
-            : throw new ConfigurationException($"Nothing was changed: no node '{node}' is down."));
+    public Task<string> ForgetAsync(string node) =>
+        ExplainFailureAsync(async () =>
+            await new MetadataMembershipTable(
+                OpenMetadata(),
+                static () => Guid.Empty,
+                CancellationToken.None
+            ).ForgetAsync(node)
+                ? $"{node} is forgotten. The nodes learn that within 10 seconds. If it was a voter, replace it with 'diststore voters'."
+                : throw new ConfigurationException($"Nothing was changed: no node '{node}' is down.")
+        );
 
     /// <inheritdoc/>
     public void Dispose()
@@ -98,7 +109,8 @@ public sealed class VoterOperator : IDisposable
         string[] others = [.. (voters?.All.Select(static voter => voter.Address) ?? []).Except(found.Keys)];
 
         // Several names can lead to one voter.
-        IEnumerable<ListedVoter> listed = found.Concat(await DescribeAsync(others))
+        IEnumerable<ListedVoter> listed = found
+            .Concat(await DescribeAsync(others))
             .Select(one => ToListed(voters, one.Key, one.Value))
             .DistinctBy(static voter => voter.Address);
         return JsonSerializer.Serialize(new VoterList(listed), OutputJson.Default.VoterList);
@@ -119,22 +131,28 @@ public sealed class VoterOperator : IDisposable
 
     // Returns the voter that has an address in the register, or that answers at it.
     private static VoterId? Find(IEnumerable<VoterId> voters, string address, VoterInfo? info) =>
-        voters.FirstOrDefault(voter => voter.Address == address) ?? voters.FirstOrDefault(voter => voter.Id == info?.Id);
+        voters.FirstOrDefault(voter => voter.Address == address)
+        ?? voters.FirstOrDefault(voter => voter.Id == info?.Id);
 
     private async Task StartNewClusterAsync()
     {
         // A node that was not restarted yet has another list, and would wait for the former voters again.
-        Dictionary<string, VoterInfo?> found = await DescribeStartedAsync(_options.Join, info => info.Listed.ToHashSet().SetEquals(_options.Join));
+        Dictionary<string, VoterInfo?> found = await DescribeStartedAsync(_options.Join, info =>
+            info.Listed.ToHashSet().SetEquals(_options.Join)
+        );
         string[] missing = [.. found.Where(static one => one.Value is null).Select(static one => one.Key)];
         if (missing.Length > 0)
         {
             throw new MetadataUnavailableException(
-                $"all nodes of Cluster:Join must run with the same list; these do not: {string.Join(", ", missing)}");
+                $"all nodes of Cluster:Join must run with the same list; these do not: {string.Join(", ", missing)}"
+            );
         }
 
         if (NewestOf(found) is { } former && await HasMajorityAsync(former))
         {
-            throw new ConfigurationException($"Nothing was changed: a majority of the voters answers, {Text(former.Members)}.");
+            throw new ConfigurationException(
+                $"Nothing was changed: a majority of the voters answers, {Text(former.Members)}."
+            );
         }
 
         long next = found.Values.Max(static info => info!.Generation) + 1;
@@ -144,7 +162,9 @@ public sealed class VoterOperator : IDisposable
 
     private async Task<bool> HasMajorityAsync(VoterSet voters)
     {
-        Dictionary<string, VoterInfo?> found = await DescribeAsync([.. voters.All.Select(static voter => voter.Address).Distinct()]);
+        Dictionary<string, VoterInfo?> found = await DescribeAsync([
+            .. voters.All.Select(static voter => voter.Address).Distinct(),
+        ]);
         return voters.HasMajority(found.Values.OfType<VoterInfo>().Select(static info => info.Id).ToHashSet());
     }
 
@@ -153,8 +173,13 @@ public sealed class VoterOperator : IDisposable
         MetadataClient register = OpenMetadata();
         MetadataValue value = await register.GetAsync();
         VoterSet present = value.Voters;
-        VoterId[] leaving = [.. (await DescribeAsync(removed)).Select(one => Find(present.Members, one.Key, one.Value)
-            ?? throw new ConfigurationException($"{one.Key} is no voter. The voters are {Text(present.Members)}."))];
+        VoterId[] leaving =
+        [
+            .. (await DescribeAsync(removed)).Select(one =>
+                Find(present.Members, one.Key, one.Value)
+                ?? throw new ConfigurationException($"{one.Key} is no voter. The voters are {Text(present.Members)}.")
+            ),
+        ];
 
         Dictionary<string, VoterInfo?> found = await DescribeStartedAsync(added, static _ => true);
         if (found.FirstOrDefault(static one => one.Value is null).Key is { } silent)
@@ -162,7 +187,12 @@ public sealed class VoterOperator : IDisposable
             throw new ConfigurationException($"{silent} does not answer. Start a node there with Cluster:Join first.");
         }
 
-        if (found.FirstOrDefault(one => one.Value!.Register != Guid.Empty && one.Value.Register != value.Register).Key is { } foreign)
+        if (
+            found
+                .FirstOrDefault(one => one.Value!.Register != Guid.Empty && one.Value.Register != value.Register)
+                .Key is
+            { } foreign
+        )
         {
             throw new ConfigurationException($"{foreign} belongs to another cluster. Nothing was changed.");
         }
@@ -170,19 +200,24 @@ public sealed class VoterOperator : IDisposable
         if (found.FirstOrDefault(one => leaving.Any(voter => voter.Id == one.Value!.Id)).Key is { } same)
         {
             throw new ConfigurationException(
-                $"Nothing was changed: {string.Join(", ", removed)} and {same} are the same voter. Its address comes from Cluster:Join of its node.");
+                $"Nothing was changed: {string.Join(", ", removed)} and {same} are the same voter. Its address comes from Cluster:Join of its node."
+            );
         }
 
         // A voter that lost its disk is replaced. One that is there under another name stays as it is.
         VoterId[] next =
         [
-            .. present.Members.Except(leaving).Where(voter => found.GetValueOrDefault(voter.Address) is not { } now || now.Id == voter.Id)
+            .. present
+                .Members.Except(leaving)
+                .Where(voter => found.GetValueOrDefault(voter.Address) is not { } now || now.Id == voter.Id)
                 .Concat(found.Select(static one => new VoterId(one.Key, one.Value!.Id)))
                 .DistinctBy(static voter => voter.Id),
         ];
         if (next.Length is not (1 or 3 or 5))
         {
-            throw new ConfigurationException($"There would be {next.Length} voters: {Text(next)}. There must be 1, 3 or 5.");
+            throw new ConfigurationException(
+                $"There would be {next.Length} voters: {Text(next)}. There must be 1, 3 or 5."
+            );
         }
 
         ChangeReply reply = await register.ChangeAsync(new VotersChange(Guid.NewGuid(), present.Number, next));
@@ -193,13 +228,18 @@ public sealed class VoterOperator : IDisposable
     }
 
     // Waits until all answer and are ready. Returns null for the others.
-    private async Task<Dictionary<string, VoterInfo?>> DescribeStartedAsync(IReadOnlyList<string> addresses, Func<VoterInfo, bool> isReady)
+    private async Task<Dictionary<string, VoterInfo?>> DescribeStartedAsync(
+        IReadOnlyList<string> addresses,
+        Func<VoterInfo, bool> isReady
+    )
     {
         long began = TimeProvider.System.GetTimestamp();
         while (true)
         {
             var found = (await DescribeAsync(addresses)).ToDictionary(
-                static one => one.Key, one => one.Value is { } info && isReady(info) ? info : null);
+                static one => one.Key,
+                one => one.Value is { } info && isReady(info) ? info : null
+            );
             if (!found.ContainsValue(null) || TimeProvider.System.GetElapsedTime(began) > StartTimeout)
             {
                 return found;
@@ -227,11 +267,15 @@ public sealed class VoterOperator : IDisposable
         }
     }
 
-    private static VoterSet? NewestOf(Dictionary<string, VoterInfo?> found) => found.Values.OfType<VoterInfo>()
-        .Where(static info => info.Known is not null)
-        .OrderBy(static info => info.Generation)
-        .ThenBy(static info => info.Known!.Ballot)
-        .LastOrDefault()?.Known!.Voters;
+    private static VoterSet? NewestOf(Dictionary<string, VoterInfo?> found) =>
+        found
+            .Values.OfType<VoterInfo>()
+            .Where(static info => info.Known is not null)
+            .OrderBy(static info => info.Generation)
+            .ThenBy(static info => info.Known!.Ballot)
+            .LastOrDefault()
+            ?.Known!.Voters;
 
-    private static string Text(IEnumerable<VoterId> voters) => string.Join(", ", voters.Select(static voter => voter.Address));
+    private static string Text(IEnumerable<VoterId> voters) =>
+        string.Join(", ", voters.Select(static voter => voter.Address));
 }

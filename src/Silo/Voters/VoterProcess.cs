@@ -17,7 +17,12 @@ namespace Diststore.Silo.Voters;
 /// <param name="Listed">The first voters, as <c>host:port</c>, or as a host that has the port of this process; the same at all processes.</param>
 /// <param name="Folder">The folder for the state.</param>
 /// <param name="ClusterKeys">The cluster keys; empty for none.</param>
-public sealed record VoterOptions(IPEndPoint Endpoint, IReadOnlyList<string> Listed, string Folder, IReadOnlyList<string> ClusterKeys)
+public sealed record VoterOptions(
+    IPEndPoint Endpoint,
+    IReadOnlyList<string> Listed,
+    string Folder,
+    IReadOnlyList<string> ClusterKeys
+)
 {
     /// <summary>The first voters, as <c>host:port</c>.</summary>
     public IReadOnlyList<string> Join { get; } = [.. Listed.Select(entry => WithPort(entry, Endpoint))];
@@ -25,7 +30,8 @@ public sealed record VoterOptions(IPEndPoint Endpoint, IReadOnlyList<string> Lis
     /// <summary>Returns a host with the port of this process, unless it has one.</summary>
     public string WithPort(string entry) => WithPort(entry, Endpoint);
 
-    private static string WithPort(string entry, IPEndPoint own) => entry.Contains(':', StringComparison.Ordinal) ? entry : $"{entry}:{own.Port}";
+    private static string WithPort(string entry, IPEndPoint own) =>
+        entry.Contains(':', StringComparison.Ordinal) ? entry : $"{entry}:{own.Port}";
 }
 
 /// <summary>
@@ -50,10 +56,17 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     private Task _keeping = Task.CompletedTask;
 
     private VoterProcess(
-        VoterOptions options, CommonSettings settings, VoterFolder folder, ILoggerFactory loggers, EventRecorder events)
+        VoterOptions options,
+        CommonSettings settings,
+        VoterFolder folder,
+        ILoggerFactory loggers,
+        EventRecorder events
+    )
     {
         (_folder, _address, _logger) = (folder, $"{options.Endpoint}", loggers.CreateLogger<VoterProcess>());
-        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions { ApplicationName = "Diststore.Voters" });
+        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(
+            new WebApplicationOptions { ApplicationName = "Diststore.Voters" }
+        );
         builder.Services.AddSingleton(loggers).AddSingleton(events).AddMetrics();
         PeerIdentity? identity = null;
         if (options.ClusterKeys.Count > 0)
@@ -66,7 +79,17 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         _app = builder.Build();
         _others = new VoterConnections(_app.Services, options.Endpoint.Address, identity);
         _voter = new Voter(
-            new VoterContext(_address, [.. options.Join], this, folder, TimeProvider.System, new Random(), loggers.CreateLogger<Voter>()), folder.Saved);
+            new VoterContext(
+                _address,
+                [.. options.Join],
+                this,
+                folder,
+                TimeProvider.System,
+                new Random(),
+                loggers.CreateLogger<Voter>()
+            ),
+            folder.Saved
+        );
         _own = new LocalVoter(_voter, _scheduler);
         _app.Run(context => VoterServer.ServeAsync(context, _own));
         Register = new MetadataClient(this, () => _voter.Addresses, TimeProvider.System);
@@ -81,7 +104,11 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
     /// <summary>Starts to answer other voters.</summary>
     /// <exception cref="ConfigurationException">The folder or the port cannot be used.</exception>
     public static async Task<VoterProcess> StartAsync(
-        VoterOptions options, CommonSettings settings, ILoggerFactory loggers, EventRecorder? events = null)
+        VoterOptions options,
+        CommonSettings settings,
+        ILoggerFactory loggers,
+        EventRecorder? events = null
+    )
     {
         ArgumentNullException.ThrowIfNull(options);
         ArgumentNullException.ThrowIfNull(settings);
@@ -91,9 +118,12 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         {
             folder = VoterFolder.Open(options.Folder);
         }
-        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException or InvalidDataException)
+        catch (Exception exception)
+            when (exception is IOException or UnauthorizedAccessException or InvalidDataException)
         {
-            throw new ConfigurationException($"The voter's folder {options.Folder} cannot be used: {exception.Message}");
+            throw new ConfigurationException(
+                $"The voter's folder {options.Folder} cannot be used: {exception.Message}"
+            );
         }
 
         var process = new VoterProcess(options, settings, folder, loggers, events ?? EventRecorder.None);
@@ -109,7 +139,9 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         catch (IOException exception)
         {
             await process.DisposeAsync();
-            throw new ConfigurationException($"Cannot listen on {options.Endpoint} (Diststore:Cluster:Port): {exception.Message}");
+            throw new ConfigurationException(
+                $"Cannot listen on {options.Endpoint} (Diststore:Cluster:Port): {exception.Message}"
+            );
         }
 
         return process;
@@ -184,7 +216,11 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         }
     }
 
-    [LoggerMessage(3201, LogLevel.Warning, "A file in {Folder} was damaged or cut short; another copy of the state is used")]
+    [LoggerMessage(
+        3201,
+        LogLevel.Warning,
+        "A file in {Folder} was damaged or cut short; another copy of the state is used"
+    )]
     private partial void LogDamaged(string folder);
 
     [LoggerMessage(3200, LogLevel.Information, "Waiting for the voters: {Reason}")]

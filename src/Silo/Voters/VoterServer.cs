@@ -38,7 +38,9 @@ internal static class VoterServer
             {
                 if (clusterKeys.Count > 0)
                 {
-                    listen.ApplicationServices.GetRequiredService<ConnectionGuard>().Accept(listen, ClusterPort.Voter, clusterKeys);
+                    listen
+                        .ApplicationServices.GetRequiredService<ConnectionGuard>()
+                        .Accept(listen, ClusterPort.Voter, clusterKeys);
                 }
             });
         });
@@ -57,7 +59,10 @@ internal static class VoterServer
         try
         {
             VoterCall? call = await JsonSerializer.DeserializeAsync(
-                context.Request.Body, VoterJson.Default.VoterCall, context.RequestAborted);
+                context.Request.Body,
+                VoterJson.Default.VoterCall,
+                context.RequestAborted
+            );
             object? reply = call is null ? null : await AnswerAsync(voter, context.Request.Path.Value, call);
             if (reply is null)
             {
@@ -78,21 +83,28 @@ internal static class VoterServer
         }
     }
 
-    private static async Task<object?> AnswerAsync(IVoter voter, string? path, VoterCall call) => path switch
-    {
-        "/describe" => await voter.DescribeAsync(call.Voter),
-        "/read" => await voter.ReadAcceptedAsync(call.Voter),
-        "/prepare" => await voter.PrepareAsync(call.Voter, call.Ballot),
-        "/accept" when call is { Value: { } value, Counts: { } counts } => await voter.AcceptAsync(call.Voter, call.Ballot, value, counts),
-        "/counts" when call.Counts is { } counts => await voter.KeepCountsAsync(call.Voter, counts),
-        "/get" => await voter.GetAsync(),
-        "/change" when call.Change is { } change && IsComplete(change) => await voter.ChangeAsync(change),
-        "/alive" => await voter.ReportAliveAsync(call.Alive),
-        "/new" => await voter.StartNewClusterAsync(call.Generation),
-        _ => null,
-    };
+    private static async Task<object?> AnswerAsync(IVoter voter, string? path, VoterCall call) =>
+        path switch
+        {
+            "/describe" => await voter.DescribeAsync(call.Voter),
+            "/read" => await voter.ReadAcceptedAsync(call.Voter),
+            "/prepare" => await voter.PrepareAsync(call.Voter, call.Ballot),
+            "/accept" when call is { Value: { } value, Counts: { } counts } => await voter.AcceptAsync(
+                call.Voter,
+                call.Ballot,
+                value,
+                counts
+            ),
+            "/counts" when call.Counts is { } counts => await voter.KeepCountsAsync(call.Voter, counts),
+            "/get" => await voter.GetAsync(),
+            "/change" when call.Change is { } change && IsComplete(change) => await voter.ChangeAsync(change),
+            "/alive" => await voter.ReportAliveAsync(call.Alive),
+            "/new" => await voter.StartNewClusterAsync(call.Generation),
+            _ => null,
+        };
 
     // Annotations do not cover the items of an array.
     private static bool IsComplete(MetadataChange change) =>
-        change is not VotersChange { Members: var voters } || (voters.Length > 0 && voters.All(static voter => voter is not null));
+        change is not VotersChange { Members: var voters }
+        || (voters.Length > 0 && voters.All(static voter => voter is not null));
 }

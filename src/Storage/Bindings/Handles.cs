@@ -15,7 +15,8 @@ internal sealed class DatabaseOptions : IDisposable
 
     // On musl systems, only the build for musl is published (Directory.Build.targets).
     private static nint Find(string name, Assembly assembly, DllImportSearchPath? paths) =>
-        NativeLibrary.TryLoad(name, assembly, paths, out nint library) || NativeLibrary.TryLoad($"{name}-musl", assembly, paths, out library)
+        NativeLibrary.TryLoad(name, assembly, paths, out nint library)
+        || NativeLibrary.TryLoad($"{name}-musl", assembly, paths, out library)
             ? library
             : 0; // the runtime then throws, and lists the paths that it tried
 }
@@ -76,7 +77,10 @@ internal sealed unsafe class WriteBatch : IDisposable
 
     public void Put(nint family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
     {
-        fixed (byte* k = key, r = row)
+        fixed (
+            byte* k = key,
+                r = row
+        )
         {
             Native.rocksdb_writebatch_put_cf(Handle, family, k, (nuint)key.Length, r, (nuint)row.Length);
         }

@@ -20,14 +20,34 @@ internal static unsafe partial class Native
 
     [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
     public static partial nint rocksdb_open_column_families(
-        nint options, string path, int count, string[] names, nint* familyOptions, nint* families, ref nint error);
+        nint options,
+        string path,
+        int count,
+        string[] names,
+        nint* familyOptions,
+        nint* families,
+        ref nint error
+    );
 
     [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
     public static partial nint rocksdb_open_for_read_only_column_families(
-        nint options, string path, int count, string[] names, nint* familyOptions, nint* families, byte failIfLogExists, ref nint error);
+        nint options,
+        string path,
+        int count,
+        string[] names,
+        nint* familyOptions,
+        nint* families,
+        byte failIfLogExists,
+        ref nint error
+    );
 
     [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
-    public static partial nint* rocksdb_list_column_families(nint options, string path, out nuint count, ref nint error);
+    public static partial nint* rocksdb_list_column_families(
+        nint options,
+        string path,
+        out nuint count,
+        ref nint error
+    );
 
     [LibraryImport(Library)]
     public static partial void rocksdb_list_column_families_destroy(nint* names, nuint count);
@@ -51,7 +71,14 @@ internal static unsafe partial class Native
     public static partial void rocksdb_release_snapshot(nint db, nint snapshot);
 
     [LibraryImport(Library)]
-    public static partial nint rocksdb_get_pinned_cf(nint db, nint readOptions, nint family, byte* key, nuint keyLength, ref nint error);
+    public static partial nint rocksdb_get_pinned_cf(
+        nint db,
+        nint readOptions,
+        nint family,
+        byte* key,
+        nuint keyLength,
+        ref nint error
+    );
 
     [LibraryImport(Library)]
     public static partial byte* rocksdb_pinnableslice_value(nint slice, out nuint length);
@@ -81,7 +108,14 @@ internal static unsafe partial class Native
     public static partial void rocksdb_writebatch_destroy(nint batch);
 
     [LibraryImport(Library)]
-    public static partial void rocksdb_writebatch_put_cf(nint batch, nint family, byte* key, nuint keyLength, byte* value, nuint valueLength);
+    public static partial void rocksdb_writebatch_put_cf(
+        nint batch,
+        nint family,
+        byte* key,
+        nuint keyLength,
+        byte* value,
+        nuint valueLength
+    );
 
     [LibraryImport(Library)]
     public static partial void rocksdb_writebatch_delete_cf(nint batch, nint family, byte* key, nuint keyLength);
@@ -223,7 +257,11 @@ internal static unsafe partial class Native
 
     [LibraryImport(Library)]
     public static partial void rocksdb_options_add_compact_on_deletion_collector_factory_del_ratio(
-        nint options, nuint windowRows, nuint deletions, double ratio);
+        nint options,
+        nuint windowRows,
+        nuint deletions,
+        double ratio
+    );
 
     [LibraryImport(Library)]
     public static partial nint rocksdb_block_based_options_create();
@@ -247,7 +285,10 @@ internal static unsafe partial class Native
     public static partial void rocksdb_block_based_options_set_cache_index_and_filter_blocks(nint table, byte value);
 
     [LibraryImport(Library)]
-    public static partial void rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(nint table, byte value);
+    public static partial void rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(
+        nint table,
+        byte value
+    );
 
     [LibraryImport(Library)]
     public static partial void rocksdb_block_based_options_set_index_type(nint table, int value);

@@ -21,7 +21,8 @@ internal sealed unsafe class RocksDb : IDisposable
 
     /// <summary>Opens a database for reading. Changes nothing.</summary>
     /// <exception cref="RocksDbException">The database cannot be opened.</exception>
-    public static RocksDb OpenReadOnly(string path, long blockCacheBytes) => Open(path, blockCacheBytes, isReadOnly: true);
+    public static RocksDb OpenReadOnly(string path, long blockCacheBytes) =>
+        Open(path, blockCacheBytes, isReadOnly: true);
 
     /// <summary>Opens a database for reading. Returns <see langword="null"/> if it cannot be opened.</summary>
     public static RocksDb? TryOpenReadOnly(string path, long blockCacheBytes)
@@ -58,7 +59,8 @@ internal sealed unsafe class RocksDb : IDisposable
 
     public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key)
     {
-        nint pinned, error = 0;
+        nint pinned,
+            error = 0;
         fixed (byte* k = key)
         {
             pinned = Native.rocksdb_get_pinned_cf(Handle, _read.Handle, this[family], k, (nuint)key.Length, ref error);
@@ -115,12 +117,26 @@ internal sealed unsafe class RocksDb : IDisposable
         using DatabaseOptions database = EngineOptions.Database();
         DatabaseOptions[] options = EngineOptions.Families(families, blockCacheBytes);
         string[] names = [.. families.Select(EngineOptions.Name)];
-        nint[] optionHandles = [.. options.Select(static family => family.Handle)], handles = new nint[families.Length];
-        nint db, error = 0;
-        fixed (nint* o = optionHandles, h = handles)
+        nint[] optionHandles = [.. options.Select(static family => family.Handle)],
+            handles = new nint[families.Length];
+        nint db,
+            error = 0;
+        fixed (
+            nint* o = optionHandles,
+                h = handles
+        )
         {
             db = isReadOnly
-                ? Native.rocksdb_open_for_read_only_column_families(database.Handle, path, names.Length, names, o, h, 0, ref error)
+                ? Native.rocksdb_open_for_read_only_column_families(
+                    database.Handle,
+                    path,
+                    names.Length,
+                    names,
+                    o,
+                    h,
+                    0,
+                    ref error
+                )
                 : Native.rocksdb_open_column_families(database.Handle, path, names.Length, names, o, h, ref error);
         }
 

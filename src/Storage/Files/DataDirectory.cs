@@ -41,8 +41,19 @@ public sealed class DataDirectory : IDisposable
     // store.
     private static readonly string[] StoreFiles =
     [
-        "CURRENT", "IDENTITY", "LOCK", "LOG", "LOG.old.*", "OPTIONS-*", "*.dbtmp", "*.log", "*.sst", "*.blob", "MANIFEST-*",
-        DamageName, WatermarkName,
+        "CURRENT",
+        "IDENTITY",
+        "LOCK",
+        "LOG",
+        "LOG.old.*",
+        "OPTIONS-*",
+        "*.dbtmp",
+        "*.log",
+        "*.sst",
+        "*.blob",
+        "MANIFEST-*",
+        DamageName,
+        WatermarkName,
     ];
 
     // Any of these marks a store or its remains. A log or table file alone may belong to another program.
@@ -71,13 +82,15 @@ public sealed class DataDirectory : IDisposable
 
     /// <summary>True if the engine's files have more than a new store has. Such a folder is never the remains of an interrupted creation.</summary>
     public bool HasData =>
-        Directory.EnumerateFiles(_path, "*.sst").Any() || new DirectoryInfo(_path).EnumerateFiles("*.log").Sum(static log => log.Length) > MaxNewLogBytes;
+        Directory.EnumerateFiles(_path, "*.sst").Any()
+        || new DirectoryInfo(_path).EnumerateFiles("*.log").Sum(static log => log.Length) > MaxNewLogBytes;
 
     /// <summary>The length of the engine's manifest as recorded last, in bytes. It grows with each new or deleted table file.</summary>
     public long ManifestLength { get; private set; }
 
     /// <summary>The damage that an earlier process found, or <see langword="null"/>.</summary>
-    public string? Damage => File.Exists(Path.Combine(_path, DamageName)) ? File.ReadAllText(Path.Combine(_path, DamageName)).Trim() : null;
+    public string? Damage =>
+        File.Exists(Path.Combine(_path, DamageName)) ? File.ReadAllText(Path.Combine(_path, DamageName)).Trim() : null;
 
     /// <summary>Returns true if the folder has a store or the remains of one. Changes nothing.</summary>
     public static bool ContainsStore(string path) => Signs.Any(name => File.Exists(Path.Combine(path, name)));
@@ -99,7 +112,10 @@ public sealed class DataDirectory : IDisposable
             directory.Dispose();
             if (e is IOException or UnauthorizedAccessException)
             {
-                throw StoreOpenException.Of($"the store in {path} cannot be moved to {QuarantineFolders.FolderName}", e);
+                throw StoreOpenException.Of(
+                    $"the store in {path} cannot be moved to {QuarantineFolders.FolderName}",
+                    e
+                );
             }
 
             throw;
@@ -113,7 +129,10 @@ public sealed class DataDirectory : IDisposable
         if (Directory.Exists(path) && !ContainsStore(path) && Directory.EnumerateFileSystemEntries(path).Any(IsForeign))
         {
             // Acquire would change its permissions, and other programs use the same file names as a store: /var/log/syslog.log.
-            throw new StoreOpenException(StoreOpenProblem.Unusable, $"{path} is not a data directory: it has other files and no store");
+            throw new StoreOpenException(
+                StoreOpenProblem.Unusable,
+                $"{path} is not a data directory: it has other files and no store"
+            );
         }
 
         DataDirectory directory = Acquire(path);
@@ -130,7 +149,8 @@ public sealed class DataDirectory : IDisposable
     }
 
     // Not the folder that a mounted file system has, that of the voter, and kept stores.
-    private static bool IsForeign(string entry) => Path.GetFileName(entry) is not ("lost+found" or "voter" or QuarantineFolders.FolderName);
+    private static bool IsForeign(string entry) =>
+        Path.GetFileName(entry) is not ("lost+found" or "voter" or QuarantineFolders.FolderName);
 
     private static DataDirectory Lock(string path)
     {
@@ -161,7 +181,10 @@ public sealed class DataDirectory : IDisposable
         string file = Path.Combine(path, LockName);
         try
         {
-            return new DataDirectory(path, new FileStream(file, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None));
+            return new DataDirectory(
+                path,
+                new FileStream(file, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None)
+            );
         }
         catch (UnauthorizedAccessException e)
         {
@@ -169,12 +192,20 @@ public sealed class DataDirectory : IDisposable
             string reason = File.Exists(file)
                 ? $"this user may not open {LockName}; if root has run a node there, change the owner with chown --recursive"
                 : e.Message;
-            throw new StoreOpenException(StoreOpenProblem.Unusable, $"the data directory {path} cannot be written to: {reason}", e);
+            throw new StoreOpenException(
+                StoreOpenProblem.Unusable,
+                $"the data directory {path} cannot be written to: {reason}",
+                e
+            );
         }
         catch (IOException e)
         {
             throw IsHeldByAnother(e)
-                ? new StoreOpenException(StoreOpenProblem.InUse, $"the data directory {path} is in use by another process", e)
+                ? new StoreOpenException(
+                    StoreOpenProblem.InUse,
+                    $"the data directory {path} is in use by another process",
+                    e
+                )
                 : StoreOpenException.Of($"the data directory {path} cannot be used", e);
         }
     }
@@ -216,13 +247,19 @@ public sealed class DataDirectory : IDisposable
             return default; // power was lost before the first watermark reached the disk
         }
 
-        long Number(int at) => BinaryPrimitives.ReadInt64BigEndian(bytes.AsSpan(at)) is var number
-            && number == ~BinaryPrimitives.ReadInt64BigEndian(bytes.AsSpan(at + sizeof(long))) ? number : 0;
+        long Number(int at) =>
+            BinaryPrimitives.ReadInt64BigEndian(bytes.AsSpan(at)) is var number
+            && number == ~BinaryPrimitives.ReadInt64BigEndian(bytes.AsSpan(at + sizeof(long)))
+                ? number
+                : 0;
         Guid boot = BootId();
         bool isSameBoot = boot != Guid.Empty && new Guid(bytes.AsSpan(BootIdAt..WatermarkBytes)) == boot;
         return new DurableWatermark(
             Math.Max(Number(SyncedAt), isSameBoot ? Number(WrittenAt) : 0),
-            FindManifest() is { } manifest && NumberOf(manifest) == Number(ManifestNumberAt) && manifest.Length < Number(ManifestLengthAt));
+            FindManifest() is { } manifest
+                && NumberOf(manifest) == Number(ManifestNumberAt)
+                && manifest.Length < Number(ManifestLengthAt)
+        );
     }
 
     // Returns no bytes if there is no watermark.
@@ -236,7 +273,11 @@ public sealed class DataDirectory : IDisposable
         catch (IOException e) when (IsHeldByAnother(e))
         {
             // The lock file may have been deleted, but a process that writes the store holds the watermark open.
-            throw new StoreOpenException(StoreOpenProblem.InUse, $"the data directory {_path} is in use by another process", e);
+            throw new StoreOpenException(
+                StoreOpenProblem.InUse,
+                $"the data directory {_path} is in use by another process",
+                e
+            );
         }
     }
 
@@ -245,16 +286,32 @@ public sealed class DataDirectory : IDisposable
     {
         string current = Path.Combine(_path, "CURRENT");
         string name = File.Exists(current) ? File.ReadAllText(current).Trim() : "";
-        return name.StartsWith(ManifestPrefix, StringComparison.Ordinal) && new FileInfo(Path.Combine(_path, name)) is { Exists: true } file ? file : null;
+        return
+            name.StartsWith(ManifestPrefix, StringComparison.Ordinal)
+            && new FileInfo(Path.Combine(_path, name)) is { Exists: true } file
+            ? file
+            : null;
     }
 
     private static long NumberOf(FileInfo manifest) =>
-        long.TryParse(manifest.Name.AsSpan(ManifestPrefix.Length), NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : 0;
+        long.TryParse(
+            manifest.Name.AsSpan(ManifestPrefix.Length),
+            NumberStyles.None,
+            CultureInfo.InvariantCulture,
+            out long number
+        )
+            ? number
+            : 0;
 
     /// <summary>Starts a new watermark at the current end of the log.</summary>
     public void CreateDurableWatermark(long sequence)
     {
-        _watermark = File.OpenHandle(Path.Combine(_path, WatermarkName), FileMode.OpenOrCreate, FileAccess.Write, FileShare.None);
+        _watermark = File.OpenHandle(
+            Path.Combine(_path, WatermarkName),
+            FileMode.OpenOrCreate,
+            FileAccess.Write,
+            FileShare.None
+        );
         Span<byte> bytes = stackalloc byte[WatermarkBytes];
         WriteNumber(bytes[SyncedAt..], sequence);
         WriteNumber(bytes[WrittenAt..], sequence);
@@ -326,13 +383,18 @@ public sealed class DataDirectory : IDisposable
     private static void RejectLinks(string path)
     {
         string[] names = [.. StoreFiles, LockName, QuarantineFolders.FolderName];
-        FileSystemInfo? link = new DirectoryInfo(path).EnumerateFileSystemInfos().FirstOrDefault(entry =>
-            entry.LinkTarget is not null && names.Any(pattern => FileSystemName.MatchesSimpleExpression(pattern, entry.Name)));
+        FileSystemInfo? link = new DirectoryInfo(path)
+            .EnumerateFileSystemInfos()
+            .FirstOrDefault(entry =>
+                entry.LinkTarget is not null
+                && names.Any(pattern => FileSystemName.MatchesSimpleExpression(pattern, entry.Name))
+            );
         if (link is not null)
         {
             throw new StoreOpenException(
                 StoreOpenProblem.Unusable,
-                $"the data directory {path} has a link in place of its file {link.Name}: remove the link");
+                $"the data directory {path} has a link in place of its file {link.Name}: remove the link"
+            );
         }
     }
 
@@ -345,7 +407,9 @@ public sealed class DataDirectory : IDisposable
         const string File = "/proc/sys/kernel/random/boot_id";
         try
         {
-            return System.IO.File.Exists(File) && Guid.TryParse(System.IO.File.ReadAllText(File).Trim(), out Guid id) ? id : Guid.Empty;
+            return System.IO.File.Exists(File) && Guid.TryParse(System.IO.File.ReadAllText(File).Trim(), out Guid id)
+                ? id
+                : Guid.Empty;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

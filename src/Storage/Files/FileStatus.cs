@@ -23,7 +23,10 @@ internal readonly partial record struct FileStatus(int User, int Group)
     public static FileStatus Of(string path, bool ofLink = false)
     {
         Span<byte> status = stackalloc byte[StatusBytes];
-        if (Statx(CurrentDirectory, path, ofLink ? NoFollow : 0, BasicFields, ref MemoryMarshal.GetReference(status)) != 0)
+        if (
+            Statx(CurrentDirectory, path, ofLink ? NoFollow : 0, BasicFields, ref MemoryMarshal.GetReference(status))
+            != 0
+        )
         {
             int error = Marshal.GetLastPInvokeError();
             string problem = $"{path}: {Marshal.GetPInvokeErrorMessage(error)}";
@@ -32,7 +35,8 @@ internal readonly partial record struct FileStatus(int User, int Group)
 
         return new FileStatus(
             MemoryMarshal.Read<int>(status[UserOffset..]),
-            MemoryMarshal.Read<int>(status[GroupOffset..]));
+            MemoryMarshal.Read<int>(status[GroupOffset..])
+        );
     }
 
     [LibraryImport("libc", EntryPoint = "statx", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]

@@ -19,7 +19,11 @@ public static partial class OwnerImpersonation
     public static T Run<T>(string path, Func<T> work)
     {
         ArgumentNullException.ThrowIfNull(work);
-        if (!OperatingSystem.IsLinux() || !Environment.IsPrivilegedProcess || OwnerOf(path) is not { User: not Root } owner)
+        if (
+            !OperatingSystem.IsLinux()
+            || !Environment.IsPrivilegedProcess
+            || OwnerOf(path) is not { User: not Root } owner
+        )
         {
             return work();
         }
@@ -77,7 +81,10 @@ public static partial class OwnerImpersonation
             int user = StatusOf(part, ofLink: true).User;
             if (user != Root && user != owner)
             {
-                throw Unusable(path, $"is reached by the link {part} of another user (id {user}), which root does not follow");
+                throw Unusable(
+                    path,
+                    $"is reached by the link {part} of another user (id {user}), which root does not follow"
+                );
             }
 
             RejectLinks(Path.GetFullPath(target, Path.GetDirectoryName(part)!), owner);
@@ -93,13 +100,19 @@ public static partial class OwnerImpersonation
         _ = SetUser(owner.User);
         if (!hasNoGroups || SetGroup(InvalidId) != owner.Group || SetUser(InvalidId) != owner.User)
         {
-            throw Unusable(path, $"belongs to the user {owner.User}, whose permissions root cannot take here: run this command as that user");
+            throw Unusable(
+                path,
+                $"belongs to the user {owner.User}, whose permissions root cannot take here: run this command as that user"
+            );
         }
 
         // Otherwise an assembly that is loaded later would be missing in the middle of the work.
         if (!Directory.Exists(AppContext.BaseDirectory))
         {
-            throw Unusable(path, $"belongs to the user {owner.User}, who cannot read this program in {AppContext.BaseDirectory}");
+            throw Unusable(
+                path,
+                $"belongs to the user {owner.User}, who cannot read this program in {AppContext.BaseDirectory}"
+            );
         }
     }
 

@@ -28,11 +28,17 @@ public sealed class QuarantineFolders(string dataPath)
     private string ReadyFile => Path.Combine(RepairedPath, "ready");
 
     /// <summary>The names of the kept stores, the oldest first.</summary>
-    public IReadOnlyList<string> Names => !Directory.Exists(_folder) ? []
-        : [.. Directory.EnumerateDirectories(_folder)
-            .Where(static folder => File.Exists(Path.Combine(folder, DescriptionName)))
-            .Select(static folder => Path.GetFileName(folder))
-            .Order(StringComparer.Ordinal)];
+    public IReadOnlyList<string> Names =>
+        !Directory.Exists(_folder)
+            ? []
+            :
+            [
+                .. Directory
+                    .EnumerateDirectories(_folder)
+                    .Where(static folder => File.Exists(Path.Combine(folder, DescriptionName)))
+                    .Select(static folder => Path.GetFileName(folder))
+                    .Order(StringComparer.Ordinal),
+            ];
 
     /// <summary>Whether the store in the data directory is marked to be kept.</summary>
     public bool IsMarked => FindMarker() is not null;
@@ -42,7 +48,8 @@ public sealed class QuarantineFolders(string dataPath)
 
     /// <summary>Returns the space that a kept store occupies, in bytes.</summary>
     public long SizeOf(string name) =>
-        new DirectoryInfo(PathOf(name)).EnumerateFiles("*", new EnumerationOptions { RecurseSubdirectories = true, IgnoreInaccessible = true })
+        new DirectoryInfo(PathOf(name))
+            .EnumerateFiles("*", new EnumerationOptions { RecurseSubdirectories = true, IgnoreInaccessible = true })
             .Sum(static file => file.Length);
 
     /// <summary>Reads the description of a kept store.</summary>
@@ -62,7 +69,8 @@ public sealed class QuarantineFolders(string dataPath)
             return;
         }
 
-        string time = at.UtcDateTime.ToString("yyyy-MM-dd'T'HH-mm-ss'Z'", CultureInfo.InvariantCulture), name = time;
+        string time = at.UtcDateTime.ToString("yyyy-MM-dd'T'HH-mm-ss'Z'", CultureInfo.InvariantCulture),
+            name = time;
         for (int i = 2; Directory.Exists(PathOf(name)); i++)
         {
             name = $"{time}-{i}";
@@ -89,7 +97,11 @@ public sealed class QuarantineFolders(string dataPath)
     public void Delete(string name)
     {
         var folder = new DirectoryInfo(PathOf(name));
-        foreach (FileSystemInfo entry in folder.EnumerateFileSystemInfos().OrderBy(static entry => entry.Name == DescriptionName))
+        foreach (
+            FileSystemInfo entry in folder
+                .EnumerateFileSystemInfos()
+                .OrderBy(static entry => entry.Name == DescriptionName)
+        )
         {
             if (entry is DirectoryInfo inner)
             {
@@ -112,7 +124,8 @@ public sealed class QuarantineFolders(string dataPath)
         {
             throw new StoreOpenException(
                 StoreOpenProblem.Unusable,
-                $"the store in {dataPath} has to be kept, but {_folder} has {MaxStores} stores already; save what you need of them, and remove one");
+                $"the store in {dataPath} has to be kept, but {_folder} has {MaxStores} stores already; save what you need of them, and remove one"
+            );
         }
     }
 
@@ -130,7 +143,8 @@ public sealed class QuarantineFolders(string dataPath)
         }
 
         // CURRENT is moved first. While it is there, a store in the data directory was not marked, and stays.
-        bool isReady = File.Exists(ReadyFile) && (!File.Exists(Path.Combine(RepairedPath, "CURRENT")) || !files(dataPath).Any());
+        bool isReady =
+            File.Exists(ReadyFile) && (!File.Exists(Path.Combine(RepairedPath, "CURRENT")) || !files(dataPath).Any());
         foreach (string file in isReady ? files(RepairedPath) : [])
         {
             File.Move(file, Path.Combine(dataPath, Path.GetFileName(file)), overwrite: true);
@@ -141,7 +155,8 @@ public sealed class QuarantineFolders(string dataPath)
 
     private void MoveToQuarantine(string marker, IEnumerable<string> files)
     {
-        string name = Path.GetFileName(marker)[MarkerPrefix.Length..], folder = PathOf(name);
+        string name = Path.GetFileName(marker)[MarkerPrefix.Length..],
+            folder = PathOf(name);
         EnsureRoom();
         Directory.CreateDirectory(folder);
         foreach (string file in files)
@@ -152,7 +167,8 @@ public sealed class QuarantineFolders(string dataPath)
         File.Move(marker, Path.Combine(folder, DescriptionName));
     }
 
-    private string? FindMarker() => Directory.Exists(dataPath) ? Directory.EnumerateFiles(dataPath, MarkerPrefix + "*").FirstOrDefault() : null;
+    private string? FindMarker() =>
+        Directory.Exists(dataPath) ? Directory.EnumerateFiles(dataPath, MarkerPrefix + "*").FirstOrDefault() : null;
 
     // The file appears as a whole, also after a power loss.
     private static void Write(string unfinished, string file, string text)

@@ -26,7 +26,8 @@ public enum StoreOpenProblem
 }
 
 /// <summary>A data directory was not opened and not changed. The message is one sentence for the operator.</summary>
-public sealed class StoreOpenException(StoreOpenProblem problem, string message, Exception? inner = null) : Exception(message, inner)
+public sealed class StoreOpenException(StoreOpenProblem problem, string message, Exception? inner = null)
+    : Exception(message, inner)
 {
     /// <summary>The reason.</summary>
     public StoreOpenProblem Problem => problem;
@@ -40,7 +41,11 @@ public sealed class StoreOpenException(StoreOpenProblem problem, string message,
 
         // The codes of a full disk and an exhausted quota on Linux, then on Windows.
         bool isDiskFull = error is IOException { HResult: 28 or 122 or unchecked((int)0x80070070) };
-        return new StoreOpenException(isDiskFull ? StoreOpenProblem.DiskFull : StoreOpenProblem.Unusable, $"{failure}: {error.Message}", error);
+        return new StoreOpenException(
+            isDiskFull ? StoreOpenProblem.DiskFull : StoreOpenProblem.Unusable,
+            $"{failure}: {error.Message}",
+            error
+        );
     }
 
     /// <summary>True if some of the data is lost.</summary>

@@ -30,16 +30,45 @@ public sealed class AvailabilityTests
     [
         (new ClusterObservation { Registry = RegistryState.Silent }, WriteRefusal.NoMasters, []),
         (new ClusterObservation { HasFailedToElect = true }, WriteRefusal.NoMasters, []),
-        (new ClusterObservation { Conflict = "a (1 key) and b (2 keys) hold data of different clusters" }, WriteRefusal.ClustersDiffer, []),
+        (
+            new ClusterObservation { Conflict = "a (1 key) and b (2 keys) hold data of different clusters" },
+            WriteRefusal.ClustersDiffer,
+            []
+        ),
         (Healthy with { View = Healthy.View! with { IsContested = true } }, WriteRefusal.HistoryContested, ["a", "b"]),
         (Healthy with { InSync = [], HasLiveMasterStore = false, Primary = null }, WriteRefusal.MastersMissing, []),
         (Healthy with { InSync = [], Primary = null, MissingMaster = "b" }, WriteRefusal.ViewLost, []),
-        (Healthy with { InSync = [], Primary = null, OlderStore = new OlderStore("b", new(3, 17), new(3, 20), "a") }, WriteRefusal.StoreIsOlder, []),
+        (
+            Healthy with
+            {
+                InSync = [],
+                Primary = null,
+                OlderStore = new OlderStore("b", new(3, 17), new(3, 20), "a"),
+            },
+            WriteRefusal.StoreIsOlder,
+            []
+        ),
         (Healthy with { InSync = [B], Primary = null }, WriteRefusal.PrimarySilent, ["b"]),
-        (Healthy with { InSync = [B], Primary = null, Registry = RegistryState.Silent }, WriteRefusal.PrimarySilent, ["b"]),
+        (
+            Healthy with
+            {
+                InSync = [B],
+                Primary = null,
+                Registry = RegistryState.Silent,
+            },
+            WriteRefusal.PrimarySilent,
+            ["b"]
+        ),
         (Healthy with { InSync = [A], Primary = PrimaryProblems.DiskFailed }, WriteRefusal.DiskFailed, ["a"]),
         (With(PrimaryProblems.SecondaryLost), WriteRefusal.SecondaryLost, ["a"]), // this node may reach the secondary, the primary does not
-        (With(PrimaryProblems.SecondaryLost) with { Registry = RegistryState.ReadOnly }, WriteRefusal.SecondaryLost, ["a"]),
+        (
+            With(PrimaryProblems.SecondaryLost) with
+            {
+                Registry = RegistryState.ReadOnly,
+            },
+            WriteRefusal.SecondaryLost,
+            ["a"]
+        ),
         (Healthy with { InSync = [A], Primary = PrimaryProblems.TooFewInSync }, WriteRefusal.TooFewInSync, ["a"]),
         (With(PrimaryProblems.Stalled), WriteRefusal.Stalled, ["a", "b"]),
         (With(PrimaryProblems.QuotaReached), WriteRefusal.QuotaReached, ["a", "b"]),
@@ -60,7 +89,12 @@ public sealed class AvailabilityTests
         }
 
         // A gateway without a node is not ready. Nothing else matters.
-        WriteRefusal[] compared = [WriteRefusal.None, WriteRefusal.NoNode, .. Refused.Select(static one => one.Refusal)];
+        WriteRefusal[] compared =
+        [
+            WriteRefusal.None,
+            WriteRefusal.NoNode,
+            .. Refused.Select(static one => one.Refusal),
+        ];
         Assert.Empty(Enum.GetValues<WriteRefusal>().Except(compared));
     }
 
@@ -81,13 +115,25 @@ public sealed class AvailabilityTests
     [InlineData("+++", true, null)]
     [InlineData("+-+", false, null)] // the primary is on another machine, so its loss leaves two of three
     [InlineData("+-+", true, "the voter v1 does not answer, so the loss of a would leave no majority of the voters")]
-    [InlineData("+--", false, "the voters v1, v2 do not answer, so the loss of a would leave no majority of the voters")]
+    [InlineData(
+        "+--",
+        false,
+        "the voters v1, v2 do not answer, so the loss of a would leave no majority of the voters"
+    )]
     [InlineData("-++", true, null)] // the primary's own voter cannot write, and counts once
     [InlineData("++-++", true, null)]
-    [InlineData("+-+-+", true, "the voters v1, v3 do not answer, so the loss of a would leave no majority of the voters")]
+    [InlineData(
+        "+-+-+",
+        true,
+        "the voters v1, v3 do not answer, so the loss of a would leave no majority of the voters"
+    )]
     [InlineData("+", false, null)]
     [InlineData("+", true, "the only voter runs on the machine of a")]
-    public async Task Without_enough_voters_for_a_failover_writes_continue_with_a_warning(string voters, bool isPrimaryVoter, string? reason)
+    public async Task Without_enough_voters_for_a_failover_writes_continue_with_a_warning(
+        string voters,
+        bool isPrimaryVoter,
+        string? reason
+    )
     {
         ClusterObservation seen = Healthy with
         {
@@ -107,11 +153,17 @@ public sealed class AvailabilityTests
             InSync = [B],
             Primary = null,
             Registry = RegistryState.Silent,
-            Voters = [new VoterStatus("v0", Answers: false, "a"), new VoterStatus("v1", Answers: true, "b"), new VoterStatus("v2", Answers: false)],
+            Voters =
+            [
+                new VoterStatus("v0", Answers: false, "a"),
+                new VoterStatus("v1", Answers: true, "b"),
+                new VoterStatus("v2", Answers: false),
+            ],
         };
         Assert.Equal(
             "the primary a does not answer, and no master can take over: the voters a, v2 do not answer, and a majority has to; start a or v2",
-            Availability.Of(seen).Reason);
+            Availability.Of(seen).Reason
+        );
     }
 
     private static ClusterObservation With(PrimaryProblems problems) => Healthy with { Primary = problems };
@@ -127,7 +179,10 @@ public sealed class AvailabilityTests
         server.Store.Status = () => new ClusterStatus(masters, [FakeCluster.New("a")], "a", now);
 
         Answer ready = await server.SendAsync("GET", "/health/ready");
-        Assert.Equal((200, now.IsWritable ? "ok\n" : $"ok, but not writable: {now.Reason}\n"), (ready.Status, ready.Body));
+        Assert.Equal(
+            (200, now.IsWritable ? "ok\n" : $"ok, but not writable: {now.Reason}\n"),
+            (ready.Status, ready.Body)
+        );
 
         using JsonDocument cluster = JsonDocument.Parse((await server.SendAsync("GET", "/v1/cluster")).Body);
         JsonElement root = cluster.RootElement;
@@ -140,19 +195,34 @@ public sealed class AvailabilityTests
         if (masters is not null)
         {
             Assert.Equal(now.IsWritable, elected.GetProperty("writable").GetBoolean());
-            Assert.Equal(now.InSync, elected.GetProperty("inSync").EnumerateArray().Select(static name => name.GetString()!));
+            Assert.Equal(
+                now.InSync,
+                elected.GetProperty("inSync").EnumerateArray().Select(static name => name.GetString()!)
+            );
         }
 
         string metrics = (await server.SendAsync("GET", "/metrics")).Body;
         Assert.Equal(
             (now.IsWritable ? 1 : 0, now.IsRegistryReachable ? 1 : 0, now.InSync.Length),
-            (Gauge(metrics, "diststore_writable"), Gauge(metrics, "diststore_registry_reachable"), Gauge(metrics, "diststore_masters_in_sync")));
+            (
+                Gauge(metrics, "diststore_writable"),
+                Gauge(metrics, "diststore_registry_reachable"),
+                Gauge(metrics, "diststore_masters_in_sync")
+            )
+        );
 
         CliRun shown = await CliRun.OfAsync(server, "cluster", "-o", "table");
-        Assert.Matches(now.IsWritable ? "^Writes are taken" : $"^Writes are refused.*: {Regex.Escape(now.Reason!)}\\.", shown.Output);
+        Assert.Matches(
+            now.IsWritable ? "^Writes are taken" : $"^Writes are refused.*: {Regex.Escape(now.Reason!)}\\.",
+            shown.Output
+        );
         CliRun check = await CliRun.OfAsync(server, "check");
         Assert.Equal((int)level, check.Code);
-        Assert.Contains(now.Reason is { } because ? $"writes are refused: {because}" : "", check.Output, StringComparison.Ordinal);
+        Assert.Contains(
+            now.Reason is { } because ? $"writes are refused: {because}" : "",
+            check.Output,
+            StringComparison.Ordinal
+        );
         if (now.NoFailoverReason is { } reason && reason != now.Reason && seen.View is not null)
         {
             Assert.Contains($"No failover is possible: {reason}.", shown.Output, StringComparison.Ordinal);
@@ -160,8 +230,14 @@ public sealed class AvailabilityTests
         }
     }
 
-    private static string CodeOf(WriteRefusal refusal) => string.Concat($"{refusal}".Select(static (letter, index) =>
-        char.IsUpper(letter) ? (index == 0 ? "" : "-") + char.ToLowerInvariant(letter) : $"{letter}"));
+    private static string CodeOf(WriteRefusal refusal) =>
+        string.Concat(
+            $"{refusal}".Select(
+                static (letter, index) =>
+                    char.IsUpper(letter) ? (index == 0 ? "" : "-") + char.ToLowerInvariant(letter) : $"{letter}"
+            )
+        );
 
-    private static int Gauge(string metrics, string name) => int.Parse(Regex.Match(metrics, $"(?m)^{name}\\{{.*\\}} (\\d+)").Groups[1].Value, provider: null);
+    private static int Gauge(string metrics, string name) =>
+        int.Parse(Regex.Match(metrics, $"(?m)^{name}\\{{.*\\}} (\\d+)").Groups[1].Value, provider: null);
 }

@@ -31,10 +31,15 @@ public sealed class BackupCommandTests : IAsyncLifetime
 
         Serve(10);
         CliRun refused = await BackUpAsync("a.backup");
-        Assert.Equal((2, $"diststore: {_folder.Path}/a.backup exists; use --overwrite to replace it\n"), (refused.Code, refused.Error));
+        Assert.Equal(
+            (2, $"diststore: {_folder.Path}/a.backup exists; use --overwrite to replace it\n"),
+            (refused.Code, refused.Error)
+        );
         Assert.Equal(backup.Length, new FileInfo(_folder["a.backup"]).Length);
         Assert.Equal(
-            $$"""{"file":"{{_folder.Path}}/a.backup","bytes":42,"deleted":[]}""" + "\n", (await BackUpAsync("a.backup", "--overwrite", "-o", "json")).Output);
+            $$"""{"file":"{{_folder.Path}}/a.backup","bytes":42,"deleted":[]}""" + "\n",
+            (await BackUpAsync("a.backup", "--overwrite", "-o", "json")).Output
+        );
         Assert.Equal(["a.backup"], Files());
     }
 
@@ -75,7 +80,12 @@ public sealed class BackupCommandTests : IAsyncLifetime
     [Fact]
     public async Task Partial_files_of_killed_backups_are_deleted_after_a_day()
     {
-        string[] remains = ["diststore-20240101T000000Z.backup.x.partial", "diststore-20250101T000000Z.backup.y.partial", "main.backup.z.partial"];
+        string[] remains =
+        [
+            "diststore-20240101T000000Z.backup.x.partial",
+            "diststore-20250101T000000Z.backup.y.partial",
+            "main.backup.z.partial",
+        ];
         Array.ForEach(remains, name => File.WriteAllText(_folder[name], ""));
         foreach (int old in (int[])[0, 2])
         {
@@ -90,8 +100,19 @@ public sealed class BackupCommandTests : IAsyncLifetime
     [Fact]
     public async Task Only_the_newest_in_a_folder_are_kept()
     {
-        string[] others = ["diststore-20200101T000000Z.backup.old", "diststore-x.backup", "main-20200101T000000Z.backup", "notes"];
-        string[] series = ["diststore-20240101T000000Z.backup", "diststore-20250101T000000Z.backup", "diststore-20250101T000001Z.backup"];
+        string[] others =
+        [
+            "diststore-20200101T000000Z.backup.old",
+            "diststore-x.backup",
+            "main-20200101T000000Z.backup",
+            "notes",
+        ];
+        string[] series =
+        [
+            "diststore-20240101T000000Z.backup",
+            "diststore-20250101T000000Z.backup",
+            "diststore-20250101T000001Z.backup",
+        ];
         foreach (string file in (string[])[.. others, .. series])
         {
             await File.WriteAllTextAsync(_folder[file], "");
@@ -121,7 +142,8 @@ public sealed class BackupCommandTests : IAsyncLifetime
         Assert.Equal(0, run.Code);
         Assert.Equal(
             $"diststore: 2 backups have a later date than {run.Output.Trim()}. A clock was wrong, so they were neither counted nor deleted\n",
-            run.Error);
+            run.Error
+        );
         Assert.Equal([earlier[1], Path.GetFileName(run.Output.Trim()), .. later], Files());
     }
 
@@ -145,18 +167,48 @@ public sealed class BackupCommandTests : IAsyncLifetime
         string whole = _folder["whole"];
         await File.WriteAllTextAsync(whole, FakeDaemon.Whole);
         CliRun run = await daemon.Around().RunAsync("backup", "--verify", whole);
-        Assert.Equal((0, $"{whole} is a backup of the cluster main: 1,234 entries up to 3-51, 5.60 MB.\n", ""), (run.Code, run.Output, run.Error));
-        Assert.Equal($"{FakeDaemon.Content}\n", (await daemon.Around().RunAsync("backup", whole, "--verify", "-o", "json")).Output);
+        Assert.Equal(
+            (0, $"{whole} is a backup of the cluster main: 1,234 entries up to 3-51, 5.60 MB.\n", ""),
+            (run.Code, run.Output, run.Error)
+        );
+        Assert.Equal(
+            $"{FakeDaemon.Content}\n",
+            (await daemon.Around().RunAsync("backup", whole, "--verify", "-o", "json")).Output
+        );
 
         string damaged = _folder["damaged"];
         await File.WriteAllTextAsync(damaged, "?");
         run = await daemon.Around().RunAsync("backup", "--verify", damaged);
-        Assert.Equal((1, "", $"diststore: {damaged} is damaged: it ends too early.\n"), (run.Code, run.Output, run.Error));
+        Assert.Equal(
+            (1, "", $"diststore: {damaged} is damaged: it ends too early.\n"),
+            (run.Code, run.Output, run.Error)
+        );
         Assert.Equal(6, (await daemon.Around().RunAsync("backup", "--verify", _folder["none"])).Code);
         run = await new Surroundings().RunAsync("backup", "--verify", whole);
-        Assert.Equal((6, "diststore: diststored is neither next to this program nor on the PATH; set DISTSTORED to its path\n"), (run.Code, run.Error));
-        Assert.Equal(0, (await new Surroundings { Environment = { ["PATH"] = $"/none:{daemon.Folder}" } }.RunAsync("backup", "--verify", whole)).Code);
-        Assert.Equal(6, (await new Surroundings { Environment = { ["DISTSTORED"] = whole } }.RunAsync("backup", "--verify", whole)).Code);
+        Assert.Equal(
+            (6, "diststore: diststored is neither next to this program nor on the PATH; set DISTSTORED to its path\n"),
+            (run.Code, run.Error)
+        );
+        Assert.Equal(
+            0,
+            (
+                await new Surroundings { Environment = { ["PATH"] = $"/none:{daemon.Folder}" } }.RunAsync(
+                    "backup",
+                    "--verify",
+                    whole
+                )
+            ).Code
+        );
+        Assert.Equal(
+            6,
+            (
+                await new Surroundings { Environment = { ["DISTSTORED"] = whole } }.RunAsync(
+                    "backup",
+                    "--verify",
+                    whole
+                )
+            ).Code
+        );
     }
 
     [Theory]
@@ -170,10 +222,16 @@ public sealed class BackupCommandTests : IAsyncLifetime
     [InlineData(long.MaxValue, "9223372 TB")]
     public void Amounts_have_three_digits(long bytes, string text) => Assert.Equal(text, Bytes.Text(bytes));
 
-    private Task<CliRun> BackUpAsync(string file, params string[] options) => CliRun.OfAsync(_server, ["backup", _folder[file], .. options]);
+    private Task<CliRun> BackUpAsync(string file, params string[] options) =>
+        CliRun.OfAsync(_server, ["backup", _folder[file], .. options]);
 
     private string[] Files() =>
-        [.. Directory.EnumerateFileSystemEntries(_folder.Path).Select(static file => Path.GetFileName(file)).Order(StringComparer.Ordinal)];
+        [
+            .. Directory
+                .EnumerateFileSystemEntries(_folder.Path)
+                .Select(static file => Path.GetFileName(file))
+                .Order(StringComparer.Ordinal),
+        ];
 
     // In parts, with the checksum in the last one, like a master.
     private byte[] Serve(int bytes)

@@ -31,14 +31,23 @@ public sealed class CompletionCommandTests
     public async Task Bash_accepts_the_script()
     {
         string program = Path.Combine(AppContext.BaseDirectory, "diststore.dll");
-        var start = new ProcessStartInfo("bash", ["--norc", "-c", $$"""
-            diststore() { dotnet '{{program}}' "$@"; }
-            source <(diststore completion bash)
-            COMP_LINE='diststore keys --co' COMP_POINT=19 COMP_WORDS=(diststore keys --co) COMP_CWORD=2
-            _diststore
-            echo "${COMPREPLY[@]}"
-            """])
-        { RedirectStandardOutput = true };
+        var start = new ProcessStartInfo(
+            "bash",
+            [
+                "--norc",
+                "-c",
+                $$"""
+                diststore() { dotnet '{{program}}' "$@"; }
+                source <(diststore completion bash)
+                COMP_LINE='diststore keys --co' COMP_POINT=19 COMP_WORDS=(diststore keys --co) COMP_CWORD=2
+                _diststore
+                echo "${COMPREPLY[@]}"
+                """,
+            ]
+        )
+        {
+            RedirectStandardOutput = true,
+        };
         using Process bash = Process.Start(start)!;
         Assert.Equal("--count\n", await bash.StandardOutput.ReadToEndAsync());
         await bash.WaitForExitAsync();

@@ -17,15 +17,26 @@ public sealed partial class DocumentationTests
 
     // The examples assume these entries.
     private static readonly (string Key, string Value)[] Entries =
-        [("greeting", "hello"), ("images/logo.png", "png"), ("sessions/ann", "1"), ("old/1", "1"), ("old/2", "2")];
+    [
+        ("greeting", "hello"),
+        ("images/logo.png", "png"),
+        ("sessions/ann", "1"),
+        ("old/1", "1"),
+        ("old/2", "2"),
+    ];
 
     [Fact]
     public async Task Every_example_can_be_parsed()
     {
         using Terminal terminal = Nowhere();
         DocumentedLine[] lines = [.. DocumentedLine.OfFiles(), .. DocumentedLine.OfHelp(terminal)];
-        IReadOnlyList<(int Line, string[] Arguments)> commands = await ShellWords.OfAsync(lines.Select(static line => line.Text));
-        var wrong = lines.Where((_, i) => commands.All(command => command.Line != i)).Select(static line => $"{line}: runs no diststore").ToList();
+        IReadOnlyList<(int Line, string[] Arguments)> commands = await ShellWords.OfAsync(
+            lines.Select(static line => line.Text)
+        );
+        var wrong = lines
+            .Where((_, i) => commands.All(command => command.Line != i))
+            .Select(static line => $"{line}: runs no diststore")
+            .ToList();
         foreach ((int line, string[] arguments) in commands)
         {
             if (CommandLine.FindError(CommandLine.Parse(arguments, terminal)) is { } error)
@@ -82,11 +93,17 @@ public sealed partial class DocumentationTests
         server.Store.Status = FakeCluster.Healthy;
         for (int i = 0; i < Entries.Length; i++)
         {
-            server.Store.Change(new Entry(Entries[i].Key, Encoding.UTF8.GetBytes(Entries[i].Value), null, new LogPosition(1, i + 1)));
+            server.Store.Change(
+                new Entry(Entries[i].Key, Encoding.UTF8.GetBytes(Entries[i].Value), null, new LogPosition(1, i + 1))
+            );
         }
 
-        server.Store.BackupParts = new([[1], SHA256.HashData([1])]);
-        string text = Addresses().Replace(line.Text, $"http://127.0.0.1:{server.Port}")
+        server.Store.BackupParts = new([
+            [1],
+            SHA256.HashData([1]),
+        ]);
+        string text = Addresses()
+            .Replace(line.Text, $"http://127.0.0.1:{server.Port}")
             .Replace("/var/backups/diststore", $"{folder}/backups", StringComparison.Ordinal)
             .Replace("/etc/", $"{folder}/etc/", StringComparison.Ordinal);
         text = text switch
@@ -95,8 +112,11 @@ public sealed partial class DocumentationTests
             _ when Has(text, "diststore restore") => BeforeComment().Replace(text, "$1 --yes"),
             _ when Has(text, "diststore force-election") => $"{text} --accept-data-loss",
             _ when Has(text, "diststore voters new") => $"{text} --yes",
-            _ when Has(text, "diststore watch") && !Has(text, "--since") =>
-                text.Replace("diststore watch", "diststore watch --since 0 --once", StringComparison.Ordinal),
+            _ when Has(text, "diststore watch") && !Has(text, "--since") => text.Replace(
+                "diststore watch",
+                "diststore watch --since 0 --once",
+                StringComparison.Ordinal
+            ),
             _ => text,
         };
         foreach (string backup in (string[])["monday.backup", "FILE"])
@@ -109,7 +129,12 @@ public sealed partial class DocumentationTests
             }
         }
 
-        return await Shell.RunAsync(server, $"{Before}\n{text}", folder, [("HOME", folder), ("DISTSTORED", daemon.Program)]);
+        return await Shell.RunAsync(
+            server,
+            $"{Before}\n{text}",
+            folder,
+            [("HOME", folder), ("DISTSTORED", daemon.Program)]
+        );
     }
 
     private static bool Has(string text, string part) => text.Contains(part, StringComparison.Ordinal);

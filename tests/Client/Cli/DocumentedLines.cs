@@ -21,8 +21,13 @@ internal sealed partial record DocumentedLine(string Place, string Text, string 
         Files.SelectMany(static file => OfFile(file, File.ReadAllLines(Path.Combine(Repository.Root, file))));
 
     /// <summary>Returns the examples of the help.</summary>
-    public static IEnumerable<DocumentedLine> OfHelp(Terminal terminal) => CommandLine.Root(terminal).Subcommands.Cast<ExampleCommand>()
-        .SelectMany(static command => command.Examples.Select(example => new DocumentedLine($"diststore {command.Name} --help", example, "")));
+    public static IEnumerable<DocumentedLine> OfHelp(Terminal terminal) =>
+        CommandLine
+            .Root(terminal)
+            .Subcommands.Cast<ExampleCommand>()
+            .SelectMany(static command =>
+                command.Examples.Select(example => new DocumentedLine($"diststore {command.Name} --help", example, ""))
+            );
 
     private static IEnumerable<DocumentedLine> OfFile(string file, string[] lines)
     {
@@ -40,8 +45,15 @@ internal sealed partial record DocumentedLine(string Place, string Text, string 
             }
             else if (Command().Match(lines[i]) is { Success: true } command)
             {
-                IEnumerable<string> shown = lines.Skip(i + 1).TakeWhile(static line => line.Length > 4 && line[4] != '$').Select(static line => line[4..]);
-                yield return new DocumentedLine(place, command.Groups[2].Value, command.Groups[1].Length > 0 ? string.Join('\n', shown) : "");
+                IEnumerable<string> shown = lines
+                    .Skip(i + 1)
+                    .TakeWhile(static line => line.Length > 4 && line[4] != '$')
+                    .Select(static line => line[4..]);
+                yield return new DocumentedLine(
+                    place,
+                    command.Groups[2].Value,
+                    command.Groups[1].Length > 0 ? string.Join('\n', shown) : ""
+                );
             }
         }
     }
@@ -73,14 +85,18 @@ internal static class ShellWords
         using var temporary = new TempDirectory();
         string folder = temporary.Path;
         Directory.CreateDirectory(Path.Combine(folder, ".config/fish/completions"));
-        var start = new ProcessStartInfo("bash", ["--norc", "-c", Recorder, "bash", .. lines]) { RedirectStandardOutput = true, WorkingDirectory = folder };
+        var start = new ProcessStartInfo("bash", ["--norc", "-c", Recorder, "bash", .. lines])
+        {
+            RedirectStandardOutput = true,
+            WorkingDirectory = folder,
+        };
         start.Environment["number"] = "0";
         start.Environment["HOME"] = folder;
         using Process bash = Process.Start(start)!;
         string[] words = (await bash.StandardOutput.ReadToEndAsync()).Split('\0');
         await bash.WaitForExitAsync();
         var found = new List<(int, string[])>();
-        for (int i = 0; i + 1 < words.Length;)
+        for (int i = 0; i + 1 < words.Length; )
         {
             int count = int.Parse(words[i + 1], provider: null);
             found.Add((int.Parse(words[i], provider: null), words[(i + 2)..(i + 2 + count)]));

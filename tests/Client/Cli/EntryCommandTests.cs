@@ -31,7 +31,8 @@ public sealed class EntryCommandTests : IAsyncLifetime
         string version = (await CliRun.OfAsync(_server, "put", "t", "hellö")).Output.TrimEnd();
         Assert.Equal(
             $$"""{"key":"t","version":"{{version}}","contentType":"text/plain; charset=utf-8","text":"hellö"}""" + "\n",
-            (await CliRun.OfAsync(_server, "get", "t", "-o", "json")).Output);
+            (await CliRun.OfAsync(_server, "get", "t", "-o", "json")).Output
+        );
     }
 
     [Fact]
@@ -39,8 +40,14 @@ public sealed class EntryCommandTests : IAsyncLifetime
     {
         CliRun got = await CliRun.OfAsync(_server, "get", "nothing");
         Assert.Equal((1, "", "diststore: the key nothing does not exist\n"), (got.Code, got.Output, got.Error));
-        Assert.Equal((1, "diststore: the key a\\nb does not exist\n"), Failed(await CliRun.OfAsync(_server, "get", "a\nb")));
-        Assert.Equal((1, "diststore: the key a\\x1Bb does not exist\n"), Failed(await CliRun.OfAsync(_server, "delete", "a\u001bb")));
+        Assert.Equal(
+            (1, "diststore: the key a\\nb does not exist\n"),
+            Failed(await CliRun.OfAsync(_server, "get", "a\nb"))
+        );
+        Assert.Equal(
+            (1, "diststore: the key a\\x1Bb does not exist\n"),
+            Failed(await CliRun.OfAsync(_server, "delete", "a\u001bb"))
+        );
     }
 
     [Fact]
@@ -62,10 +69,21 @@ public sealed class EntryCommandTests : IAsyncLifetime
         }
 
         Assert.Equal(2, (await CliRun.OfAsync(_server, "delete", "--prefix", "s/")).Code);
-        CliRun refused = await CliRun.OfAsync("n\n"u8.ToArray(), canAsk: true, "delete", "--prefix", "s/", "--url", Url);
+        CliRun refused = await CliRun.OfAsync(
+            "n\n"u8.ToArray(),
+            canAsk: true,
+            "delete",
+            "--prefix",
+            "s/",
+            "--url",
+            Url
+        );
         Assert.Equal((1, "Delete all 2 keys with the prefix 's/'? [y/N] "), (refused.Code, refused.Error));
         Assert.Equal(3, _server.Store.Replicated.Count);
-        Assert.Equal((0, "2\n"), Said(await CliRun.OfAsync("y\n"u8.ToArray(), canAsk: true, "delete", "--prefix", "s/", "--url", Url)));
+        Assert.Equal(
+            (0, "2\n"),
+            Said(await CliRun.OfAsync("y\n"u8.ToArray(), canAsk: true, "delete", "--prefix", "s/", "--url", Url))
+        );
         Assert.Equal(["t"], _server.Store.Replicated.Keys);
     }
 
@@ -127,12 +145,21 @@ public sealed class EntryCommandTests : IAsyncLifetime
     {
         using var listener = new TcpListener(IPAddress.Loopback, 0);
         listener.Start();
-        Task<CliRun> running = CliRun.OfAsync([], canAsk: false, "get", "k", "--url", $"http://{listener.LocalEndpoint}");
+        Task<CliRun> running = CliRun.OfAsync(
+            [],
+            canAsk: false,
+            "get",
+            "k",
+            "--url",
+            $"http://{listener.LocalEndpoint}"
+        );
         using (TcpClient connection = await listener.AcceptTcpClientAsync().WaitAsync(TimeSpan.FromSeconds(30)))
         {
             NetworkStream stream = connection.GetStream();
             Assert.True(await stream.ReadAsync(new byte[4096]) > 0);
-            await stream.WriteAsync("HTTP/1.1 200 OK\r\nDiststore-Node: n1\r\nETag: \"1-1\"\r\nContent-Length: 10\r\n\r\nhalf"u8.ToArray());
+            await stream.WriteAsync(
+                "HTTP/1.1 200 OK\r\nDiststore-Node: n1\r\nETag: \"1-1\"\r\nContent-Length: 10\r\n\r\nhalf"u8.ToArray()
+            );
         }
 
         CliRun run = await running;
@@ -144,15 +171,25 @@ public sealed class EntryCommandTests : IAsyncLifetime
     public async Task Every_command_has_an_example_in_its_help()
     {
         string help = (await CliRun.OfAsync([], canAsk: false, "--help")).Output;
-        string[] commands = [.. help[help.IndexOf("Commands:", StringComparison.Ordinal)..].Split('\n').Skip(1)
-            .Where(static line => line.Length > 2 && line[2] != ' ').Select(static line => line.Trim().Split(' ')[0])];
+        string[] commands =
+        [
+            .. help[help.IndexOf("Commands:", StringComparison.Ordinal)..]
+                .Split('\n')
+                .Skip(1)
+                .Where(static line => line.Length > 2 && line[2] != ' ')
+                .Select(static line => line.Trim().Split(' ')[0]),
+        ];
         Assert.Contains("get", commands);
         foreach (string command in commands)
         {
             CliRun run = await CliRun.OfAsync([], canAsk: false, command, "--help");
             Assert.Equal(0, run.Code);
             Assert.Contains($"Examples:\n  ", run.Output, StringComparison.Ordinal);
-            Assert.Contains($"diststore {command}", run.Output[run.Output.IndexOf("Examples:", StringComparison.Ordinal)..], StringComparison.Ordinal);
+            Assert.Contains(
+                $"diststore {command}",
+                run.Output[run.Output.IndexOf("Examples:", StringComparison.Ordinal)..],
+                StringComparison.Ordinal
+            );
         }
     }
 
@@ -167,11 +204,17 @@ public sealed class EntryCommandTests : IAsyncLifetime
 
     [Fact]
     public async Task A_key_is_not_empty() =>
-        Assert.Equal((2, "diststore: the key must be 1 to 1024 bytes of UTF-8, but has 0\n"), Failed(await CliRun.OfAsync(_server, "put", "", "v")));
+        Assert.Equal(
+            (2, "diststore: the key must be 1 to 1024 bytes of UTF-8, but has 0\n"),
+            Failed(await CliRun.OfAsync(_server, "put", "", "v"))
+        );
 
     [Fact]
     public async Task An_address_without_a_scheme_uses_HTTP() =>
-        Assert.Equal(1, (await CliRun.OfAsync([], canAsk: false, "get", "k", "--url", $"127.0.0.1:{_server.Port}")).Code);
+        Assert.Equal(
+            1,
+            (await CliRun.OfAsync([], canAsk: false, "get", "k", "--url", $"127.0.0.1:{_server.Port}")).Code
+        );
 
     [Fact]
     public async Task Retries_are_reported_once()
@@ -181,7 +224,10 @@ public sealed class EntryCommandTests : IAsyncLifetime
         using var terminal = new Terminal(Stream.Null, Stream.Null, TextWriter.Null, error);
         string[] line = ["get", "k", "--url", "127.0.0.1:1,127.0.0.1:2", "--timeout", "5m"];
         Assert.Equal(130, await CommandLine.RunAsync(line, terminal, interrupt.Token));
-        Assert.Matches("^diststore: still trying http://127.0.0.1:1, http://127.0.0.1:2: .*\ndiststore: interrupted\n$", error.ToString());
+        Assert.Matches(
+            "^diststore: still trying http://127.0.0.1:1, http://127.0.0.1:2: .*\ndiststore: interrupted\n$",
+            error.ToString()
+        );
     }
 
     [Fact]
@@ -227,7 +273,10 @@ public sealed class EntryCommandTests : IAsyncLifetime
     [Fact]
     public async Task Arguments_with_invalid_UTF8_are_rejected()
     {
-        CliRun run = await Shell.RunAsync(_server, @"diststore put $'caf\xe9' one; echo $?; diststore put caf$'\xef\xbf\xbd' two && diststore keys");
+        CliRun run = await Shell.RunAsync(
+            _server,
+            @"diststore put $'caf\xe9' one; echo $?; diststore put caf$'\xef\xbf\xbd' two && diststore keys"
+        );
         Assert.Equal(("2", "caf\ufffd"), (run.Output.Split('\n')[0], run.Output.TrimEnd('\n').Split('\n')[^1]));
         Assert.Contains("an argument is not valid UTF-8", run.Error, StringComparison.Ordinal);
     }

@@ -12,8 +12,10 @@ public sealed class EventsCommandTests : IAsyncLifetime
     public async Task InitializeAsync()
     {
         _server = await TestServer.StartAsync();
-        _server.Store.Events.AddRange(
-            [Event("2", "took-over", EventLevel.Warning, "b took over from a", "a stopped\nanswering"), Event("1", "joined", EventLevel.Good, "a joined")]);
+        _server.Store.Events.AddRange([
+            Event("2", "took-over", EventLevel.Warning, "b took over from a", "a stopped\nanswering"),
+            Event("1", "joined", EventLevel.Good, "a joined"),
+        ]);
     }
 
     public Task DisposeAsync() => _server.DisposeAsync().AsTask();
@@ -27,16 +29,19 @@ public sealed class EventsCommandTests : IAsyncLifetime
             2026-01-02T03:04:05.000Z  warning  b took over from a: a stopped\nanswering
 
             """,
-            (await CliRun.OfAsync(_server, "events", "-o", "table")).Output);
+            (await CliRun.OfAsync(_server, "events", "-o", "table")).Output
+        );
         Assert.Equal(
             "2026-01-02T03:04:05.000Z\tb\ttook-over\twarning\tb took over from a\ta stopped\\nanswering\n",
-            (await CliRun.OfAsync(_server, "events", "--limit", "1")).Output);
+            (await CliRun.OfAsync(_server, "events", "--limit", "1")).Output
+        );
         Assert.EndsWith(
             """
             {"id":"1","time":"2026-01-02T03:04:05.000Z","node":"b","kind":"joined","level":"good","text":"a joined","detail":null}
             """,
             (await CliRun.OfAsync(_server, "events", "-o", "json")).Output.Split('\n')[0],
-            StringComparison.Ordinal);
+            StringComparison.Ordinal
+        );
         Assert.Equal(ExitCode.Usage, (await CliRun.OfAsync(_server, "events", "--limit", "1001")).Code);
     }
 
@@ -57,13 +62,25 @@ public sealed class EventsCommandTests : IAsyncLifetime
                 interrupt.Cancel();
             }
         };
-        CliRun run = await new Surroundings { Interrupt = interrupt.Token, Output = output }.RunAsync(_server, "events", "--follow", "--limit", "1");
+        CliRun run = await new Surroundings { Interrupt = interrupt.Token, Output = output }.RunAsync(
+            _server,
+            "events",
+            "--follow",
+            "--limit",
+            "1"
+        );
         Assert.Equal(0, run.Code);
         Assert.Equal(
             ["b took over from a", "a is lost"],
-            run.Output.Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(static line => line.Split('\t')[4]));
+            run.Output.Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(static line => line.Split('\t')[4])
+        );
     }
 
-    private static Core.Model.ClusterEvent Event(string id, string kind, EventLevel level, string text, string? detail = null) =>
-        new(id, FakeCluster.Since, "b", kind, level, text, detail);
+    private static Core.Model.ClusterEvent Event(
+        string id,
+        string kind,
+        EventLevel level,
+        string text,
+        string? detail = null
+    ) => new(id, FakeCluster.Since, "b", kind, level, text, detail);
 }

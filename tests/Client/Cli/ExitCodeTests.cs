@@ -24,7 +24,9 @@ public sealed class ExitCodeTests : IAsyncLifetime
         // More than fits into a pipe and all buffers.
         for (int i = 0; i < 1_000; i++)
         {
-            _server.Store.Change(new Entry($"{i:D3}{new string('k', 900)}", Encoding.UTF8.GetBytes("v"), null, new LogPosition(1, i + 1)));
+            _server.Store.Change(
+                new Entry($"{i:D3}{new string('k', 900)}", Encoding.UTF8.GetBytes("v"), null, new LogPosition(1, i + 1))
+            );
         }
     }
 
@@ -72,7 +74,9 @@ public sealed class ExitCodeTests : IAsyncLifetime
         string? disk = Environment.GetEnvironmentVariable("DISTSTORE_SMALL_DISK");
         Skip.If(string.IsNullOrEmpty(disk), "DISTSTORE_SMALL_DISK names no small file system");
         _server.Store.BackupParts = new([new byte[1_000_000]]);
-        CliRun run = await Shell.RunAsync(_server, $"""
+        CliRun run = await Shell.RunAsync(
+            _server,
+            $"""
             export DISTSTORE_TOKEN_FILE=$PWD/token
             mkdir {disk}/cli && cd {disk}/cli || exit
             trap 'rm -r {disk}/cli' EXIT
@@ -82,9 +86,13 @@ public sealed class ExitCodeTests : IAsyncLifetime
             diststore backup a.backup; echo $?
             ls
             diststore export all.jsonl; echo $?
-            """, _folder.Path);
+            """,
+            _folder.Path
+        );
         Assert.Equal("6\nrest\n6\n", run.Output);
-        Assert.All(run.Error.TrimEnd('\n').Split('\n'), static line => Assert.Matches("^diststore: .*No space left on device", line));
+        Assert.All(run.Error.TrimEnd('\n').Split('\n'), static line =>
+            Assert.Matches("^diststore: .*No space left on device", line)
+        );
     }
 
     [Fact]
@@ -92,10 +100,13 @@ public sealed class ExitCodeTests : IAsyncLifetime
     {
         // The server stops responding once the export has begun its file.
         using var ended = new ManualResetEventSlim();
-        _server.Store.Listing = _ => ended.Wait(Directory.GetFiles(_folder.Path, "*.partial") is [] ? TimeSpan.Zero : Deadline);
+        _server.Store.Listing = _ =>
+            ended.Wait(Directory.GetFiles(_folder.Path, "*.partial") is [] ? TimeSpan.Zero : Deadline);
 
         // With job control, as in a terminal. Otherwise background jobs ignore the signal.
-        CliRun run = await Shell.RunAsync(_server, """
+        CliRun run = await Shell.RunAsync(
+            _server,
+            """
             export DISTSTORE_TOKEN_FILE=token
             set -m
             diststore export all.jsonl & job=$!
@@ -104,7 +115,9 @@ public sealed class ExitCodeTests : IAsyncLifetime
             wait $job
             echo $?
             ls
-            """, _folder.Path);
+            """,
+            _folder.Path
+        );
         ended.Set();
         Assert.Equal("130\ntoken\nwrong\n", run.Output);
         Assert.Contains("diststore: interrupted\n", run.Error, StringComparison.Ordinal);
@@ -119,7 +132,10 @@ public sealed class ExitCodeTests : IAsyncLifetime
         string pipe = _folder["pipe"];
         Assert.Equal(0, (await Shell.RunAsync("mkfifo", [pipe], null)).Code);
         using var interrupt = new CancellationTokenSource(TimeSpan.FromSeconds(1));
-        Task<CliRun> run = new Surroundings { Interrupt = interrupt.Token }.RunAsync(_server, [.. line, pipe, "--token-file", _folder["token"]]);
+        Task<CliRun> run = new Surroundings { Interrupt = interrupt.Token }.RunAsync(
+            _server,
+            [.. line, pipe, "--token-file", _folder["token"]]
+        );
         Assert.Equal(130, (await run.WaitAsync(Deadline)).Code);
     }
 
@@ -133,7 +149,10 @@ public sealed class ExitCodeTests : IAsyncLifetime
         using var input = new Silence();
         using var interrupt = new CancellationTokenSource();
         using var error = new StringWriter();
-        using var terminal = new Terminal(new StandardInput(input), Stream.Null, TextWriter.Null, error) { CanPrompt = true };
+        using var terminal = new Terminal(new StandardInput(input), Stream.Null, TextWriter.Null, error)
+        {
+            CanPrompt = true,
+        };
         string[] options = ["--url", $"http://127.0.0.1:{_server.Port}", "--token-file", _folder["token"]];
         Task<int> run = CommandLine.RunAsync([.. line, .. options], terminal, interrupt.Token);
         await Task.WhenAny(run, input.IsRead).WaitAsync(Deadline);

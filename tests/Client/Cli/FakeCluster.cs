@@ -11,10 +11,24 @@ internal static class FakeCluster
     public static readonly DateTimeOffset Since = new(2026, 1, 2, 3, 4, 5, TimeSpan.Zero);
 
     /// <summary>Two masters in sync and a node with copies.</summary>
-    public static ClusterStatus Healthy() => Of(
-        "a", "b", isInSync: true, missing: [], Live("a", NodeRole.Primary, 2, 2), Live("b", NodeRole.Secondary, 2, 2), Live("c", NodeRole.Copies, 0, 2));
+    public static ClusterStatus Healthy() =>
+        Of(
+            "a",
+            "b",
+            isInSync: true,
+            missing: [],
+            Live("a", NodeRole.Primary, 2, 2),
+            Live("b", NodeRole.Secondary, 2, 2),
+            Live("c", NodeRole.Copies, 0, 2)
+        );
 
-    public static ClusterStatus Of(string primary, string? other, bool isInSync, string[] missing, params NodeStatus[] nodes)
+    public static ClusterStatus Of(
+        string primary,
+        string? other,
+        bool isInSync,
+        string[] missing,
+        params NodeStatus[] nodes
+    )
     {
         var view = new MasterView(4, Guid.Empty, Master(primary), other is null ? null : Master(other), isInSync);
         var masters = new MastersStatus(view, [.. missing.Select(static name => new MissingMaster(name, Since))]);
@@ -23,34 +37,50 @@ internal static class FakeCluster
 
     /// <summary>The healthy cluster with another observation.</summary>
     public static ClusterStatus With(this ClusterStatus status, Func<ClusterObservation, ClusterObservation> seen) =>
-        status with { Availability = Availability.Of(seen(Observed(status.Masters!.View, []))) };
+        status with
+        {
+            Availability = Availability.Of(seen(Observed(status.Masters!.View, []))),
+        };
 
     /// <summary>The cluster after an operator has announced a maintenance of each missing master.</summary>
-    public static ClusterStatus WithMaintenance(this ClusterStatus status) => status with
-    {
-        Masters = status.Masters! with
+    public static ClusterStatus WithMaintenance(this ClusterStatus status) =>
+        status with
         {
-            Missing = [.. status.Masters.Missing.Select(static missing => missing with { IsInMaintenance = true })],
-        },
-    };
+            Masters = status.Masters! with
+            {
+                Missing = [.. status.Masters.Missing.Select(static missing => missing with { IsInMaintenance = true })],
+            },
+        };
 
     public static NodeStatus Live(string name, NodeRole role, long keys, long sequence) =>
-        new(name, role, true, keys, new LogPosition(4, sequence), new LogPosition(4, sequence), 4, $"http://{name}", "0.3.0");
+        new(
+            name,
+            role,
+            true,
+            keys,
+            new LogPosition(4, sequence),
+            new LogPosition(4, sequence),
+            4,
+            $"http://{name}",
+            "0.3.0"
+        );
 
     /// <summary>A new cluster without masters.</summary>
-    public static NodeStatus New(string name) => new(name, NodeRole.Copies, true, 0, default, default, 0, $"http://{name}", "0.3.0");
+    public static NodeStatus New(string name) =>
+        new(name, NodeRole.Copies, true, 0, default, default, 0, $"http://{name}", "0.3.0");
 
     public static NodeStatus Silent(string name) => new(name, NodeRole.Copies, false, 0, default, default, 0);
 
     private static Availability Seen(MasterView view, string[] missing) => Availability.Of(Observed(view, missing));
 
-    private static ClusterObservation Observed(MasterView view, string[] missing) => new()
-    {
-        View = view,
-        InSync = [.. view.InSyncSet.Where(master => !missing.Contains(master.Name))],
-        HasLiveMasterStore = true,
-        Primary = PrimaryProblems.None,
-    };
+    private static ClusterObservation Observed(MasterView view, string[] missing) =>
+        new()
+        {
+            View = view,
+            InSync = [.. view.InSyncSet.Where(master => !missing.Contains(master.Name))],
+            HasLiveMasterStore = true,
+            Primary = PrimaryProblems.None,
+        };
 
     private static MasterId Master(string name) => new(name, Guid.Empty, Guid.Empty);
 }

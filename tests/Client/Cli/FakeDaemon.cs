@@ -52,7 +52,8 @@ internal sealed class FakeDaemon : IDisposable
     public string Folder => Temporary.Path;
 
     /// <summary>The command lines so far.</summary>
-    public string[] Asked => File.Exists(Path.Combine(Folder, "asked")) ? File.ReadAllLines(Path.Combine(Folder, "asked")) : [];
+    public string[] Asked =>
+        File.Exists(Path.Combine(Folder, "asked")) ? File.ReadAllLines(Path.Combine(Folder, "asked")) : [];
 
     public string Program => Path.Combine(Folder, "diststored");
 

@@ -34,7 +34,10 @@ public sealed class FileNameTests : IAsyncLifetime
     {
         Assert.Equal(0, (await CliRun.WithInputAsync(_server, "bytes"u8.ToArray(), "put", "p", "--file", name)).Code);
         Assert.Equal("bytes"u8.ToArray(), _server.Store.Replicated["p"].Value);
-        Assert.Equal("1\t0\n", (await CliRun.WithInputAsync(_server, Encoding.UTF8.GetBytes(Line), "import", name)).Output);
+        Assert.Equal(
+            "1\t0\n",
+            (await CliRun.WithInputAsync(_server, Encoding.UTF8.GetBytes(Line), "import", name)).Output
+        );
     }
 
     [Theory]
@@ -47,17 +50,24 @@ public sealed class FileNameTests : IAsyncLifetime
         Assert.Equal((0, 42, ""), (backup.Code, backup.Bytes.Length, backup.Error));
         Assert.Equal(2, (await CliRun.OfAsync(_server, "backup", name, "--keep", "2")).Code);
         _server.Store.BackupParts = new([new byte[100]]);
-        Assert.Equal((3, "diststore: the backup is incomplete: its end is missing\n"), Failed(await CliRun.OfAsync(_server, "backup", name)));
+        Assert.Equal(
+            (3, "diststore: the backup is incomplete: its end is missing\n"),
+            Failed(await CliRun.OfAsync(_server, "backup", name))
+        );
     }
 
     [Fact]
     public async Task An_open_file_is_appended_to_and_not_replaced()
     {
-        CliRun run = await Shell.RunAsync(_server, """
+        CliRun run = await Shell.RunAsync(
+            _server,
+            """
             { echo one; diststore export /dev/stdout; diststore backup - | wc -c; diststore export /dev/fd/3 3>>out >/dev/null; } >out || exit
             diststore export >(cat >piped) >/dev/null; diststore export /dev/null -o plain | cut -f 1
             ls
-            """, _folder.Path);
+            """,
+            _folder.Path
+        );
         Assert.Equal((0, "1\nout\npiped\n", ""), Ended(run));
         string[] lines = await File.ReadAllLinesAsync(_folder["out"]);
         Assert.Equal(["one", Line.TrimEnd(), "42", Line.TrimEnd()], lines[..4]);

@@ -24,7 +24,10 @@ public sealed class KeysCommandTests : IAsyncLifetime
     [InlineData("keys b --values", "b\\nc\\\\\tof\\tb\\nc\\\\\n")]
     [InlineData("keys a/ --count", "3\n")]
     [InlineData("keys a/c --count -o json", "{\"keys\":1,\"bytes\":6}\n")]
-    [InlineData("keys a/c -o json", "{\"key\":\"a/c\",\"version\":\"1-5\",\"contentType\":\"text/plain; charset=utf-8\",\"size\":6}\n")]
+    [InlineData(
+        "keys a/c -o json",
+        "{\"key\":\"a/c\",\"version\":\"1-5\",\"contentType\":\"text/plain; charset=utf-8\",\"size\":6}\n"
+    )]
     [InlineData("keys nothing", "")]
     public async Task Keys_are_listed_in_order(string line, string says)
     {

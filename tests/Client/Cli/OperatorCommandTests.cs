@@ -18,9 +18,17 @@ public sealed class OperatorCommandTests : IAsyncLifetime
     [Fact]
     public async Task Cluster_shows_lag_and_missing_nodes()
     {
-        _server.Store.Status = () => Of(
-            "a", "b", isInSync: false, missing: ["c"],
-            Live("a", NodeRole.Primary, 200, 1_500), Live("b", NodeRole.Learner, 91, 1_000), Live("d", NodeRole.Copies, 7, 1_499), Silent("e"));
+        _server.Store.Status = () =>
+            Of(
+                "a",
+                "b",
+                isInSync: false,
+                missing: ["c"],
+                Live("a", NodeRole.Primary, 200, 1_500),
+                Live("b", NodeRole.Learner, 91, 1_000),
+                Live("d", NodeRole.Copies, 7, 1_499),
+                Silent("e")
+            );
 
         Assert.Equal(
             """
@@ -31,7 +39,8 @@ public sealed class OperatorCommandTests : IAsyncLifetime
             c	none	missing						2026-01-02T03:04:05.000Z
 
             """,
-            (await CliRun.OfAsync(_server, "cluster")).Output);
+            (await CliRun.OfAsync(_server, "cluster")).Output
+        );
 
         string table = (await CliRun.OfAsync(_server, "cluster", "-o", "table")).Output;
         Assert.StartsWith("Writes are taken, epoch 4.", table, StringComparison.Ordinal);
@@ -44,12 +53,19 @@ public sealed class OperatorCommandTests : IAsyncLifetime
         _server.Store.Status = () => maintained;
         table = (await CliRun.OfAsync(_server, "cluster", "-o", "table")).Output;
         Assert.Contains("in maintenance since 2026-01-02T03:04:05.000Z", table, StringComparison.Ordinal);
-        Assert.Contains("c\tnone\tmaintenance\t", (await CliRun.OfAsync(_server, "cluster")).Output, StringComparison.Ordinal);
+        Assert.Contains(
+            "c\tnone\tmaintenance\t",
+            (await CliRun.OfAsync(_server, "cluster")).Output,
+            StringComparison.Ordinal
+        );
 
         using JsonDocument json = JsonDocument.Parse((await CliRun.OfAsync(_server, "cluster", "-o", "json")).Output);
         Assert.Equal("b", json.RootElement.GetProperty("masters").GetProperty("learner").GetString());
         JsonElement learner = json.RootElement.GetProperty("nodes")[1];
-        Assert.Equal((500, 0.455), (learner.GetProperty("behind").GetInt64(), learner.GetProperty("synced").GetDouble()));
+        Assert.Equal(
+            (500, 0.455),
+            (learner.GetProperty("behind").GetInt64(), learner.GetProperty("synced").GetDouble())
+        );
     }
 
     [Fact]
@@ -74,7 +90,12 @@ public sealed class OperatorCommandTests : IAsyncLifetime
             interrupt.Cancel();
             return Healthy();
         };
-        var surroundings = new Surroundings { IsOutputTerminal = true, Interrupt = interrupt.Token, Output = output };
+        var surroundings = new Surroundings
+        {
+            IsOutputTerminal = true,
+            Interrupt = interrupt.Token,
+            Output = output,
+        };
         Assert.Equal(0, (await surroundings.RunAsync(_server, "cluster", "--watch", "--timeout", "0.1")).Code);
     }
 
@@ -94,7 +115,13 @@ public sealed class OperatorCommandTests : IAsyncLifetime
 
             return Healthy();
         };
-        CliRun run = await new Surroundings { Interrupt = interrupt.Token }.RunAsync(_server, "cluster", "--watch", "-o", output);
+        CliRun run = await new Surroundings { Interrupt = interrupt.Token }.RunAsync(
+            _server,
+            "cluster",
+            "--watch",
+            "-o",
+            output
+        );
         Assert.Equal((0, lines, ""), (run.Code, run.Output.Count(static c => c == '\n'), run.Error));
     }
 
@@ -103,56 +130,97 @@ public sealed class OperatorCommandTests : IAsyncLifetime
     {
         _server.Store.Status = Healthy;
         CliRun run = await CliRun.OfAsync(_server, "check", "--nodes", "3");
-        Assert.Equal((0, "OK: a is the primary, b the secondary; all 3 nodes answer.\n", ""), (run.Code, run.Output, run.Error));
+        Assert.Equal(
+            (0, "OK: a is the primary, b the secondary; all 3 nodes answer.\n", ""),
+            (run.Code, run.Output, run.Error)
+        );
         Assert.Equal(
             """{"level":"ok","findings":["a is the primary, b the secondary; all 3 nodes answer"]}""" + "\n",
-            (await CliRun.OfAsync(_server, "check", "-o", "json")).Output);
+            (await CliRun.OfAsync(_server, "check", "-o", "json")).Output
+        );
     }
 
     [Fact]
     public async Task Check_warns_of_a_degraded_cluster()
     {
-        await WarnsAsync(() => Of("a", null, false, [], Live("a", NodeRole.Primary, 1, 1)), "no failover is possible: only a is in sync");
+        await WarnsAsync(
+            () => Of("a", null, false, [], Live("a", NodeRole.Primary, 1, 1)),
+            "no failover is possible: only a is in sync"
+        );
         await WarnsAsync(
             () => Of("a", "b", false, [], Live("a", NodeRole.Primary, 1, 1), Live("b", NodeRole.Learner, 1, 1)),
-            "no failover is possible: only a is in sync; b is still syncing");
+            "no failover is possible: only a is in sync; b is still syncing"
+        );
         await WarnsAsync(
             () => Of("a", "b", true, ["b"], Live("a", NodeRole.Primary, 1, 1)),
-            "no failover is possible: only a is in sync; b is missing since 2026-01-02T03:04:05.000Z");
+            "no failover is possible: only a is in sync; b is missing since 2026-01-02T03:04:05.000Z"
+        );
         await WarnsAsync(
             () => Of("a", "b", true, ["b"], Live("a", NodeRole.Primary, 1, 1)).WithMaintenance(),
-            "no failover is possible: only a is in sync; b is in maintenance since 2026-01-02T03:04:05.000Z");
+            "no failover is possible: only a is in sync; b is in maintenance since 2026-01-02T03:04:05.000Z"
+        );
         await WarnsAsync(
             () => Healthy().With(static seen => seen with { Registry = RegistryState.Silent }),
-            "no failover is possible: the registry does not answer: its storage is down, or the node that ran it has failed", "--masters", "1");
+            "no failover is possible: the registry does not answer: its storage is down, or the node that ran it has failed",
+            "--masters",
+            "1"
+        );
         await WarnsAsync(() => Of("a", "b", true, [], [.. Healthy().Nodes, Silent("d")]), "d does not answer");
         await WarnsAsync(
-            () => Of("a", "b", true, [], Live("a", NodeRole.Primary, 1, 1) with { Version = "0.4.0" }, Live("b", NodeRole.Secondary, 1, 1)),
-            "versions differ, 0.4.0 on a, 0.3.0 on b");
+            () =>
+                Of(
+                    "a",
+                    "b",
+                    true,
+                    [],
+                    Live("a", NodeRole.Primary, 1, 1) with
+                    {
+                        Version = "0.4.0",
+                    },
+                    Live("b", NodeRole.Secondary, 1, 1)
+                ),
+            "versions differ, 0.4.0 on a, 0.3.0 on b"
+        );
         await WarnsAsync(Healthy, "3 of 4 nodes are live: a, b, c", "--nodes", "4");
         await WarnsAsync(Healthy, "d and e are not live", "--nodes", "a,b,c,d,e");
         _server.Store.Status = () => new ClusterStatus(null, [FakeCluster.New("a")], "a", Availability.Joined);
         Assert.Equal(
-            (0, "OK: there are no masters yet, the first request elects them; 1 node answers.\n"), Said(await CliRun.OfAsync(_server, "check")));
+            (0, "OK: there are no masters yet, the first request elects them; 1 node answers.\n"),
+            Said(await CliRun.OfAsync(_server, "check"))
+        );
 
         _server.Store.Status = () => Of("a", null, false, [], Live("a", NodeRole.Primary, 1, 1));
         Assert.Equal(
-            (0, "OK: a is the primary and the only master; 1 node answers.\n"), Said(await CliRun.OfAsync(_server, "check", "--masters", "1")));
+            (0, "OK: a is the primary and the only master; 1 node answers.\n"),
+            Said(await CliRun.OfAsync(_server, "check", "--masters", "1"))
+        );
     }
 
     [Fact]
     public async Task Check_is_critical_if_writes_are_refused_or_no_node_responds()
     {
-        _server.Store.Status = () => Healthy().With(static seen => seen with { Primary = PrimaryProblems.QuotaReached });
+        _server.Store.Status = () =>
+            Healthy().With(static seen => seen with { Primary = PrimaryProblems.QuotaReached });
         Assert.Equal(
-            (2, "CRITICAL: writes are refused: the masters hold as much as Data:MaxBytes allows: delete keys, or raise that setting on every node.\n"),
-            Said(await CliRun.OfAsync(_server, "check")));
+            (
+                2,
+                "CRITICAL: writes are refused: the masters hold as much as Data:MaxBytes allows: delete keys, or raise that setting on every node.\n"
+            ),
+            Said(await CliRun.OfAsync(_server, "check"))
+        );
         _server.Store.Status = () => Healthy() with { Masters = null };
         CliRun none = await CliRun.OfAsync(_server, "check");
         Assert.Equal((2, "CRITICAL: there are no masters.\n"), Said(none));
 
         await _server.StopAsync();
-        foreach (string[] wrong in (string[][])[["--timeout", "0.2"], ["--masters", "3"], ["--token-file", "/nowhere/token"]])
+        foreach (
+            string[] wrong in (string[][])
+                [
+                    ["--timeout", "0.2"],
+                    ["--masters", "3"],
+                    ["--token-file", "/nowhere/token"],
+                ]
+        )
         {
             CliRun run = await CliRun.OfAsync(_server, ["check", .. wrong]);
             Assert.Equal((2, ""), (run.Code, run.Error));
@@ -161,18 +229,27 @@ public sealed class OperatorCommandTests : IAsyncLifetime
         }
 
         Assert.Equal(2, (await CliRun.OfAsync(_server, "check", "--nonsense")).Code);
-        Assert.Equal(2, (await new Surroundings { Interrupt = new CancellationToken(canceled: true) }.RunAsync(_server, "check")).Code);
+        Assert.Equal(
+            2,
+            (
+                await new Surroundings { Interrupt = new CancellationToken(canceled: true) }.RunAsync(_server, "check")
+            ).Code
+        );
     }
 
     [Fact]
     public async Task Check_waits_until_the_cluster_is_healthy()
     {
         int calls = 0;
-        _server.Store.Status = () => Interlocked.Increment(ref calls) > 1 ? Healthy() : Healthy() with { Masters = null };
+        _server.Store.Status = () =>
+            Interlocked.Increment(ref calls) > 1 ? Healthy() : Healthy() with { Masters = null };
         Assert.Equal(0, (await CliRun.OfAsync(_server, "check", "--wait", "1m")).Code);
 
         _server.Store.Status = () => Healthy() with { Masters = null };
-        Assert.Equal((2, "CRITICAL: there are no masters.\n"), Said(await CliRun.OfAsync(_server, "check", "--wait", "1")));
+        Assert.Equal(
+            (2, "CRITICAL: there are no masters.\n"),
+            Said(await CliRun.OfAsync(_server, "check", "--wait", "1"))
+        );
     }
 
     [Fact]
@@ -180,7 +257,9 @@ public sealed class OperatorCommandTests : IAsyncLifetime
     {
         _server.Store.Status = Healthy;
         Assert.Equal(
-            (0, "b has stepped down: a is the primary, b the secondary.\n"), Said(await CliRun.OfAsync(_server, "step-down", "b")));
+            (0, "b has stepped down: a is the primary, b the secondary.\n"),
+            Said(await CliRun.OfAsync(_server, "step-down", "b"))
+        );
         Assert.Equal(0, (await CliRun.OfAsync(_server, "step-down")).Code);
         CliRun several = await CliRun.OfAsync(_server, "step-down", "--url", $"127.0.0.1:{_server.Port}");
         Assert.Equal((2, ""), Said(several));
@@ -203,27 +282,39 @@ public sealed class OperatorCommandTests : IAsyncLifetime
     {
         _server.Store.Status = Healthy;
         Assert.Equal(
-            (0, "If b stops within 600 s, its role is reserved for 600 s.\n"), Said(await CliRun.OfAsync(_server, "maintenance", "b", "--for", "10m")));
+            (0, "If b stops within 600 s, its role is reserved for 600 s.\n"),
+            Said(await CliRun.OfAsync(_server, "maintenance", "b", "--for", "10m"))
+        );
         Assert.Equal(
-            (0, "The maintenance of b has ended. Its role is no longer reserved.\n"), Said(await CliRun.OfAsync(_server, "maintenance", "b", "--end")));
+            (0, "The maintenance of b has ended. Its role is no longer reserved.\n"),
+            Said(await CliRun.OfAsync(_server, "maintenance", "b", "--end"))
+        );
         Assert.Equal(["maintain b 600", "maintain b 0"], _server.Store.RoleWishes);
 
         foreach (string wrong in (string[])["", "--for 5m --end", "--for 25h", "--for 0.5", "--for soon"])
         {
-            CliRun run = await CliRun.OfAsync(_server, ["maintenance", "b", .. wrong.Split(' ', StringSplitOptions.RemoveEmptyEntries)]);
+            CliRun run = await CliRun.OfAsync(
+                _server,
+                ["maintenance", "b", .. wrong.Split(' ', StringSplitOptions.RemoveEmptyEntries)]
+            );
             Assert.Equal((2, ""), Said(run));
             Assert.Single(run.Error.TrimEnd('\n').Split('\n'));
         }
 
         Assert.Equal(2, _server.Store.RoleWishes.Count);
-        _server.Store.RoleAnswer = new RoleResult(RoleOutcome.Refused, "a", "d is no master in sync whose data is on disk");
+        _server.Store.RoleAnswer = new RoleResult(
+            RoleOutcome.Refused,
+            "a",
+            "d is no master in sync whose data is on disk"
+        );
         Assert.Equal(5, (await CliRun.OfAsync(_server, "maintenance", "d", "--for", "60")).Code);
     }
 
     [Fact]
     public async Task A_forced_election_requires_the_name()
     {
-        _server.Store.Status = () => Of("a", "b", true, ["a"], Live("b", NodeRole.Secondary, 9, 90), Live("c", NodeRole.Copies, 1_000, 88));
+        _server.Store.Status = () =>
+            Of("a", "b", true, ["a"], Live("b", NodeRole.Secondary, 9, 90), Live("c", NodeRole.Copies, 1_000, 88));
         _server.Store.RoleAnswer = new RoleResult(RoleOutcome.Refused, "b", "acknowledged writes may be lost");
 
         CliRun refused = await new Surroundings { Typed = "y" }.RunAsync(_server, "force-election", "b");
@@ -232,11 +323,20 @@ public sealed class OperatorCommandTests : IAsyncLifetime
         Assert.Contains(
             "b holds the log up to 4-90 (keys: 9). The cluster loses all later writes, also those that only a may have.",
             refused.Error,
-            StringComparison.Ordinal);
-        Assert.Contains("The cluster reports: acknowledged writes may be lost.\n", refused.Error, StringComparison.Ordinal);
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
+            "The cluster reports: acknowledged writes may be lost.\n",
+            refused.Error,
+            StringComparison.Ordinal
+        );
         Assert.DoesNotContain("to lose less", refused.Error, StringComparison.Ordinal);
         CliRun other = await CliRun.OfAsync(_server, "force-election", "c");
-        Assert.Contains("b holds more of the log, up to 4-90. Choose it to lose less.\n", other.Error, StringComparison.Ordinal);
+        Assert.Contains(
+            "b holds more of the log, up to 4-90. Choose it to lose less.\n",
+            other.Error,
+            StringComparison.Ordinal
+        );
         Assert.Equal(2, (await CliRun.OfAsync(_server, "force-election", "b")).Code);
         Assert.All(_server.Store.RoleWishes, static wish => Assert.EndsWith(" False", wish, StringComparison.Ordinal));
 

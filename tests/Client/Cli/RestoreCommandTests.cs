@@ -27,7 +27,10 @@ public sealed class RestoreCommandTests : IDisposable
     {
         Assert.Equal(code, (await _daemon.Around(typed).RunAsync("restore", "--empty")).Code);
         Assert.EndsWith("--dry-run", Assert.Single(_daemon.Asked), StringComparison.Ordinal);
-        Assert.Equal("""{"done":"Done."}""" + "\n", (await _daemon.Around(typed).RunAsync("restore", "--empty", "--yes", "-o", "json")).Output);
+        Assert.Equal(
+            """{"done":"Done."}""" + "\n",
+            (await _daemon.Around(typed).RunAsync("restore", "--empty", "--yes", "-o", "json")).Output
+        );
     }
 
     [Fact]

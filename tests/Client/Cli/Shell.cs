@@ -14,14 +14,30 @@ internal static class Shell
     /// <param name="lines">The script.</param>
     /// <param name="folder">The working directory.</param>
     /// <param name="environment">Additional environment variables.</param>
-    public static Task<CliRun> RunAsync(TestServer server, string lines, string? folder = null, params (string Name, string Value)[] environment) => RunAsync(
-        "bash",
-        ["--norc", "-c", lines],
-        folder,
-        [.. environment, ("DISTSTORE_URL", $"http://127.0.0.1:{server.Port}"), ("PATH", $"{Repository.ProgramFolder}:{Path()}")]);
+    public static Task<CliRun> RunAsync(
+        TestServer server,
+        string lines,
+        string? folder = null,
+        params (string Name, string Value)[] environment
+    ) =>
+        RunAsync(
+            "bash",
+            ["--norc", "-c", lines],
+            folder,
+            [
+                .. environment,
+                ("DISTSTORE_URL", $"http://127.0.0.1:{server.Port}"),
+                ("PATH", $"{Repository.ProgramFolder}:{Path()}"),
+            ]
+        );
 
     /// <summary>Runs a program.</summary>
-    public static async Task<CliRun> RunAsync(string program, string[] arguments, string? folder, params (string Name, string Value)[] environment)
+    public static async Task<CliRun> RunAsync(
+        string program,
+        string[] arguments,
+        string? folder,
+        params (string Name, string Value)[] environment
+    )
     {
         string[] command = DefaultSignals.Wrap([program, .. arguments]);
         var start = new ProcessStartInfo(command[0], command[1..])

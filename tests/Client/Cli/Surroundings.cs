@@ -20,14 +20,20 @@ internal sealed record Surroundings
     /// <summary>Receives standard output.</summary>
     public MemoryStream Output { get; init; } = new();
 
-    public Task<CliRun> RunAsync(TestServer server, params string[] args) => RunAsync([.. args, "--url", $"http://127.0.0.1:{server.Port}"]);
+    public Task<CliRun> RunAsync(TestServer server, params string[] args) =>
+        RunAsync([.. args, "--url", $"http://127.0.0.1:{server.Port}"]);
 
     public async Task<CliRun> RunAsync(params string[] args)
     {
         using var error = new StringWriter();
         var text = new StreamWriter(Output, leaveOpen: true) { AutoFlush = true };
         TextWriter messages = IsOutputTerminal ? text : error; // a terminal shows both streams
-        using var terminal = new Terminal(new MemoryStream(Encoding.UTF8.GetBytes($"{Typed}\n")), Output, text, messages)
+        using var terminal = new Terminal(
+            new MemoryStream(Encoding.UTF8.GetBytes($"{Typed}\n")),
+            Output,
+            text,
+            messages
+        )
         {
             CanPrompt = Typed is not null,
             IsOutputTerminal = IsOutputTerminal,

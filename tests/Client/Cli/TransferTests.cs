@@ -11,15 +11,31 @@ namespace Diststore.Client.Tests.Cli;
 public sealed class TransferTests : IAsyncLifetime
 {
     private static readonly Gen<string> Key = Gen.Frequency(
-        (3, Gen.String[Gen.OneOf(Gen.Char["./%+ ?#&=\\\"'\n\r~:@"], Gen.Char['\u0001', '\u07ff'], Gen.Char["aé漢\u2028\ufeff"]), 1, 12]),
-        (1, Gen.OneOf(".", "..", "/", "a/../b", "%2e", "+", " ", "\ud83d\ude00", new string('ä', 512))));
+        (
+            3,
+            Gen.String[
+                Gen.OneOf(
+                    Gen.Char["./%+ ?#&=\\\"'\n\r~:@"],
+                    Gen.Char['\u0001', '\u07ff'],
+                    Gen.Char["aé漢\u2028\ufeff"]
+                ),
+                1,
+                12
+            ]
+        ),
+        (1, Gen.OneOf(".", "..", "/", "a/../b", "%2e", "+", " ", "\ud83d\ude00", new string('ä', 512)))
+    );
 
     private static readonly Gen<Entry> AnyEntry = Gen.Select(
         Key,
         Gen.OneOf(Gen.Byte.Array[0, 40], Gen.String[0, 20].Select(static text => Encoding.UTF8.GetBytes(text))),
         Gen.OneOf<string?>(null, "text/plain", "image/png; a=\"b\"", "odd"),
-        Gen.Int[0, 3].Select(static years => years == 0 ? (DateTimeOffset?)null : new DateTimeOffset(2300 + years, 2, 3, 4, 5, 6, 789, TimeSpan.Zero)),
-        static (key, value, type, end) => new Entry(key, value, type, default, end));
+        Gen.Int[0, 3]
+            .Select(static years =>
+                years == 0 ? (DateTimeOffset?)null : new DateTimeOffset(2300 + years, 2, 3, 4, 5, 6, 789, TimeSpan.Zero)
+            ),
+        static (key, value, type, end) => new Entry(key, value, type, default, end)
+    );
 
     private readonly TempDirectory _folder = new();
 
@@ -43,23 +59,33 @@ public sealed class TransferTests : IAsyncLifetime
     }
 
     [Fact]
-    public Task Any_entry_can_be_exported_and_imported() => AnyEntry.Array[1, 30].SampleAsync(async entries =>
-    {
-        _from.Store.Replicated.Clear();
-        _to.Store.Replicated.Clear();
-        long sequence = 0;
-        foreach (Entry entry in entries)
-        {
-            _from.Store.Change(entry with { Version = new LogPosition(1, ++sequence) });
-        }
+    public Task Any_entry_can_be_exported_and_imported() =>
+        AnyEntry
+            .Array[1, 30]
+            .SampleAsync(
+                async entries =>
+                {
+                    _from.Store.Replicated.Clear();
+                    _to.Store.Replicated.Clear();
+                    long sequence = 0;
+                    foreach (Entry entry in entries)
+                    {
+                        _from.Store.Change(entry with { Version = new LogPosition(1, ++sequence) });
+                    }
 
-        CliRun exported = await CliRun.OfAsync(_from, "export");
-        Assert.Equal((0, ""), (exported.Code, exported.Error));
-        CliRun imported = await CliRun.WithInputAsync(_to, exported.Bytes, "import");
-        Assert.Equal((0, $"{_from.Store.Replicated.Count}\t0\n", ""), (imported.Code, imported.Output, imported.Error));
-        Assert.Equal(Content(_from), Content(_to));
-        Assert.Equal(exported.Bytes, (await CliRun.OfAsync(_to, "export")).Bytes);
-    }, iter: LongRun.Inputs(40), threads: 1);
+                    CliRun exported = await CliRun.OfAsync(_from, "export");
+                    Assert.Equal((0, ""), (exported.Code, exported.Error));
+                    CliRun imported = await CliRun.WithInputAsync(_to, exported.Bytes, "import");
+                    Assert.Equal(
+                        (0, $"{_from.Store.Replicated.Count}\t0\n", ""),
+                        (imported.Code, imported.Output, imported.Error)
+                    );
+                    Assert.Equal(Content(_from), Content(_to));
+                    Assert.Equal(exported.Bytes, (await CliRun.OfAsync(_to, "export")).Bytes);
+                },
+                iter: LongRun.Inputs(40),
+                threads: 1
+            );
 
     [Fact]
     public async Task An_interrupted_export_keeps_the_old_file()
@@ -67,7 +93,8 @@ public sealed class TransferTests : IAsyncLifetime
         Fill(_from, 20_000);
         await File.WriteAllTextAsync(Export, "the one before");
         using var interrupt = new CancellationTokenSource();
-        _from.Store.Listing = query => (query.After?.StartsWith("key15", StringComparison.Ordinal) == true ? interrupt : null)?.Cancel();
+        _from.Store.Listing = query =>
+            (query.After?.StartsWith("key15", StringComparison.Ordinal) == true ? interrupt : null)?.Cancel();
         CliRun run = await new Surroundings { Interrupt = interrupt.Token }.RunAsync(_from, "export", Export);
         Assert.Equal((130, "", "diststore: interrupted\n"), (run.Code, run.Output, run.Error));
         Assert.Equal("the one before", await File.ReadAllTextAsync(Export));
@@ -78,7 +105,9 @@ public sealed class TransferTests : IAsyncLifetime
     public async Task Concurrent_exports_to_a_file_leave_a_whole_one()
     {
         Fill(_from, 5_000);
-        CliRun[] runs = await Task.WhenAll(Enumerable.Range(0, 3).Select(_ => Task.Run(() => CliRun.OfAsync(_from, "export", Export))));
+        CliRun[] runs = await Task.WhenAll(
+            Enumerable.Range(0, 3).Select(_ => Task.Run(() => CliRun.OfAsync(_from, "export", Export)))
+        );
         Assert.All(runs, static run => Assert.Equal((0, ""), (run.Code, run.Error)));
         Assert.Equal(5_000, File.ReadLines(Export).Count());
         Assert.Empty(Partials());
@@ -127,7 +156,10 @@ public sealed class TransferTests : IAsyncLifetime
         _limits.MaxValueBytes = 90_000;
         CliRun first = await CliRun.OfAsync(_to, "import", Export);
         Assert.Equal(5, first.Code);
-        Assert.Matches(@"rejected line 4001: .*; at least \d+ keys were imported\. To import all, repeat the command\n", first.Error);
+        Assert.Matches(
+            @"rejected line 4001: .*; at least \d+ keys were imported\. To import all, repeat the command\n",
+            first.Error
+        );
 
         _limits.MaxValueBytes = 200_000;
         CliRun second = await CliRun.OfAsync(_to, "import", Export);
@@ -138,19 +170,29 @@ public sealed class TransferTests : IAsyncLifetime
     [Fact]
     public async Task The_last_value_of_a_key_wins_and_expired_entries_are_skipped()
     {
-        string lines = string.Concat(Enumerable.Range(0, 500).Select(static i => $$"""{"key":"k{{i % 7}}","text":"{{i}}"}""" + "\n"))
-            + """{"key":"old","text":"","expiresAt":"2001-02-03T04:05:06Z"}""" + "\n\n" + """{"key":"last","value":"AA==","version":"1-2","size":1}""";
+        string lines =
+            string.Concat(
+                Enumerable.Range(0, 500).Select(static i => $$"""{"key":"k{{i % 7}}","text":"{{i}}"}""" + "\n")
+            )
+            + """{"key":"old","text":"","expiresAt":"2001-02-03T04:05:06Z"}"""
+            + "\n\n"
+            + """{"key":"last","value":"AA==","version":"1-2","size":1}""";
         CliRun run = await CliRun.WithInputAsync(_to, Encoding.UTF8.GetBytes(lines), "import", "-o", "json");
         Assert.Equal((0, """{"imported":501,"expired":1}""" + "\n"), (run.Code, run.Output));
         Assert.Equal(8, _to.Store.Replicated.Count);
-        Assert.All(Enumerable.Range(493, 7), i => Assert.Equal($"{i}", Encoding.UTF8.GetString(_to.Store.Replicated[$"k{i % 7}"].Value!)));
+        Assert.All(Enumerable.Range(493, 7), i =>
+            Assert.Equal($"{i}", Encoding.UTF8.GetString(_to.Store.Replicated[$"k{i % 7}"].Value!))
+        );
     }
 
     [Fact]
     public async Task A_byte_order_mark_and_nanoseconds_are_taken()
     {
         const string line = """{"key":"k","text":"v","expiresAt":"2300-01-02T03:04:05.123456789Z"}""";
-        Assert.Equal("1\t0\n", (await CliRun.WithInputAsync(_to, Encoding.UTF8.GetBytes("\ufeff" + line), "import")).Output);
+        Assert.Equal(
+            "1\t0\n",
+            (await CliRun.WithInputAsync(_to, Encoding.UTF8.GetBytes("\ufeff" + line), "import")).Output
+        );
         Assert.Equal(new DateTimeOffset(2300, 1, 2, 3, 4, 5, 123, TimeSpan.Zero), _to.Store.Replicated["k"].ExpiresAt);
     }
 
@@ -158,11 +200,21 @@ public sealed class TransferTests : IAsyncLifetime
     public async Task A_missing_media_type_is_the_same_everywhere()
     {
         _to.Store.Change(new Entry("k", "v"u8.ToArray(), null, new LogPosition(1, 1)));
-        string[][] lines = [["get", "k", "-o", "json"], ["keys", "-o", "json"], ["keys", "--values", "-o", "json"], ["export"],
-            ["watch", "--since", "0", "--once", "-o", "json"]];
+        string[][] lines =
+        [
+            ["get", "k", "-o", "json"],
+            ["keys", "-o", "json"],
+            ["keys", "--values", "-o", "json"],
+            ["export"],
+            ["watch", "--since", "0", "--once", "-o", "json"],
+        ];
         foreach (string[] line in lines)
         {
-            Assert.Contains("\"contentType\":\"application/octet-stream\"", (await CliRun.OfAsync(_to, line)).Output, StringComparison.Ordinal);
+            Assert.Contains(
+                "\"contentType\":\"application/octet-stream\"",
+                (await CliRun.OfAsync(_to, line)).Output,
+                StringComparison.Ordinal
+            );
         }
     }
 
@@ -180,7 +232,9 @@ public sealed class TransferTests : IAsyncLifetime
     [InlineData("{\"key\":\"k\",\"te", "")]
     public async Task A_wrong_line_is_named_and_nothing_after_it_is_imported(string line, string says)
     {
-        byte[] file = Encoding.UTF8.GetBytes("""{"key":"a","text":""}""" + $"\n{line}\n" + """{"key":"b","text":""}""" + "\n");
+        byte[] file = Encoding.UTF8.GetBytes(
+            """{"key":"a","text":""}""" + $"\n{line}\n" + """{"key":"b","text":""}""" + "\n"
+        );
         CliRun dry = await CliRun.WithInputAsync(_to, file, "import", "--dry-run");
         Assert.Equal((2, "2\t0\n"), (dry.Code, dry.Output));
         Assert.StartsWith("diststore: line 2: ", dry.Error, StringComparison.Ordinal);
@@ -204,11 +258,23 @@ public sealed class TransferTests : IAsyncLifetime
     {
         for (int i = 0; i < keys; i++)
         {
-            server.Store.Change(new Entry($"key{i:D5}", Encoding.UTF8.GetBytes($"{i}"), null, new LogPosition(1, i + 1)));
+            server.Store.Change(
+                new Entry($"key{i:D5}", Encoding.UTF8.GetBytes($"{i}"), null, new LogPosition(1, i + 1))
+            );
         }
     }
 
-    private static IEnumerable<(string Key, string Value, string Type, DateTimeOffset? End)> Content(TestServer server) =>
-        server.Store.Replicated.Values.OrderBy(static entry => entry.Key, StringComparer.Ordinal)
-            .Select(static entry => (entry.Key, Convert.ToHexString(entry.Value!), entry.ContentType ?? "application/octet-stream", entry.ExpiresAt));
+    private static IEnumerable<(string Key, string Value, string Type, DateTimeOffset? End)> Content(
+        TestServer server
+    ) =>
+        server
+            .Store.Replicated.Values.OrderBy(static entry => entry.Key, StringComparer.Ordinal)
+            .Select(static entry =>
+                (
+                    entry.Key,
+                    Convert.ToHexString(entry.Value!),
+                    entry.ContentType ?? "application/octet-stream",
+                    entry.ExpiresAt
+                )
+            );
 }

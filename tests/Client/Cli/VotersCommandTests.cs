@@ -9,11 +9,18 @@ public sealed class VotersCommandTests
         using var daemon = new FakeDaemon();
         CliRun shown = await daemon.Around().RunAsync("voters", "-o", "table");
         Assert.Equal((0, "a:1  voter  answers\nb:1  none  does not answer\n"), (shown.Code, shown.Output));
-        Assert.StartsWith("{\"voters\":", (await daemon.Around().RunAsync("voters", "replace", "a:1", "c:1", "-o", "json")).Output, StringComparison.Ordinal);
+        Assert.StartsWith(
+            "{\"voters\":",
+            (await daemon.Around().RunAsync("voters", "replace", "a:1", "c:1", "-o", "json")).Output,
+            StringComparison.Ordinal
+        );
         Assert.Equal(["--voters show", "--voters replace a:1 c:1"], daemon.Asked);
 
         daemon.Refuse();
         CliRun refused = await daemon.Around().RunAsync("voters", "remove", "c:1");
-        Assert.Equal((5, "diststore: There would be 2 voters: a:1, b:1. There must be 1, 3 or 5\n"), (refused.Code, refused.Error));
+        Assert.Equal(
+            (5, "diststore: There would be 2 voters: a:1, b:1. There must be 1, 3 or 5\n"),
+            (refused.Code, refused.Error)
+        );
     }
 }

@@ -26,12 +26,24 @@ public sealed class WatchCommandTests : IAsyncLifetime
     [Fact]
     public async Task Changes_are_printed_one_per_line()
     {
-        Assert.Equal("put\t1-1\ta/1\ndelete\t1-5\tb\n", WithoutIds((await CliRun.OfAsync(_server, "watch", "--since", "0", "--once")).Output));
-        Assert.Equal("delete\t1-5\tb\n", WithoutIds((await CliRun.OfAsync(_server, "watch", "--since", "0", "--once", "--key", "b")).Output));
-        string json = (await CliRun.OfAsync(_server, "watch", "--since", "0", "--once", "--prefix", "a", "--values", "-o", "json")).Output;
-        Assert.Contains("""
+        Assert.Equal(
+            "put\t1-1\ta/1\ndelete\t1-5\tb\n",
+            WithoutIds((await CliRun.OfAsync(_server, "watch", "--since", "0", "--once")).Output)
+        );
+        Assert.Equal(
+            "delete\t1-5\tb\n",
+            WithoutIds((await CliRun.OfAsync(_server, "watch", "--since", "0", "--once", "--key", "b")).Output)
+        );
+        string json = (
+            await CliRun.OfAsync(_server, "watch", "--since", "0", "--once", "--prefix", "a", "--values", "-o", "json")
+        ).Output;
+        Assert.Contains(
+            """
             "kind":"put","key":"a/1","version":"1-1","contentType":"text/plain; charset=utf-8","text":"one"}
-            """, json, StringComparison.Ordinal);
+            """,
+            json,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -40,7 +52,11 @@ public sealed class WatchCommandTests : IAsyncLifetime
         var lines = new Lines();
         using var interrupt = new CancellationTokenSource();
         using var terminal = new Terminal(Stream.Null, Stream.Null, lines, TextWriter.Null);
-        Task<int> watch = CommandLine.RunAsync(["watch", "--url", $"http://127.0.0.1:{_server.Port}"], terminal, interrupt.Token);
+        Task<int> watch = CommandLine.RunAsync(
+            ["watch", "--url", $"http://127.0.0.1:{_server.Port}"],
+            terminal,
+            interrupt.Token
+        );
         Task<string> first = lines.NextAsync();
         for (int i = 0; !first.IsCompleted; i++)
         {
@@ -56,7 +72,8 @@ public sealed class WatchCommandTests : IAsyncLifetime
     [Fact]
     public async Task A_watch_starts_over_if_changes_are_no_longer_available()
     {
-        _server.Store.Changes = static query => query.Since.Position.Sequence == 2 ? new ChangesResult(ChangesOutcome.Gone, [], FakeStore.Name) : null;
+        _server.Store.Changes = static query =>
+            query.Since.Position.Sequence == 2 ? new ChangesResult(ChangesOutcome.Gone, [], FakeStore.Name) : null;
         CliRun run = await CliRun.OfAsync(_server, "watch", "--since", "1-2", "--once");
         Assert.Equal((0, "put\t1-1\ta/1\ndelete\t1-5\tb\n"), (run.Code, WithoutIds(run.Output)));
         Assert.Contains("starting over", run.Error, StringComparison.Ordinal);
@@ -75,7 +92,11 @@ public sealed class WatchCommandTests : IAsyncLifetime
     }
 
     private static string WithoutIds(string output) =>
-        string.Concat(output.Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(static line => line[(line.IndexOf('\t') + 1)..] + "\n"));
+        string.Concat(
+            output
+                .Split('\n', StringSplitOptions.RemoveEmptyEntries)
+                .Select(static line => line[(line.IndexOf('\t') + 1)..] + "\n")
+        );
 
     private sealed class Lines : TextWriter
     {

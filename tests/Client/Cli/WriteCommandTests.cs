@@ -20,9 +20,17 @@ public sealed class WriteCommandTests : IAsyncLifetime
         await SaysAsync(0, "1\n", "incr", "short", "--ttl", "60");
         Assert.NotNull(_server.Store.Replicated["short"].ExpiresAt);
         await CliRun.OfAsync(_server, "put", "word", "hello");
-        Assert.Contains("word is not an integer", (await SaysAsync(5, "", "incr", "word")).Error, StringComparison.Ordinal);
+        Assert.Contains(
+            "word is not an integer",
+            (await SaysAsync(5, "", "incr", "word")).Error,
+            StringComparison.Ordinal
+        );
         await CliRun.WithInputAsync(_server, "5\n"u8.ToArray(), "put", "echoed");
-        Assert.Contains("echoed is not an integer: it ends with a line feed", (await SaysAsync(5, "", "incr", "echoed")).Error, StringComparison.Ordinal);
+        Assert.Contains(
+            "echoed is not an integer: it ends with a line feed",
+            (await SaysAsync(5, "", "incr", "echoed")).Error,
+            StringComparison.Ordinal
+        );
         await SaysAsync(2, "", "incr", "n", "many");
         await SaysAsync(2, "", "incr", "n", "1", "--ttl", "never");
     }

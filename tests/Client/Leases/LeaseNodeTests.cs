@@ -16,7 +16,8 @@ public sealed class LeaseNodeTests
         await using DiststoreTestNode node = await DiststoreTestNode.StartAsync();
         DiststoreClient[] clients = [.. Enumerable.Range(0, 20).Select(_ => node.CreateClient())];
         using var deadline = new CancellationTokenSource(Deadline);
-        int holders = 0, total = 0;
+        int holders = 0,
+            total = 0;
         FencingToken highest = default;
 
         await Task.WhenAll(Enumerable.Range(0, 300).Select(i => WorkAsync(clients[i % clients.Length])));
@@ -41,7 +42,8 @@ public sealed class LeaseNodeTests
     public async Task A_client_can_wait_for_more_keys_than_it_watches()
     {
         await using DiststoreTestNode node = await DiststoreTestNode.StartAsync();
-        using DiststoreClient a = node.CreateClient(), b = node.CreateClient();
+        using DiststoreClient a = node.CreateClient(),
+            b = node.CreateClient();
         string[] keys = [.. Enumerable.Range(0, 50).Select(static i => $"job/{i}")];
         DiststoreLease[] held = await Task.WhenAll(keys.Select(key => a.AcquireLeaseAsync(key, Term)));
 
@@ -57,11 +59,13 @@ public sealed class LeaseNodeTests
     public async Task A_canceled_wait_leaves_the_lease_to_others()
     {
         await using DiststoreTestNode node = await DiststoreTestNode.StartAsync();
-        using DiststoreClient a = node.CreateClient(), b = node.CreateClient();
+        using DiststoreClient a = node.CreateClient(),
+            b = node.CreateClient();
         DiststoreLease held = await a.AcquireLeaseAsync("job", Term);
         using var cancellation = new CancellationTokenSource();
 
-        Task<DiststoreLease> first = b.AcquireLeaseAsync("job", Term, cancellation.Token), second = b.AcquireLeaseAsync("job", Term, cancellation.Token);
+        Task<DiststoreLease> first = b.AcquireLeaseAsync("job", Term, cancellation.Token),
+            second = b.AcquireLeaseAsync("job", Term, cancellation.Token);
         Task<DiststoreLease> third = b.AcquireLeaseAsync("job", Term);
         Assert.Null(await b.TryAcquireLeaseAsync("job", Term));
         await cancellation.CancelAsync();
@@ -71,7 +75,9 @@ public sealed class LeaseNodeTests
         await held.DisposeAsync();
 
         await using DiststoreLease taken = await third.WaitAsync(Deadline);
-        Assert.True(held.Lost.IsCancellationRequested && !held.IsHeld && taken.IsHeld && taken.FencingToken > held.FencingToken);
+        Assert.True(
+            held.Lost.IsCancellationRequested && !held.IsHeld && taken.IsHeld && taken.FencingToken > held.FencingToken
+        );
     }
 
     [Fact]

@@ -58,11 +58,17 @@ internal sealed class LeaseServer(LeaseWorld world)
         return Response(result.Status, [], result.Sequence);
     }
 
-    private byte[] Shown(byte[] value) => ShortensTerms
-        ? Encoding.UTF8.GetBytes(Encoding.UTF8.GetString(value).Replace("\"termMs\":5000", "\"termMs\":3000", StringComparison.Ordinal)) : value;
+    private byte[] Shown(byte[] value) =>
+        ShortensTerms
+            ? Encoding.UTF8.GetBytes(
+                Encoding.UTF8.GetString(value).Replace("\"termMs\":5000", "\"termMs\":3000", StringComparison.Ordinal)
+            )
+            : value;
 
     private bool Holds(HttpRequestMessage request) =>
-        request.Headers.IfNoneMatch.Count > 0 ? _value is null : _value is not null && request.Headers.IfMatch.Single().Tag == Tag(_version);
+        request.Headers.IfNoneMatch.Count > 0
+            ? _value is null
+            : _value is not null && request.Headers.IfMatch.Single().Tag == Tag(_version);
 
     private static string Tag(long sequence) => string.Create(CultureInfo.InvariantCulture, $"\"1-{sequence}\"");
 
@@ -87,7 +93,10 @@ internal sealed class LeaseServer(LeaseWorld world)
 
     private sealed class Network(LeaseWorld world, LeaseWorld.Machine machine, LeaseServer server) : HttpMessageHandler
     {
-        protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+        protected override Task<HttpResponseMessage> SendAsync(
+            HttpRequestMessage request,
+            CancellationToken cancellationToken
+        )
         {
             if (request.RequestUri!.AbsolutePath == "/v1/changes")
             {
@@ -97,7 +106,9 @@ internal sealed class LeaseServer(LeaseWorld world)
             // Continuations run inline, so that everything happens on the thread of the simulation.
             var response = new TaskCompletionSource<HttpResponseMessage>();
             cancellationToken.UnsafeRegister(_ => response.TrySetCanceled(cancellationToken), null);
-            byte[] body = request.Content is null ? [] : request.Content.ReadAsByteArrayAsync(CancellationToken.None).GetAwaiter().GetResult();
+            byte[] body = request.Content is null
+                ? []
+                : request.Content.ReadAsByteArrayAsync(CancellationToken.None).GetAwaiter().GetResult();
             var copy = new HttpRequestMessage(request.Method, request.RequestUri);
             foreach ((string name, IEnumerable<string> values) in request.Headers)
             {
@@ -122,11 +133,12 @@ internal sealed class LeaseServer(LeaseWorld world)
 
         private bool IsLost() => machine.IsCutOff || world.Random.NextDouble() < 0.03;
 
-        private TimeSpan Delay() => world.Random.NextDouble() switch
-        {
-            < 0.02 => world.Between(0.1, 8),
-            < 0.5 when machine.IsSlow => world.Between(0.5, 2),
-            _ => world.Between(0.0001, 0.05),
-        };
+        private TimeSpan Delay() =>
+            world.Random.NextDouble() switch
+            {
+                < 0.02 => world.Between(0.1, 8),
+                < 0.5 when machine.IsSlow => world.Between(0.5, 2),
+                _ => world.Between(0.0001, 0.05),
+            };
     }
 }

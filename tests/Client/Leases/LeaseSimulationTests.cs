@@ -18,7 +18,8 @@ public sealed class LeaseSimulationTests
     [Fact]
     public void Two_processes_never_hold_a_lease_and_tokens_rise()
     {
-        int begun = 0, lost = 0;
+        int begun = 0,
+            lost = 0;
         for (int seed = 1; seed <= LongRun.Inputs(200); seed++)
         {
             Outcome outcome = Run(seed, MaxSkew, static world => new LeaseServer(world));
@@ -36,10 +37,15 @@ public sealed class LeaseSimulationTests
     [InlineData("terms")]
     public void A_weakened_rule_is_detected(string rule)
     {
-        IEnumerable<string?> found = Enumerable.Range(1, 100).Select(seed => Run(
-            seed,
-            rule == "clocks" ? 0.3 : MaxSkew,
-            world => new LeaseServer(world) { IgnoresConditions = rule == "conditions", ShortensTerms = rule == "terms" }).Violation);
+        IEnumerable<string?> found = Enumerable
+            .Range(1, 100)
+            .Select(seed =>
+                Run(seed, rule == "clocks" ? 0.3 : MaxSkew, world => new LeaseServer(world)
+                {
+                    IgnoresConditions = rule == "conditions",
+                    ShortensTerms = rule == "terms",
+                }).Violation
+            );
 
         Assert.Contains(found, static violation => violation is not null);
     }
@@ -78,7 +84,8 @@ public sealed class LeaseSimulationTests
                 // A paused machine does nothing that the lease protects. When it resumes, its timers fire first.
                 if (!lease.Value.Span.SequenceEqual(value) && !machine.IsPaused && !lease.Lost.IsCancellationRequested)
                 {
-                    outcome.Violation ??= $"After {TimeSpan.FromTicks(world.Now)} the lease {lease.FencingToken} was taken over while it was held.";
+                    outcome.Violation ??=
+                        $"After {TimeSpan.FromTicks(world.Now)} the lease {lease.FencingToken} was taken over while it was held.";
                 }
             }
         };
@@ -114,7 +121,9 @@ public sealed class LeaseSimulationTests
                 held.Add((lease, clock));
                 var lost = new TaskCompletionSource();
                 lease.Lost.UnsafeRegister(_ => lost.SetResult(), null);
-                await lost.Task.WaitAsync(world.Between(0, 60), clock).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await lost
+                    .Task.WaitAsync(world.Between(0, 60), clock)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 outcome.Lost += lease.Lost.IsCancellationRequested ? 1 : 0;
                 await lease.DisposeAsync().ConfigureAwait(false);
                 held.RemoveAll(other => other.Lease == lease);
@@ -122,16 +131,16 @@ public sealed class LeaseSimulationTests
         }
 
         void Disturb(LeaseWorld.Machine machine) => world.After(world.Between(2, 12), () =>
-        {
-            machine.IsCutOff = world.Random.NextDouble() < 0.4;
-            machine.IsSlow = world.Random.NextDouble() < 0.5;
-            if (world.Random.NextDouble() < 0.1)
             {
-                machine.Pause(world.Between(0.1, 15));
-            }
+                machine.IsCutOff = world.Random.NextDouble() < 0.4;
+                machine.IsSlow = world.Random.NextDouble() < 0.5;
+                if (world.Random.NextDouble() < 0.1)
+                {
+                    machine.Pause(world.Between(0.1, 15));
+                }
 
-            Disturb(machine);
-        });
+                Disturb(machine);
+            });
     }
 
     private sealed class Outcome

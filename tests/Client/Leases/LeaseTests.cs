@@ -8,12 +8,25 @@ public sealed class LeaseTests
     [Fact]
     public void Tokens_are_ordered_by_epoch_then_sequence_also_as_text()
     {
-        FencingToken[] rising = [new(1, 2), new(1, 10), new(2, 1), new(10, 1), new(10, long.MaxValue), new(long.MaxValue, 0)];
+        FencingToken[] rising =
+        [
+            new(1, 2),
+            new(1, 10),
+            new(2, 1),
+            new(10, 1),
+            new(10, long.MaxValue),
+            new(long.MaxValue, 0),
+        ];
 
         Assert.Equal(rising, rising.Reverse().Order());
         Assert.Equal(rising, rising.Reverse().OrderBy(static token => token.ToString(), StringComparer.Ordinal));
         Assert.All(rising, static token => Assert.Equal(38, token.ToString().Length));
-        Assert.True(rising[0] < rising[1] && rising[1] <= rising[2] && rising[2] > rising[1] && rising[0] >= new FencingToken(1, 2));
+        Assert.True(
+            rising[0] < rising[1]
+                && rising[1] <= rising[2]
+                && rising[2] > rising[1]
+                && rising[0] >= new FencingToken(1, 2)
+        );
         Assert.Equal(new FencingToken(3, 14), FencingToken.Of(EntryVersion.Parse("3-14")));
     }
 
@@ -24,7 +37,9 @@ public sealed class LeaseTests
     {
         using DiststoreClient client = new Script().Client();
 
-        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() => client.AcquireLeaseAsync("job", TimeSpan.FromSeconds(seconds)));
+        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() =>
+            client.AcquireLeaseAsync("job", TimeSpan.FromSeconds(seconds))
+        );
     }
 
     [Fact]
@@ -33,7 +48,9 @@ public sealed class LeaseTests
         Script script = new Script().Answers(200, "5 apples", ("ETag", "\"1-1\""));
         using DiststoreClient client = script.Client();
 
-        await Assert.ThrowsAsync<InvalidOperationException>(() => client.AcquireLeaseAsync("cart", TimeSpan.FromSeconds(5)));
+        await Assert.ThrowsAsync<InvalidOperationException>(() =>
+            client.AcquireLeaseAsync("cart", TimeSpan.FromSeconds(5))
+        );
         Assert.Equal("GET", script.Only.Method);
     }
 
@@ -41,9 +58,15 @@ public sealed class LeaseTests
     public async Task Waiting_goes_on_while_the_cluster_is_away_for_longer_than_the_timeout_of_a_call()
     {
         var time = new TestTime();
-        Script script = new Script().NoConnection().NoConnection().Refuses(404, "no-such-key")
-            .Refuses(503, "nothing-done").Refuses(503, "nothing-done").Refuses(404, "no-such-key")
-            .Answers(201, "", ("ETag", "\"1-1\"")).Answers(204);
+        Script script = new Script()
+            .NoConnection()
+            .NoConnection()
+            .Refuses(404, "no-such-key")
+            .Refuses(503, "nothing-done")
+            .Refuses(503, "nothing-done")
+            .Refuses(404, "no-such-key")
+            .Answers(201, "", ("ETag", "\"1-1\""))
+            .Answers(204);
         using DiststoreClient client = script.Client(options =>
         {
             options.TimeProvider = time;
@@ -65,7 +88,9 @@ public sealed class LeaseTests
     public async Task Waiting_ends_if_the_token_is_refused_or_the_caller_cancels()
     {
         using DiststoreClient refused = new Script().NoConnection().Refuses(401, "unauthorized").Client();
-        await Assert.ThrowsAsync<DiststoreRequestException>(() => refused.AcquireLeaseAsync("job", TimeSpan.FromSeconds(5)));
+        await Assert.ThrowsAsync<DiststoreRequestException>(() =>
+            refused.AcquireLeaseAsync("job", TimeSpan.FromSeconds(5))
+        );
 
         using var cancellation = new CancellationTokenSource();
         var arrived = new TaskCompletionSource();
@@ -81,8 +106,12 @@ public sealed class LeaseTests
     {
         var time = new TestTime();
         string other = Encoding.UTF8.GetString(new LeaseValue("job", TimeSpan.FromSeconds(5)).Bytes.Span);
-        Script script = new Script().Answers(200, other, ("ETag", "\"1-7\"")).Answers(200, other, ("ETag", "\"1-7\""))
-            .Answers(200, other, ("ETag", "\"1-7\"")).Answers(204, "", ("ETag", "\"2-9\"")).Answers(204);
+        Script script = new Script()
+            .Answers(200, other, ("ETag", "\"1-7\""))
+            .Answers(200, other, ("ETag", "\"1-7\""))
+            .Answers(200, other, ("ETag", "\"1-7\""))
+            .Answers(204, "", ("ETag", "\"2-9\""))
+            .Answers(204);
         using DiststoreClient client = script.Client(options => options.TimeProvider = time);
 
         Assert.Null(await client.TryAcquireLeaseAsync("job", TimeSpan.FromSeconds(60)));
@@ -117,5 +146,8 @@ public sealed class LeaseTests
     }
 
     private static DiststoreEntry Seen(string key) =>
-        new(new EntryInfo { Key = key, Version = EntryVersion.Parse("1-1") }, new LeaseValue(key, TimeSpan.FromSeconds(5)).Bytes);
+        new(
+            new EntryInfo { Key = key, Version = EntryVersion.Parse("1-1") },
+            new LeaseValue(key, TimeSpan.FromSeconds(5)).Bytes
+        );
 }

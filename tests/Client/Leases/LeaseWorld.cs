@@ -64,16 +64,16 @@ internal sealed class LeaseWorld(int seed)
 
         /// <summary>Runs an action on this machine, later if it is paused then.</summary>
         public void After(TimeSpan delay, Action action) => world.After(delay, () =>
-        {
-            if (IsPaused)
             {
-                _missed.Add(action);
-            }
-            else
-            {
-                action();
-            }
-        });
+                if (IsPaused)
+                {
+                    _missed.Add(action);
+                }
+                else
+                {
+                    action();
+                }
+            });
 
         public void Pause(TimeSpan duration)
         {

@@ -27,9 +27,15 @@ internal sealed class CertificateFolder : IDisposable
 
     /// <summary>Issues a certificate for localhost.</summary>
     public static IssuedCertificate Issue(TrialAuthority authority, int fromDays = -100, int toDays = 265) =>
-        authority.Issue("localhost", ["localhost", "127.0.0.1"], DateTimeOffset.UtcNow.AddDays(fromDays), DateTimeOffset.UtcNow.AddDays(toDays));
+        authority.Issue(
+            "localhost",
+            ["localhost", "127.0.0.1"],
+            DateTimeOffset.UtcNow.AddDays(fromDays),
+            DateTimeOffset.UtcNow.AddDays(toDays)
+        );
 
-    public static X509Certificate2 WithKey(IssuedCertificate issued) => X509Certificate2.CreateFromPem(issued.Certificate, issued.Key);
+    public static X509Certificate2 WithKey(IssuedCertificate issued) =>
+        X509Certificate2.CreateFromPem(issued.Certificate, issued.Key);
 
     /// <summary>Opens the files. With <paramref name="checksPeers"/>, peers need a certificate of the CA.</summary>
     public CertificateFiles Open(bool checksPeers = false, TimeProvider? time = null) =>

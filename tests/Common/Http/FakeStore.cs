@@ -119,7 +119,11 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
         }
     }
 
-    public ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellationToken = default)
+    public ValueTask<ReadResult> GetAsync(
+        string key,
+        ReadOptions options = default,
+        CancellationToken cancellationToken = default
+    )
     {
         if (Throws is not null)
         {
@@ -127,25 +131,41 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
         }
 
         AskedRead = options;
-        bool isFound = Replicated.TryGetValue(key, out Entry? entry)
+        bool isFound =
+            Replicated.TryGetValue(key, out Entry? entry)
             || (options.Scope == ReadScope.IncludingLocalOnly && LocalOnly.TryGetValue(key, out entry));
         isFound &= entry?.HasExpired(DateTimeOffset.UnixEpoch) == false;
-        ReadOutcome outcome = isFound ? ReadOutcome.Found : options.OnlyIfCached ? ReadOutcome.NotCached : ReadOutcome.NotFound;
+        ReadOutcome outcome =
+            isFound ? ReadOutcome.Found
+            : options.OnlyIfCached ? ReadOutcome.NotCached
+            : ReadOutcome.NotFound;
         TimeSpan? timeToLive = isFound ? entry!.ExpiresAt - DateTimeOffset.UnixEpoch : null;
-        return ValueTask.FromResult(Read ?? Shown(new ReadResult(outcome, isFound ? entry : null, Name, RemainingTimeToLive: timeToLive)));
+        return ValueTask.FromResult(
+            Read ?? Shown(new ReadResult(outcome, isFound ? entry : null, Name, RemainingTimeToLive: timeToLive))
+        );
     }
 
-    public async ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellationToken = default)
+    public async ValueTask<MultiGetResult> ReadManyAsync(
+        MultiGetRequest query,
+        CancellationToken cancellationToken = default
+    )
     {
         await Task.Yield();
         Assert.All(query.Keys, static key => Assert.Null(KeyRules.FindError(key)));
         Assert.InRange(query.Keys.Length, 0, MultiGetRequest.MaxKeys);
         AskedMany = query;
-        return Many ?? new MultiGetResult(
-            Shown(new ReadResult(ReadOutcome.Found, null, Name)), [.. query.Keys.Select(key => Replicated.GetValueOrDefault(key))], null);
+        return Many
+            ?? new MultiGetResult(
+                Shown(new ReadResult(ReadOutcome.Found, null, Name)),
+                [.. query.Keys.Select(key => Replicated.GetValueOrDefault(key))],
+                null
+            );
     }
 
-    public async ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default)
+    public async ValueTask<WriteResult> WriteAsync(
+        Transaction transaction,
+        CancellationToken cancellationToken = default
+    )
     {
         await Task.Yield();
         Assert.All(transaction.Operations, static operation => Assert.Null(KeyRules.FindError(operation.Key)));
@@ -162,7 +182,9 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
             var newest = new Dictionary<string, KeyState>(StringComparer.Ordinal);
             foreach (string key in pending.Keys)
             {
-                newest[key] = (Replicated.GetValueOrDefault(key) ?? _memories.GetValueOrDefault(key)) is { } entry ? KeyState.Of(entry) : default;
+                newest[key] = (Replicated.GetValueOrDefault(key) ?? _memories.GetValueOrDefault(key)) is { } entry
+                    ? KeyState.Of(entry)
+                    : default;
             }
 
             var builder = new BatchBuilder(newest, new LogPosition(1, _sequence), 1, DateTimeOffset.UnixEpoch, default);
@@ -177,16 +199,29 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
         return WritePath.ToResult(await pending.Reply, Name);
     }
 
-    public async ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete asked, CancellationToken cancellationToken = default)
+    public async ValueTask<PrefixDeleteResult> DeleteAsync(
+        PrefixDelete asked,
+        CancellationToken cancellationToken = default
+    )
     {
-        string[] keys = [.. Replicated.Keys.Where(key => key.StartsWith(asked.Prefix, StringComparison.Ordinal)).Order(KeyOrder.Instance)];
+        string[] keys =
+        [
+            .. Replicated
+                .Keys.Where(key => key.StartsWith(asked.Prefix, StringComparison.Ordinal))
+                .Order(KeyOrder.Instance),
+        ];
         foreach (string key in keys.Take(asked.Limit))
         {
             await this.WriteAsync(new Write(key, null), cancellationToken);
         }
 
         return new PrefixDeleteResult(
-            WriteOutcome.Done, Math.Min(keys.Length, asked.Limit), keys.Length > asked.Limit, Name, Last: new LogPosition(1, _sequence));
+            WriteOutcome.Done,
+            Math.Min(keys.Length, asked.Limit),
+            keys.Length > asked.Limit,
+            Name,
+            Last: new LogPosition(1, _sequence)
+        );
     }
 
     private void Take(Entry entry)
@@ -215,17 +250,29 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
         }
 
         _changes[entry.Key] = entry;
-        Interlocked.Exchange(ref _changed!, new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)).SetResult();
+        Interlocked
+            .Exchange(ref _changed!, new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously))
+            .SetResult();
     }
 
     public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(
-        GatewayInvalidationRequest request, CancellationToken cancellationToken = default) => default;
+        GatewayInvalidationRequest request,
+        CancellationToken cancellationToken = default
+    ) => default;
 
-    public async ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken = default)
+    public async ValueTask<ChangesResult> ReadChangesAsync(
+        ChangesQuery query,
+        CancellationToken cancellationToken = default
+    )
     {
         for (Task next = _changed.Task; ; next = _changed.Task)
         {
-            Entry[] after = [.. _changes.Values.Where(entry => entry.Version > query.Since.Position).OrderBy(static entry => entry.Version)];
+            Entry[] after =
+            [
+                .. _changes
+                    .Values.Where(entry => entry.Version > query.Since.Position)
+                    .OrderBy(static entry => entry.Version),
+            ];
             Entry[] changed = [.. after.Where(entry => query.Filter.Matches(entry.Key))];
             if (Changes?.Invoke(query) is { } instead)
             {
@@ -234,7 +281,11 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
 
             if (changed.Length > 0)
             {
-                return Counted(query.Filter == default ? new ChangesResult(ChangesOutcome.Page, changed, Name) : Scanned(after, changed));
+                return Counted(
+                    query.Filter == default
+                        ? new ChangesResult(ChangesOutcome.Page, changed, Name)
+                        : Scanned(after, changed)
+                );
             }
 
             try
@@ -256,7 +307,8 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
                 Name,
                 Through: through,
                 ReadAt: through,
-                Heads: query.Filter.OmitsValues ? [.. shown.Select(EntryHead.Of)] : null);
+                Heads: query.Filter.OmitsValues ? [.. shown.Select(EntryHead.Of)] : null
+            );
         }
 
         ChangesResult Counted(ChangesResult result)
@@ -270,27 +322,62 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
     {
         AskedList = query;
         Listing?.Invoke(query);
-        ListedKey[] keys = [.. Replicated.Values
-            .Where(entry => entry.Key.StartsWith(query.Prefix, StringComparison.Ordinal)
-                && (query.After is null || KeyOrder.Instance.Compare(entry.Key, query.After) > 0))
-            .OrderBy(entry => entry.Key, KeyOrder.Instance)
-            .Take(query.Limit + 1)
-            .Select(entry => new ListedKey(
-                entry.Key, entry.Version, entry.Value!.Length, entry.ContentType, entry.ExpiresAt, query.Fields == ListFields.Values ? entry.Value : null))];
+        ListedKey[] keys =
+        [
+            .. Replicated
+                .Values.Where(entry =>
+                    entry.Key.StartsWith(query.Prefix, StringComparison.Ordinal)
+                    && (query.After is null || KeyOrder.Instance.Compare(entry.Key, query.After) > 0)
+                )
+                .OrderBy(entry => entry.Key, KeyOrder.Instance)
+                .Take(query.Limit + 1)
+                .Select(entry => new ListedKey(
+                    entry.Key,
+                    entry.Version,
+                    entry.Value!.Length,
+                    entry.ContentType,
+                    entry.ExpiresAt,
+                    query.Fields == ListFields.Values ? entry.Value : null
+                )),
+        ];
         if (query.Fields == ListFields.Count)
         {
-            return ValueTask.FromResult(new ListResult(
-                Read is null, [], null, default, Name, Count: keys.Length, ValueBytes: keys.Sum(static key => (long)key.SizeBytes)));
+            return ValueTask.FromResult(
+                new ListResult(
+                    Read is null,
+                    [],
+                    null,
+                    default,
+                    Name,
+                    Count: keys.Length,
+                    ValueBytes: keys.Sum(static key => (long)key.SizeBytes)
+                )
+            );
         }
 
         bool more = keys.Length > query.Limit;
         string? next = more ? keys[^2].Key : null;
-        return ValueTask.FromResult(new ListResult(Read is null, more ? keys[..^1] : keys, next, ListedUpTo ?? new LogPosition(1, _sequence), Name));
+        return ValueTask.FromResult(
+            new ListResult(
+                Read is null,
+                more ? keys[..^1] : keys,
+                next,
+                ListedUpTo ?? new LogPosition(1, _sequence),
+                Name
+            )
+        );
     }
 
-    public ValueTask<ReadResult> GetLocalAsync(string? node, string key, CancellationToken cancellationToken = default) =>
-        node is not (null or Name) ? ValueTask.FromResult(new ReadResult(ReadOutcome.UnknownNode, null, "", $"there is no live node named {node}"))
-        : GetAsync(key, new ReadOptions(ReadScope.IncludingLocalOnly), cancellationToken);
+    public ValueTask<ReadResult> GetLocalAsync(
+        string? node,
+        string key,
+        CancellationToken cancellationToken = default
+    ) =>
+        node is not (null or Name)
+            ? ValueTask.FromResult(
+                new ReadResult(ReadOutcome.UnknownNode, null, "", $"there is no live node named {node}")
+            )
+            : GetAsync(key, new ReadOptions(ReadScope.IncludingLocalOnly), cancellationToken);
 
     public ValueTask<BackupStart> StartBackupAsync(CancellationToken cancellationToken = default) =>
         ValueTask.FromResult(new BackupStart(BackupOutcome.Started, Name, BeginBackup()));
@@ -314,7 +401,12 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
     }
 
     public ValueTask<WriteResult> PutLocalAsync(
-        string? node, string key, byte[] value, string? contentType, CancellationToken cancellationToken = default)
+        string? node,
+        string key,
+        byte[] value,
+        string? contentType,
+        CancellationToken cancellationToken = default
+    )
     {
         if (node is not (null or Name))
         {
@@ -330,11 +422,26 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
         return ValueTask.FromResult(new WriteResult(WriteOutcome.Created, default, Name));
     }
 
-    public ValueTask<WriteResult> DeleteLocalAsync(string? node, string key, CancellationToken cancellationToken = default) => ValueTask.FromResult(
-        node is not (null or Name) ? new WriteResult(WriteOutcome.UnknownNode, default, "")
-        : new WriteResult(LocalOnly.TryRemove(key, out _) ? WriteOutcome.Deleted : WriteOutcome.NotFound, default, Name));
+    public ValueTask<WriteResult> DeleteLocalAsync(
+        string? node,
+        string key,
+        CancellationToken cancellationToken = default
+    ) =>
+        ValueTask.FromResult(
+            node is not (null or Name)
+                ? new WriteResult(WriteOutcome.UnknownNode, default, "")
+                : new WriteResult(
+                    LocalOnly.TryRemove(key, out _) ? WriteOutcome.Deleted : WriteOutcome.NotFound,
+                    default,
+                    Name
+                )
+        );
 
-    public async ValueTask<KeysResult> GetKeysAsync(string? node, string? after, CancellationToken cancellationToken = default)
+    public async ValueTask<KeysResult> GetKeysAsync(
+        string? node,
+        string? after,
+        CancellationToken cancellationToken = default
+    )
     {
         await Task.Yield();
         if (Keys?.Invoke(node, after) is { } instead)
@@ -347,8 +454,14 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
             return new KeysResult(KeysOutcome.UnknownNode, [], null, "");
         }
 
-        string[] keys = [.. Replicated.Keys.Concat(LocalOnly.Keys).Distinct().Order(KeyOrder.Instance)
-            .Where(key => after is null || KeyOrder.Instance.Compare(key, after) > 0)];
+        string[] keys =
+        [
+            .. Replicated
+                .Keys.Concat(LocalOnly.Keys)
+                .Distinct()
+                .Order(KeyOrder.Instance)
+                .Where(key => after is null || KeyOrder.Instance.Compare(key, after) > 0),
+        ];
         return keys.Length <= KeysPerPage
             ? new KeysResult(KeysOutcome.Page, keys, null, Name)
             : new KeysResult(KeysOutcome.Page, keys[..KeysPerPage], keys[KeysPerPage - 1], Name);
@@ -369,13 +482,21 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
 
     public bool HasLostPrimary => Availability.HasLostPrimary;
 
-    public ValueTask<RoleResult> StartMaintenanceAsync(string node, TimeSpan time, CancellationToken cancellationToken = default)
+    public ValueTask<RoleResult> StartMaintenanceAsync(
+        string node,
+        TimeSpan time,
+        CancellationToken cancellationToken = default
+    )
     {
         RoleWishes.Add($"maintain {node} {time.TotalSeconds}");
         return ValueTask.FromResult(RoleAnswer ?? new RoleResult(RoleOutcome.Done, Name));
     }
 
-    public ValueTask<RoleResult> ForceElectionAsync(string node, bool acceptsDataLoss, CancellationToken cancellationToken = default)
+    public ValueTask<RoleResult> ForceElectionAsync(
+        string node,
+        bool acceptsDataLoss,
+        CancellationToken cancellationToken = default
+    )
     {
         RoleWishes.Add($"force {node} {acceptsDataLoss}");
         return ValueTask.FromResult(RoleAnswer ?? new RoleResult(RoleOutcome.Done, Name));
@@ -392,12 +513,28 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
         }
 
         var master = new MasterId(Name, Guid.Empty, Guid.Empty);
-        return ValueTask.FromResult(new ClusterStatus(
-            new MastersStatus(new MasterView(3, Guid.Empty, master, null, false), [new MissingMaster("n2", DateTimeOffset.UnixEpoch)]),
-            [new NodeStatus(
-                Name, NodeRole.Primary, true, Replicated.Count, new LogPosition(1, _sequence),
-                    new LogPosition(1, _sequence), 3, "http://127.0.0.1:1", "0.1.0")],
-            Name,
-            Availability));
+        return ValueTask.FromResult(
+            new ClusterStatus(
+                new MastersStatus(
+                    new MasterView(3, Guid.Empty, master, null, false),
+                    [new MissingMaster("n2", DateTimeOffset.UnixEpoch)]
+                ),
+                [
+                    new NodeStatus(
+                        Name,
+                        NodeRole.Primary,
+                        true,
+                        Replicated.Count,
+                        new LogPosition(1, _sequence),
+                        new LogPosition(1, _sequence),
+                        3,
+                        "http://127.0.0.1:1",
+                        "0.1.0"
+                    ),
+                ],
+                Name,
+                Availability
+            )
+        );
     }
 }

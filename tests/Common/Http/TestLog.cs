@@ -14,7 +14,8 @@ internal sealed class TestLog : ILoggerProvider, ILogger
     public Task<string> FirstAsync(int eventId) => Of(eventId).Task;
 
     /// <summary>Returns all messages of an event so far.</summary>
-    public string[] AllOf(int eventId) => [.. _messages.Where(logged => logged.EventId == eventId).Select(static logged => logged.Message)];
+    public string[] AllOf(int eventId) =>
+        [.. _messages.Where(logged => logged.EventId == eventId).Select(static logged => logged.Message)];
 
     /// <summary>What was logged as an error, or worse, since this was last asked.</summary>
     public string TakeErrors()
@@ -30,7 +31,13 @@ internal sealed class TestLog : ILoggerProvider, ILogger
 
     public ILogger CreateLogger(string categoryName) => this;
 
-    public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
+    public void Log<TState>(
+        LogLevel logLevel,
+        EventId eventId,
+        TState state,
+        Exception? exception,
+        Func<TState, Exception?, string> formatter
+    )
     {
         _messages.Enqueue((eventId.Id, formatter(state, exception)));
         Of(eventId.Id).TrySetResult(formatter(state, exception));
@@ -45,10 +52,10 @@ internal sealed class TestLog : ILoggerProvider, ILogger
     public IDisposable? BeginScope<TState>(TState state)
         where TState : notnull => null;
 
-    public void Dispose()
-    {
-    }
+    public void Dispose() { }
 
     private TaskCompletionSource<string> Of(int eventId) =>
-        _first.GetOrAdd(eventId, static _ => new TaskCompletionSource<string>(TaskCreationOptions.RunContinuationsAsynchronously));
+        _first.GetOrAdd(eventId, static _ => new TaskCompletionSource<string>(
+            TaskCreationOptions.RunContinuationsAsynchronously
+        ));
 }

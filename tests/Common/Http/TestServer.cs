@@ -25,7 +25,10 @@ public sealed class TestServer : IAsyncDisposable
         _app = app;
         Log = log;
         Store = store;
-        string address = app.Services.GetRequiredService<IServer>().Features.GetRequiredFeature<IServerAddressesFeature>().Addresses.Single();
+        string address = app
+            .Services.GetRequiredService<IServer>()
+            .Features.GetRequiredFeature<IServerAddressesFeature>()
+            .Addresses.Single();
         Port = new Uri(address).Port;
         Client = new HttpClient(new SocketsHttpHandler { UseProxy = false }) { BaseAddress = new Uri(address) };
     }
@@ -48,7 +51,8 @@ public sealed class TestServer : IAsyncDisposable
         TimeProvider? time = null,
         CertificateFiles? certificates = null,
         string? outage = null,
-        Action<WebApplication>? addRoutes = null)
+        Action<WebApplication>? addRoutes = null
+    )
     {
         WebApplicationBuilder builder = WebApplication.CreateSlimBuilder();
         var log = new TestLog();
@@ -59,10 +63,15 @@ public sealed class TestServer : IAsyncDisposable
             configure?.Invoke(options);
         });
         builder.Services.AddSingleton(time ?? TimeProvider.System);
-        builder.Services.AddSingleton<IClusterStats>(static services => new FakeStats(services.GetRequiredService<IRequestStats>()));
+        builder.Services.AddSingleton<IClusterStats>(static services => new FakeStats(
+            services.GetRequiredService<IRequestStats>()
+        ));
         builder.ListenOn(IPAddress.Loopback, 0, certificates);
         var store = new FakeStore();
-        builder.Services.AddSingleton<IClusterEvents>(store).AddSingleton<IDiststore>(store).AddSingleton<INodeAccess>(store);
+        builder
+            .Services.AddSingleton<IClusterEvents>(store)
+            .AddSingleton<IDiststore>(store)
+            .AddSingleton<INodeAccess>(store);
         WebApplication app = builder.Build();
         if (outage is null)
         {
@@ -91,8 +100,13 @@ public sealed class TestServer : IAsyncDisposable
 
     /// <summary>Sends a request with a raw target.</summary>
     public Task<Answer> SendAsync(string method, string target, string headers = "", string body = "") =>
-        SendAsync($"{method} {target} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n"
-            + (body.Length > 0 ? $"Content-Length: {body.Length}\r\n" : "") + headers + "\r\n" + body);
+        SendAsync(
+            $"{method} {target} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n"
+                + (body.Length > 0 ? $"Content-Length: {body.Length}\r\n" : "")
+                + headers
+                + "\r\n"
+                + body
+        );
 
     public Task StopAsync() => _app.StopAsync();
 
@@ -117,13 +131,21 @@ internal sealed class FakeStats(IRequestStats? requests = null) : IClusterStats
     {
         Asked?.Invoke();
         return Task.FromResult(
-            Cluster ?? new ClusterStats(FakeStore.Name, [new MemberStats(requests!.Read(withKeys: false), IsGateway: false, IsReachable: true)]));
+            Cluster
+                ?? new ClusterStats(
+                    FakeStore.Name,
+                    [new MemberStats(requests!.Read(withKeys: false), IsGateway: false, IsReachable: true)]
+                )
+        );
     }
 
     public Task<HotKeys> GetHotKeysAsync()
     {
         ProcessStats own = requests!.Read(withKeys: true);
-        HotKey[] keys = [.. own.Keys.Take(HotKeys.MaxKeys).Select(static key => new HotKey(key.Key, key.Reads, [FakeStore.Name]))];
+        HotKey[] keys =
+        [
+            .. own.Keys.Take(HotKeys.MaxKeys).Select(static key => new HotKey(key.Key, key.Reads, [FakeStore.Name])),
+        ];
         return Task.FromResult(Hot ?? new HotKeys(FakeStore.Name, own.KeyReads, keys, []));
     }
 }
@@ -135,7 +157,10 @@ public sealed record Answer(int Status, string Headers, string Body)
     public string? Header(string name)
     {
         string start = name + ": ";
-        return Headers.Split("\r\n").SingleOrDefault(line => line.StartsWith(start, StringComparison.OrdinalIgnoreCase))?[start.Length..];
+        return Headers
+            .Split("\r\n")
+            .SingleOrDefault(line => line.StartsWith(start, StringComparison.OrdinalIgnoreCase))
+            ?[start.Length..];
     }
 
     public static async Task<Answer> ReadAsync(Stream stream)

@@ -23,8 +23,10 @@ internal sealed class Wire(TcpClient socket) : IDisposable
 
     /// <summary>Encodes a command whose arguments have single spaces between them.</summary>
     public static string Encode(string command) =>
-        $"*{command.Count(' ') + 1}\r\n{string.Concat(command.Split(' ').Select(static argument => $"${argument.Length}\r\n{argument}\r\n"))}"
-            .Replace(QuotedSpace, ' ');
+        $"*{command.Count(' ') + 1}\r\n{string.Concat(command.Split(' ').Select(static argument => $"${argument.Length}\r\n{argument}\r\n"))}".Replace(
+            QuotedSpace,
+            ' '
+        );
 
     /// <summary>Returns an argument that keeps its spaces.</summary>
     public static string Quote(string argument) => argument.Replace(' ', QuotedSpace);
@@ -55,7 +57,9 @@ internal sealed class Wire(TcpClient socket) : IDisposable
         var replies = new List<string>();
         while (replies.Count < count)
         {
-            replies.Add(await ReadAsync() ?? throw new IOException($"closed after {string.Join(", ", replies.TakeLast(5))}"));
+            replies.Add(
+                await ReadAsync() ?? throw new IOException($"closed after {string.Join(", ", replies.TakeLast(5))}")
+            );
         }
 
         return [.. replies];

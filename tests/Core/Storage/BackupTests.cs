@@ -47,11 +47,18 @@ public sealed class BackupTests : IDisposable
         Assert.Equal((state.Applied, state.Entries, file.Length), (info.Applied, info.Entries, info.Bytes));
         await using RocksStore restored = _other.Open();
         Assert.Equal(before.AsEnumerable(), (await restored.ScanAsync(All)).Entries);
-        Assert.Equal(before.OrderBy(entry => entry.Version), (await restored.ReadChangesAsync(0, int.MaxValue)).Entries);
+        Assert.Equal(
+            before.OrderBy(entry => entry.Version),
+            (await restored.ReadChangesAsync(0, int.MaxValue)).Entries
+        );
         Assert.NotEqual(store.Id, restored.Id);
         Assert.NotEqual(state.History, restored.State.History);
         Assert.DoesNotContain(restored.State.ClusterIdentity, new[] { Guid.Empty, state.ClusterIdentity });
-        Assert.InRange(restored.State.HighestEpoch, state.HighestEpoch + 1000, state.HighestEpoch + 1000 + int.MaxValue);
+        Assert.InRange(
+            restored.State.HighestEpoch,
+            state.HighestEpoch + 1000,
+            state.HighestEpoch + 1000 + int.MaxValue
+        );
         Assert.Equal(
             state with
             {
@@ -63,11 +70,15 @@ public sealed class BackupTests : IDisposable
                 HighestEpoch = restored.State.HighestEpoch,
                 ClusterIdentity = restored.State.ClusterIdentity,
             },
-            restored.State);
+            restored.State
+        );
         Assert.Equal(state.Epochs.Starts, restored.State.Epochs.Starts.AsEnumerable());
         await restored.CollectTombstonesAsync(DateTimeOffset.MaxValue, long.MaxValue);
         Assert.Null(await restored.ReadAsync("gone"));
-        Assert.Equal(AppendStatus.StaleEpoch, (await restored.AppendAsync(1, Writes.Next(restored.State.Last, ("a", "1")))).Status);
+        Assert.Equal(
+            AppendStatus.StaleEpoch,
+            (await restored.AppendAsync(1, Writes.Next(restored.State.Last, ("a", "1")))).Status
+        );
     }
 
     [Fact]
@@ -95,7 +106,12 @@ public sealed class BackupTests : IDisposable
     {
         using var file = new MemoryStream();
         await using RocksStore store = _folder.Open();
-        string[] keys = [.. Enumerable.Range(0, 4).Select(static i => InternalKeys.IdempotencyRecord(Enumerable.Repeat((byte)i, 32).ToArray()))];
+        string[] keys =
+        [
+            .. Enumerable
+                .Range(0, 4)
+                .Select(static i => InternalKeys.IdempotencyRecord(Enumerable.Repeat((byte)i, 32).ToArray())),
+        ];
         await store.WriteAsync((keys[0], "0"), (keys[1], "1"), ("a", "2"));
         await store.WriteAsync((InternalKeys.IdempotencyExpiredThrough, "1"));
         await store.PurgeIdempotencyRecordsAsync();
@@ -106,7 +122,10 @@ public sealed class BackupTests : IDisposable
         Assert.Equal(1, RocksStore.Restore(file, _other.Options).Entries);
         await using RocksStore restored = _other.Open();
         StoreState state = restored.State;
-        Assert.Equal((2L, 2L, 1L), (state.Idempotency.Count, state.Idempotency.ExpiredThrough, state.Idempotency.PurgedThrough));
+        Assert.Equal(
+            (2L, 2L, 1L),
+            (state.Idempotency.Count, state.Idempotency.ExpiredThrough, state.Idempotency.PurgedThrough)
+        );
         Assert.Equal((await store.ScanAsync(All)).Entries.AsEnumerable(), (await restored.ScanAsync(All)).Entries);
         Assert.False(await restored.PurgeIdempotencyRecordsAsync());
         Assert.Equal((1L, 2L), (restored.State.Idempotency.Count, restored.State.Idempotency.PurgedThrough));
@@ -153,7 +172,10 @@ public sealed class BackupTests : IDisposable
             await old.PutLocalOnlyAsync(new Entry("l", [1], null, LogPosition.Zero));
             id = old.Id;
             file.Position = 0;
-            Assert.Equal(StoreOpenProblem.InUse, Assert.Throws<StoreOpenException>(() => RocksStore.Restore(file, _other.Options)).Problem);
+            Assert.Equal(
+                StoreOpenProblem.InUse,
+                Assert.Throws<StoreOpenException>(() => RocksStore.Restore(file, _other.Options)).Problem
+            );
         }
 
         Refused("it ends too early", file.ToArray()[..^1]);
@@ -207,8 +229,9 @@ public sealed class BackupTests : IDisposable
         await store.BackupAsync(file);
         file.Position = 0;
 
-        StoreOpenException refusal = Assert.Throws<StoreOpenException>(
-            () => RocksStore.Restore(file, _other.Options with { ClusterId = "another" }));
+        StoreOpenException refusal = Assert.Throws<StoreOpenException>(() =>
+            RocksStore.Restore(file, _other.Options with { ClusterId = "another" })
+        );
 
         Assert.Equal(StoreOpenProblem.OtherCluster, refusal.Problem);
         Assert.Contains($"'{_folder.Options.ClusterId}', not of 'another'", refusal.Message, StringComparison.Ordinal);
@@ -227,13 +250,18 @@ public sealed class BackupTests : IDisposable
 
     private void Refused(string says, byte[] file)
     {
-        StoreOpenException refusal = Assert.Throws<StoreOpenException>(() => RocksStore.Restore(new MemoryStream(file), _other.Options));
+        StoreOpenException refusal = Assert.Throws<StoreOpenException>(() =>
+            RocksStore.Restore(new MemoryStream(file), _other.Options)
+        );
         Assert.Contains("the file cannot be restored: " + says, refusal.Message, StringComparison.Ordinal);
     }
 
     private sealed class SlowStream(MemoryStream to, Func<Task> before) : MemoryStream
     {
-        public override async ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
+        public override async ValueTask WriteAsync(
+            ReadOnlyMemory<byte> buffer,
+            CancellationToken cancellationToken = default
+        )
         {
             await before();
             await to.WriteAsync(buffer, cancellationToken);

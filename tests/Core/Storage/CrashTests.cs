@@ -26,10 +26,17 @@ public sealed class CrashTests
             long answered = await WriteAndKillAsync(folder.Options.Path, seed + round, AnswersPerRound + (round * 17));
             await using RocksStore store = folder.Open();
             string which = $"seed {seed}, round {round}";
-            Assert.True(store.State.Last.Sequence >= answered, $"{which}: answered {answered}, the log ends at {store.State.Last}");
+            Assert.True(
+                store.State.Last.Sequence >= answered,
+                $"{which}: answered {answered}, the log ends at {store.State.Last}"
+            );
 
             // Other surviving writes are complete and in order.
-            foreach (Batch batch in CrashWriter.Batches(start, seed + round).TakeWhile(batch => batch.Last <= store.State.Last))
+            foreach (
+                Batch batch in CrashWriter
+                    .Batches(start, seed + round)
+                    .TakeWhile(batch => batch.Last <= store.State.Last)
+            )
             {
                 foreach (Entry entry in batch.Entries)
                 {
@@ -38,7 +45,9 @@ public sealed class CrashTests
             }
 
             await store.ApplyAsync(store.State.Last);
-            ImmutableArray<Entry> held = (await store.ScanAsync(new KeyScan("", null, int.MaxValue, int.MaxValue, true))).Entries;
+            ImmutableArray<Entry> held = (
+                await store.ScanAsync(new KeyScan("", null, int.MaxValue, int.MaxValue, true))
+            ).Entries;
             Assert.True(model.Values.OrderBy(entry => entry.Key, KeyOrder.Instance).SequenceEqual(held), which);
             Assert.Equal(held.Count(entry => !entry.IsTombstone), store.State.Entries);
             ChangePage changes = await store.ReadChangesAsync(0, int.MaxValue);

@@ -14,13 +14,15 @@ internal static class CrashWriter
 
     public static async Task RunAsync(string path, int seed)
     {
-        await using RocksStore store = RocksStore.Open(new RocksStoreOptions
-        {
-            Path = path,
-            ClusterId = "test",
-            TimeProvider = TimeProvider.System,
-            CacheBytes = 4 << 20,
-        });
+        await using RocksStore store = RocksStore.Open(
+            new RocksStoreOptions
+            {
+                Path = path,
+                ClusterId = "test",
+                TimeProvider = TimeProvider.System,
+                CacheBytes = 4 << 20,
+            }
+        );
         using IEnumerator<Batch> batches = Batches(store.State.Last, seed).GetEnumerator();
         var answers = new Queue<(Task<AppendResult> Answer, Batch Batch)>();
         while (true)
@@ -51,7 +53,10 @@ internal static class CrashWriter
         var random = new Random(seed);
         while (true)
         {
-            Batch batch = Writes.Next(last, [.. Enumerable.Range(0, random.Next(1, 5)).Select(_ => Write(random, last))]);
+            Batch batch = Writes.Next(
+                last,
+                [.. Enumerable.Range(0, random.Next(1, 5)).Select(_ => Write(random, last))]
+            );
             last = batch.Last;
             yield return batch;
         }

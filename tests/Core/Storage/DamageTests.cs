@@ -63,9 +63,7 @@ public sealed class DamageTests : IDisposable
         var page = new KeyPage([], false, LogPosition.Zero, 0);
         await Assert.ThrowsAsync<StoreFailedException>(async () =>
         {
-            while (await store.WritePageAsync(1, null, page) == PageOutcome.Partial)
-            {
-            }
+            while (await store.WritePageAsync(1, null, page) == PageOutcome.Partial) { }
         });
     }
 
@@ -82,7 +80,9 @@ public sealed class DamageTests : IDisposable
     private async Task RefusedFromNowOnAsync(RocksStore store)
     {
         Assert.NotNull(store.Failure);
-        await Assert.ThrowsAsync<StoreFailedException>(async () => await store.AppendAsync(1, Writes.Next(store.State.Last, ("x", "1"))));
+        await Assert.ThrowsAsync<StoreFailedException>(async () =>
+            await store.AppendAsync(1, Writes.Next(store.State.Last, ("x", "1")))
+        );
         await store.DisposeAsync();
         StoreOpenException refusal = Assert.Throws<StoreOpenException>(_folder.Open);
         Assert.Equal(StoreOpenProblem.Corrupt, refusal.Problem);
@@ -96,7 +96,9 @@ public sealed class DamageTests : IDisposable
             store.Flush();
         }
 
-        string largest = Directory.EnumerateFiles(_folder.Options.Path, "*.sst").MaxBy(file => new FileInfo(file).Length)!;
+        string largest = Directory
+            .EnumerateFiles(_folder.Options.Path, "*.sst")
+            .MaxBy(file => new FileInfo(file).Length)!;
         OpeningTests.Flip(largest, new FileInfo(largest).Length / 2);
         return _folder.Open();
     }

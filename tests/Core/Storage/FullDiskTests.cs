@@ -27,12 +27,15 @@ public sealed class FullDiskTests
         await using (RocksStore store = RocksStore.Open(options))
         {
             await store.WriteAsync(("first", "1"));
-            StoreFailedException e = await Assert.ThrowsAsync<StoreFailedException>(
-                () => store.FillAsync(10_000_000, valueBytes: 2000, perBatch: 100));
+            StoreFailedException e = await Assert.ThrowsAsync<StoreFailedException>(() =>
+                store.FillAsync(10_000_000, valueBytes: 2000, perBatch: 100)
+            );
             answered = store.State.Last;
             Assert.Contains("space", e.ToString(), StringComparison.OrdinalIgnoreCase);
             Assert.NotNull(store.Failure);
-            await Assert.ThrowsAsync<StoreFailedException>(async () => await store.AppendAsync(1, Writes.Next(answered, ("x", "1"))));
+            await Assert.ThrowsAsync<StoreFailedException>(async () =>
+                await store.AppendAsync(1, Writes.Next(answered, ("x", "1")))
+            );
             Assert.Equal("1", (await store.ReadAsync("first")).Text());
             Assert.Equal(answered, store.State.Last);
         }

@@ -50,7 +50,8 @@ public sealed class GroupCommitterTests : IDisposable
     [Fact]
     public async Task Writes_without_a_pause_do_not_put_off_a_sync()
     {
-        const int Ahead = 1_000, Most = 20_000;
+        const int Ahead = 1_000,
+            Most = 20_000;
         await using RocksStore store = _folder.Open();
         int count = 0;
         Task[] first = [.. Enumerable.Range(0, Ahead).Select(_ => PutAsync())];
@@ -110,7 +111,9 @@ public sealed class GroupCommitterTests : IDisposable
         Assert.Equal(AppendStatus.Persisted, (await append).Status);
         await Assert.ThrowsAsync<ObjectDisposedException>(async () => await store.ApplyAsync(batch.Last));
         await Assert.ThrowsAsync<ObjectDisposedException>(async () => await store.ReadAsync("a"));
-        await Assert.ThrowsAsync<ObjectDisposedException>(async () => await store.ScanAsync(new KeyScan("", null, 1, 1, true)));
+        await Assert.ThrowsAsync<ObjectDisposedException>(async () =>
+            await store.ScanAsync(new KeyScan("", null, 1, 1, true))
+        );
     }
 
     [Fact]
@@ -140,18 +143,28 @@ public sealed class GroupCommitterTests : IDisposable
         await using RocksStore store = _folder.Open();
         await store.WriteAsync(("a", "0"));
         using var stop = new CancellationTokenSource();
-        Task[] readers = [.. Enumerable.Range(0, 3).Select(_ => Task.Run(async () =>
-        {
-            long newest = 0;
-            while (!stop.IsCancellationRequested)
-            {
-                await Task.Yield(); // otherwise synchronous reads would block all pool threads
-                long applied = store.State.Applied.Sequence;
-                long read = (await store.ReadAsync("a"))!.Version.Sequence;
-                Assert.True(read >= applied && read >= newest, $"read {read} after {newest}, applied {applied}");
-                newest = read;
-            }
-        }))];
+        Task[] readers =
+        [
+            .. Enumerable
+                .Range(0, 3)
+                .Select(_ =>
+                    Task.Run(async () =>
+                    {
+                        long newest = 0;
+                        while (!stop.IsCancellationRequested)
+                        {
+                            await Task.Yield(); // otherwise synchronous reads would block all pool threads
+                            long applied = store.State.Applied.Sequence;
+                            long read = (await store.ReadAsync("a"))!.Version.Sequence;
+                            Assert.True(
+                                read >= applied && read >= newest,
+                                $"read {read} after {newest}, applied {applied}"
+                            );
+                            newest = read;
+                        }
+                    })
+                ),
+        ];
         for (int i = 1; i < 100; i++)
         {
             await store.WriteAsync(("a", $"{i}"));

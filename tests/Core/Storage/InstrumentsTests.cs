@@ -20,16 +20,18 @@ public sealed class InstrumentsTests
                 self.EnableMeasurementEvents(instrument);
             }
         };
-        listener.SetMeasurementEventCallback<long>((instrument, value, tags, _) =>
-        {
-            if (tags.Length == 1 && tags[0].Key == "node" && (string?)tags[0].Value == node)
+        listener.SetMeasurementEventCallback<long>(
+            (instrument, value, tags, _) =>
             {
-                lock (counts)
+                if (tags.Length == 1 && tags[0].Key == "node" && (string?)tags[0].Value == node)
                 {
-                    counts[instrument.Name] = counts.GetValueOrDefault(instrument.Name) + value;
+                    lock (counts)
+                    {
+                        counts[instrument.Name] = counts.GetValueOrDefault(instrument.Name) + value;
+                    }
                 }
             }
-        });
+        );
         listener.Start();
         await using RocksStore store = RocksStore.Open(folder.Options with { NodeName = node });
         await store.WriteAsync(("a", "123"), ("b", "1"));
@@ -40,7 +42,14 @@ public sealed class InstrumentsTests
         {
             Assert.Equal((3L, 2L), (counts["diststore.storage.batches"], counts["diststore.storage.fsyncs"]));
             Assert.Equal((2L, 1L), (counts["diststore.storage.entries"], counts["diststore.storage.local_entries"]));
-            Assert.Equal((0L, 2L, 6L), (counts["diststore.storage.pending"], counts["diststore.storage.applied"], counts["diststore.storage.data"]));
+            Assert.Equal(
+                (0L, 2L, 6L),
+                (
+                    counts["diststore.storage.pending"],
+                    counts["diststore.storage.applied"],
+                    counts["diststore.storage.data"]
+                )
+            );
             Assert.True(counts["diststore.storage.written"] > 0);
         }
     }

@@ -61,7 +61,8 @@ public sealed class LogHoleTests : IDisposable
         Assert.Null((await StoreContract.ScrubAsync(store)).Difference);
     }
 
-    private void Refused() => Assert.Equal(StoreOpenProblem.Corrupt, Assert.Throws<StoreOpenException>(_folder.Open).Problem);
+    private void Refused() =>
+        Assert.Equal(StoreOpenProblem.Corrupt, Assert.Throws<StoreOpenException>(_folder.Open).Problem);
 
     // Leaves several logs, the first of which begins after the store was created. Returns the second newest one.
     private async Task<string> FillAsync(Action<string[]>? whileOpen = null)

@@ -33,7 +33,14 @@ public sealed class OpeningTests : IDisposable
     public async Task A_folder_of_another_cluster_is_rejected()
     {
         await MakeAsync();
-        Refused(StoreOpenProblem.OtherCluster, "belongs to the cluster 'test', not to 'other'", _folder.Options with { ClusterId = "other" });
+        Refused(
+            StoreOpenProblem.OtherCluster,
+            "belongs to the cluster 'test', not to 'other'",
+            _folder.Options with
+            {
+                ClusterId = "other",
+            }
+        );
     }
 
     [Fact]
@@ -190,9 +197,7 @@ public sealed class OpeningTests : IDisposable
     public async Task An_interrupted_creation_is_repeated()
     {
         Directory.CreateDirectory(_folder.Options.Path);
-        using (RocksDbSharp.RocksDb.Open(new DbOptions().SetCreateIfMissing(true), _folder.Options.Path))
-        {
-        }
+        using (RocksDbSharp.RocksDb.Open(new DbOptions().SetCreateIfMissing(true), _folder.Options.Path)) { }
 
         await using RocksStore store = _folder.Open();
         await store.WriteAsync(("a", "1"));
@@ -203,7 +208,10 @@ public sealed class OpeningTests : IDisposable
     {
         await using RocksStore store = _folder.Open();
         await store.WriteAsync(("a", "1"));
-        Assert.Equal(StoreOpenProblem.InUse, Assert.Throws<StoreOpenException>(() => RocksStore.Wipe(_folder.Options.Path)).Problem);
+        Assert.Equal(
+            StoreOpenProblem.InUse,
+            Assert.Throws<StoreOpenException>(() => RocksStore.Wipe(_folder.Options.Path)).Problem
+        );
         await store.WriteAsync(("a", "2"));
     }
 
@@ -216,7 +224,9 @@ public sealed class OpeningTests : IDisposable
 
         // Like a disk image of a running node. Copies the watermark first, because it must not be ahead of the log.
         Directory.CreateDirectory(copy.Options.Path);
-        IEnumerable<string> files = Directory.EnumerateFiles(_folder.Options.Path).Where(file => !file.EndsWith(".lock", StringComparison.Ordinal));
+        IEnumerable<string> files = Directory
+            .EnumerateFiles(_folder.Options.Path)
+            .Where(file => !file.EndsWith(".lock", StringComparison.Ordinal));
         foreach (string file in files.OrderByDescending(file => file.EndsWith(".mark", StringComparison.Ordinal)))
         {
             // Uses another program, because .NET respects the lock on the watermark.
@@ -239,7 +249,10 @@ public sealed class OpeningTests : IDisposable
         Directory.CreateDirectory(_folder.Options.Path);
         foreach (string name in first)
         {
-            File.WriteAllBytes(Path.Combine(_folder.Options.Path, name), name.StartsWith("MANIFEST", StringComparison.Ordinal) ? manifest : []);
+            File.WriteAllBytes(
+                Path.Combine(_folder.Options.Path, name),
+                name.StartsWith("MANIFEST", StringComparison.Ordinal) ? manifest : []
+            );
         }
 
         await using RocksStore store = _folder.Open();
@@ -280,7 +293,10 @@ public sealed class OpeningTests : IDisposable
 
         Directory.CreateDirectory(_folder.Options.Path, (UnixFileMode)0b111_111_111);
         await using RocksStore store = _folder.Open();
-        Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute, File.GetUnixFileMode(_folder.Options.Path));
+        Assert.Equal(
+            UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute,
+            File.GetUnixFileMode(_folder.Options.Path)
+        );
     }
 
     internal static void Flip(string path, long at)
@@ -309,7 +325,9 @@ public sealed class OpeningTests : IDisposable
         IReadOnlyList<string> before = _folder.Snapshot();
         for (int i = 0; i < 2; i++)
         {
-            StoreOpenException refusal = Assert.Throws<StoreOpenException>(() => RocksStore.Open(options ?? _folder.Options));
+            StoreOpenException refusal = Assert.Throws<StoreOpenException>(() =>
+                RocksStore.Open(options ?? _folder.Options)
+            );
             Assert.True(refusal.Problem == problem, refusal.ToString());
             Assert.Contains(says, refusal.Message, StringComparison.Ordinal);
             Assert.Contains(_folder.Options.Path, refusal.Message, StringComparison.Ordinal);

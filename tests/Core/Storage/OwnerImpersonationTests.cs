@@ -35,8 +35,12 @@ public sealed class OwnerImpersonationTests : IDisposable
         File.CreateSymbolicLink(Path.Combine(Data, name), Elsewhere);
         StoreOpenException refused = Assert.Throws<StoreOpenException>(_folder.Open);
         Assert.Equal(
-            (StoreOpenProblem.Unusable, $"the data directory {Data} has a link in place of its file {name}: remove the link"),
-            (refused.Problem, refused.Message));
+            (
+                StoreOpenProblem.Unusable,
+                $"the data directory {Data} has a link in place of its file {name}: remove the link"
+            ),
+            (refused.Problem, refused.Message)
+        );
         Assert.False(File.Exists(Elsewhere));
     }
 
@@ -96,8 +100,14 @@ public sealed class OwnerImpersonationTests : IDisposable
         File.SetUnixFileMode(_folder.Path, File.GetUnixFileMode(_folder.Path) | UnixFileMode.OtherExecute);
         File.SetUnixFileMode(Path.Combine(Data, "diststore.lock"), UnixFileMode.UserRead | UnixFileMode.UserWrite);
         await RunAsync("chown", User, Data);
-        StoreOpenException refused = Assert.Throws<StoreOpenException>(() => OwnerImpersonation.Run(Data, () => DataDirectory.Acquire(Data)));
-        Assert.Contains("cannot be written to: this user may not open diststore.lock", refused.Message, StringComparison.Ordinal);
+        StoreOpenException refused = Assert.Throws<StoreOpenException>(() =>
+            OwnerImpersonation.Run(Data, () => DataDirectory.Acquire(Data))
+        );
+        Assert.Contains(
+            "cannot be written to: this user may not open diststore.lock",
+            refused.Message,
+            StringComparison.Ordinal
+        );
         await RunAsync("chown", "--recursive", User, Data);
         OwnerImpersonation.Run(Data, () => DataDirectory.Acquire(Data)).Dispose();
     }
@@ -110,8 +120,15 @@ public sealed class OwnerImpersonationTests : IDisposable
         File.CreateSymbolicLink(Data, Elsewhere);
         await RunAsync("chown", "--no-dereference", User, Data);
         StoreOpenException refused = Assert.Throws<StoreOpenException>(_folder.Open);
-        Assert.Contains($"is reached by the link {Data} of another user (id 4321)", refused.Message, StringComparison.Ordinal);
-        Assert.Equal((rights, 0), (File.GetUnixFileMode(Elsewhere), Directory.EnumerateFileSystemEntries(Elsewhere).Count()));
+        Assert.Contains(
+            $"is reached by the link {Data} of another user (id 4321)",
+            refused.Message,
+            StringComparison.Ordinal
+        );
+        Assert.Equal(
+            (rights, 0),
+            (File.GetUnixFileMode(Elsewhere), Directory.EnumerateFileSystemEntries(Elsewhere).Count())
+        );
 
         // Links of root and of the owner are allowed.
         await RunAsync("chown", "--no-dereference", "0:0", Data);
@@ -122,7 +139,9 @@ public sealed class OwnerImpersonationTests : IDisposable
 
     private static async Task<string> RunAsync(string program, params string[] arguments)
     {
-        using Process process = Process.Start(new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true })!;
+        using Process process = Process.Start(
+            new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true }
+        )!;
         string output = await process.StandardOutput.ReadToEndAsync();
         await process.WaitForExitAsync();
         Assert.Equal(0, process.ExitCode);

@@ -24,7 +24,10 @@ public sealed class QuarantineTests : IDisposable
             Assert.NotEqual(id, empty.Id);
             Assert.Equal(0, empty.State.Entries);
             QuarantinedStore kept = Assert.Single(((IQuarantine)empty).All);
-            Assert.Equal((QuarantineReason.LostWrites, "a reason", id, state.Applied, 1L), (kept.Reason, kept.Text, kept.StoreId, kept.Applied, kept.Keys));
+            Assert.Equal(
+                (QuarantineReason.LostWrites, "a reason", id, state.Applied, 1L),
+                (kept.Reason, kept.Text, kept.StoreId, kept.Applied, kept.Keys)
+            );
             Assert.True(kept.Bytes > 0);
             Assert.False(empty.IsMarkedForQuarantine);
         }
@@ -38,7 +41,9 @@ public sealed class QuarantineTests : IDisposable
     {
         (Guid id, _) = await MarkAsync("a");
         string marker = Path.GetFileName(Directory.EnumerateFiles(_folder.Options.Path, "diststore.keep-*").Single());
-        string target = Directory.CreateDirectory(Path.Combine(_folder.Options.Path, "kept", marker["diststore.keep-".Length..])).FullName;
+        string target = Directory
+            .CreateDirectory(Path.Combine(_folder.Options.Path, "kept", marker["diststore.keep-".Length..]))
+            .FullName;
         File.Move(Path.Combine(_folder.Options.Path, "CURRENT"), Path.Combine(target, "CURRENT"));
         Assert.Empty(Kept.All);
 
@@ -133,7 +138,10 @@ public sealed class QuarantineTests : IDisposable
         Kept.KeepDamaged("a reason");
         await using (RocksStore empty = _folder.Open())
         {
-            Assert.Equal((QuarantineReason.Damaged, id, 1L), (Kept.All[0].Reason, Kept.All[0].StoreId, Kept.All[0].Keys));
+            Assert.Equal(
+                (QuarantineReason.Damaged, id, 1L),
+                (Kept.All[0].Reason, Kept.All[0].StoreId, Kept.All[0].Keys)
+            );
         }
 
         File.Delete(Path.Combine(_folder.Options.Path, "CURRENT"));

@@ -30,8 +30,14 @@ public sealed class ReadThreadsTests
     {
         using var threads = new ReadThreads("lane", 2);
         using var both = new Barrier(2);
-        Task<bool>[] reads = [.. Enumerable.Range(0, 2).Select(
-            _ => threads.RunAsync(() => both.SignalAndWait(Deadline) && !Thread.CurrentThread.IsThreadPoolThread))];
+        Task<bool>[] reads =
+        [
+            .. Enumerable
+                .Range(0, 2)
+                .Select(_ =>
+                    threads.RunAsync(() => both.SignalAndWait(Deadline) && !Thread.CurrentThread.IsThreadPoolThread)
+                ),
+        ];
 
         Assert.All(await Task.WhenAll(reads), Assert.True);
     }
@@ -41,7 +47,9 @@ public sealed class ReadThreadsTests
     {
         using var threads = new ReadThreads("lane", 1);
 
-        await Assert.ThrowsAsync<InvalidDataException>(() => threads.RunAsync<int>(() => throw new InvalidDataException()));
+        await Assert.ThrowsAsync<InvalidDataException>(() =>
+            threads.RunAsync<int>(() => throw new InvalidDataException())
+        );
         Assert.Equal(1, await threads.RunAsync(() => 1).WaitAsync(Deadline));
     }
 

@@ -50,7 +50,9 @@ public sealed class RepairTests : IDisposable
     public async Task A_flipped_byte_in_the_tables_of_the_state(string family, bool isFirst)
     {
         await MakeMastersAsync(writesOn: true);
-        Array.ForEach(TablesOf("a", family), table => OpeningTests.Flip(table, isFirst ? 0 : new FileInfo(table).Length - 1));
+        Array.ForEach(TablesOf("a", family), table =>
+            OpeningTests.Flip(table, isFirst ? 0 : new FileInfo(table).Length - 1)
+        );
         await CheckCompleteAsync();
     }
 
@@ -117,7 +119,8 @@ public sealed class RepairTests : IDisposable
     public async Task Holes_in_the_same_block_of_both_logs()
     {
         await MakeMastersAsync(flush: false);
-        long end = new FileInfo(LongestLogOf("a")).Length, middle = (end - SmallWrites * 100) / EngineLog.BlockBytes;
+        long end = new FileInfo(LongestLogOf("a")).Length,
+            middle = (end - SmallWrites * 100) / EngineLog.BlockBytes;
         Assert.Equal(middle, (end - 1) / EngineLog.BlockBytes);
         OpeningTests.Flip(LongestLogOf("a"), end - (SmallWrites * 100));
         OpeningTests.Flip(LongestLogOf("b"), end - (SmallWrites * 50));
@@ -149,12 +152,18 @@ public sealed class RepairTests : IDisposable
         RepairedStore repaired = await RepairAsync();
         Assert.False(repaired.IsComplete);
         Assert.InRange(_missing.Count, 1, Keys / 2);
-        await using RocksStore expected = RocksStore.Open(TestFolder.OptionsOf(PathOf("copy"))), store = RocksStore.Open(TestFolder.OptionsOf(PathOf("new")));
+        await using RocksStore expected = RocksStore.Open(TestFolder.OptionsOf(PathOf("copy"))),
+            store = RocksStore.Open(TestFolder.OptionsOf(PathOf("new")));
         for (int i = 0; i < Keys; i++)
         {
             string key = $"k{i:000000}";
             Entry? there = await store.ReadAsync(key);
-            Assert.True(_missing.Exists(version => version.Key == key) ? there is null : there!.Equals(await expected.ReadAsync(key)), key);
+            Assert.True(
+                _missing.Exists(version => version.Key == key)
+                    ? there is null
+                    : there!.Equals(await expected.ReadAsync(key)),
+                key
+            );
         }
     }
 
@@ -166,23 +175,44 @@ public sealed class RepairTests : IDisposable
         Assert.Empty(_missing);
         Assert.True(repaired.IsComplete, $"{repaired}");
         Assert.Equal(_id, repaired.Id);
-        await using RocksStore expected = RocksStore.Open(TestFolder.OptionsOf(PathOf("copy"))), store = RocksStore.Open(TestFolder.OptionsOf(PathOf("new")));
+        await using RocksStore expected = RocksStore.Open(TestFolder.OptionsOf(PathOf("copy"))),
+            store = RocksStore.Open(TestFolder.OptionsOf(PathOf("new")));
         Assert.Equal(_id, store.Id);
-        Assert.Equal(_before with { LocalEntries = 0, LocalBytes = 0, CompactedThrough = store.State.CompactedThrough }, Comparable(store.State));
+        Assert.Equal(
+            _before with
+            {
+                LocalEntries = 0,
+                LocalBytes = 0,
+                CompactedThrough = store.State.CompactedThrough,
+            },
+            Comparable(store.State)
+        );
         var all = new KeyScan("", null, int.MaxValue, int.MaxValue, Tombstones: false);
-        Assert.True((await expected.ScanAsync(all)).Entries.SequenceEqual((await store.ScanAsync(all)).Entries), "other entries");
+        Assert.True(
+            (await expected.ScanAsync(all)).Entries.SequenceEqual((await store.ScanAsync(all)).Entries),
+            "other entries"
+        );
         await store.ApplyAsync(store.State.Last);
         Assert.Equal("pending", (await store.ReadAsync("last")).Text());
     }
 
-    private StoreState Comparable(StoreState state) => state with { Epochs = _before.Epochs, Pending = _before.Pending };
+    private StoreState Comparable(StoreState state) =>
+        state with
+        {
+            Epochs = _before.Epochs,
+            Pending = _before.Pending,
+        };
 
     // The other master is damaged, too. Therefore its versions are read like those of a kept store.
     private async Task<RepairedStore> RepairAsync()
     {
         using DamagedStore other = DamagedStore.Open(PathOf("b"), 1 << 20);
         return await StoreRepair.RunAsync(
-            () => DamagedStore.Open(PathOf("a"), 1 << 20), TestFolder.OptionsOf(PathOf("new")), new OtherMaster(other), _missing.Add);
+            () => DamagedStore.Open(PathOf("a"), 1 << 20),
+            TestFolder.OptionsOf(PathOf("new")),
+            new OtherMaster(other),
+            _missing.Add
+        );
     }
 
     private async Task MakeMastersAsync(bool flush = true, bool writesOn = false)
@@ -219,7 +249,15 @@ public sealed class RepairTests : IDisposable
                     random.NextBytes(value);
                     bool isDeleted = round == 1 && i % 7 == 0;
                     DateTimeOffset? expiry = i % 5 == 0 && !isDeleted ? DateTimeOffset.UnixEpoch.AddYears(200) : null;
-                    entries.Add(new Entry($"k{i:000000}", isDeleted ? null : value, null, new LogPosition(1, last.Sequence + 1 + i - first), expiry));
+                    entries.Add(
+                        new Entry(
+                            $"k{i:000000}",
+                            isDeleted ? null : value,
+                            null,
+                            new LogPosition(1, last.Sequence + 1 + i - first),
+                            expiry
+                        )
+                    );
                 }
 
                 var batch = new Batch(last, entries.ToImmutable(), DateTimeOffset.UnixEpoch);
@@ -227,7 +265,9 @@ public sealed class RepairTests : IDisposable
                 await store.ApplyAsync(batch.Last);
             }
 
-            await store.PutLocalOnlyAsync(new Entry($"local{round}", Encoding.UTF8.GetBytes("1"), null, LogPosition.Zero));
+            await store.PutLocalOnlyAsync(
+                new Entry($"local{round}", Encoding.UTF8.GetBytes("1"), null, LogPosition.Zero)
+            );
         }
 
         for (int i = 0; i < SmallWrites; i++)
@@ -252,13 +292,22 @@ public sealed class RepairTests : IDisposable
         }
     }
 
-    private string LongestLogOf(string master) => Directory.EnumerateFiles(PathOf(master), "*.log").MaxBy(static file => new FileInfo(file).Length)!;
+    private string LongestLogOf(string master) =>
+        Directory.EnumerateFiles(PathOf(master), "*.log").MaxBy(static file => new FileInfo(file).Length)!;
 
     private string[] TablesOf(string master, string family)
     {
         // The properties of a table include the name of its family.
-        string[] tables = [.. Directory.EnumerateFiles(PathOf(master), "*.sst")
-            .Where(table => Encoding.Latin1.GetString(File.ReadAllBytes(table)).Contains($"name{family}", StringComparison.Ordinal))];
+        string[] tables =
+        [
+            .. Directory
+                .EnumerateFiles(PathOf(master), "*.sst")
+                .Where(table =>
+                    Encoding
+                        .Latin1.GetString(File.ReadAllBytes(table))
+                        .Contains($"name{family}", StringComparison.Ordinal)
+                ),
+        ];
         Assert.NotEmpty(tables);
         return tables;
     }
@@ -272,6 +321,7 @@ public sealed class RepairTests : IDisposable
         public Task<IReadOnlyList<Entry?>> ReadVersionsAsync(IReadOnlyList<KeyVersion> wanted) =>
             Task.FromResult<IReadOnlyList<Entry?>>([.. wanted.Take(MaxRows).Select(store.Read)]);
 
-        public Task<KeyVersion[]> ReadIndexAsync(string node, long after) => Task.FromResult<KeyVersion[]>([.. store.ReadIndex(after).Take(MaxRows)]);
+        public Task<KeyVersion[]> ReadIndexAsync(string node, long after) =>
+            Task.FromResult<KeyVersion[]>([.. store.ReadIndex(after).Take(MaxRows)]);
     }
 }

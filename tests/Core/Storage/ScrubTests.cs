@@ -26,9 +26,7 @@ public sealed class ScrubTests : IDisposable
         Assert.Null(await store.ScrubAsync(restart: true));
         await store.WriteAsync(("k000001", null), ("k009999", "new"), ("z", Long));
         ScrubResult? result;
-        while ((result = await store.ScrubAsync(restart: false)) is null)
-        {
-        }
+        while ((result = await store.ScrubAsync(restart: false)) is null) { }
 
         Assert.Equal(new ScrubResult(applied, null), result);
         Assert.Equal(new ScrubResult(store.State.Applied, null), await StoreContract.ScrubAsync(store));
@@ -56,7 +54,11 @@ public sealed class ScrubTests : IDisposable
                     break;
                 case "earlier":
                     var earlier = new Entry("k005000", [1], null, new LogPosition(1, 1));
-                    db.Put(key, RowFormat.Entry(new RowWriter(), earlier, EntryHash.Of(key, earlier)).Written.ToArray(), entries);
+                    db.Put(
+                        key,
+                        RowFormat.Entry(new RowWriter(), earlier, EntryHash.Of(key, earlier)).Written.ToArray(),
+                        entries
+                    );
                     break;
                 case "changed":
                     row[^1] ^= 1;
@@ -70,7 +72,11 @@ public sealed class ScrubTests : IDisposable
                 default:
                     var back = new Entry("deleted", [1], null, new LogPosition(1, 1));
                     key = RowFormat.Key("deleted");
-                    db.Put(key, RowFormat.Entry(new RowWriter(), back, EntryHash.Of(key, back)).Written.ToArray(), entries);
+                    db.Put(
+                        key,
+                        RowFormat.Entry(new RowWriter(), back, EntryHash.Of(key, back)).Written.ToArray(),
+                        entries
+                    );
                     break;
             }
         }
@@ -117,7 +123,9 @@ public sealed class ScrubTests : IDisposable
         foreach (string table in tables.Select(static table => Path.GetFileName(table)))
         {
             string copy = Directory.CreateDirectory(Path.Combine(_folder.Path, table)).FullName;
-            Array.ForEach(Directory.GetFiles(_folder.Options.Path), file => File.Copy(file, Path.Combine(copy, Path.GetFileName(file))));
+            Array.ForEach(Directory.GetFiles(_folder.Options.Path), file =>
+                File.Copy(file, Path.Combine(copy, Path.GetFileName(file)))
+            );
             OpeningTests.Flip(Path.Combine(copy, table), 20); // in the first block of rows
             if (await IsFoundAtOpeningAsync(copy))
             {

@@ -25,7 +25,10 @@ public sealed class SingleFlightReadsTests
         Assert.True(await hasBegun.WaitAsync(Deadline));
 
         // These must see writes made since the first read began.
-        Task<Entry?>[] later = [.. Enumerable.Range(0, 1_000).Select(_ => singleFlight.ReadAsync(ColumnFamily.Entries, "k"))];
+        Task<Entry?>[] later =
+        [
+            .. Enumerable.Range(0, 1_000).Select(_ => singleFlight.ReadAsync(ColumnFamily.Entries, "k")),
+        ];
         Task<Entry?> other = singleFlight.ReadAsync(ColumnFamily.Local, "k");
         mayContinue.Release(3);
         Assert.Equal(1, (await first.WaitAsync(Deadline))!.Value![0]);

@@ -19,11 +19,20 @@ public abstract partial class StoreContract
 
         HeadPage page = await Store.ScanHeadsAsync(new HeadScan("", null, 10, int.MaxValue));
 
-        Assert.Equal([("a", 1), ("b", 5000), ("d", 5000)], page.Heads.Select(static head => (head.Key, head.ValueBytes)));
+        Assert.Equal(
+            [("a", 1), ("b", 5000), ("d", 5000)],
+            page.Heads.Select(static head => (head.Key, head.ValueBytes))
+        );
         Assert.Equal((null, Store.State.Applied), (page.Next, page.Applied));
         Assert.All(page.Heads, head => Assert.False(head.IsTombstone));
-        Assert.Equal("b", Assert.Single((await Store.ScanHeadsAsync(new HeadScan("b", null, 10, int.MaxValue))).Heads).Key);
-        Assert.Equal("d", Assert.Single((await Store.ScanHeadsAsync(new HeadScan("", "b", 10, int.MaxValue))).Heads).Key);
+        Assert.Equal(
+            "b",
+            Assert.Single((await Store.ScanHeadsAsync(new HeadScan("b", null, 10, int.MaxValue))).Heads).Key
+        );
+        Assert.Equal(
+            "d",
+            Assert.Single((await Store.ScanHeadsAsync(new HeadScan("", "b", 10, int.MaxValue))).Heads).Key
+        );
     }
 
     [Fact]
@@ -84,10 +93,15 @@ public abstract partial class StoreContract
     {
         await ApplyAsync(Mortal("p/a", 1), Local("p/b", "1"));
 
-        HeadPage page = await Store.ScanHeadsAsync(new HeadScan("p/", null, 1, int.MaxValue, NotExpiredAt: Noon.AddSeconds(1)));
+        HeadPage page = await Store.ScanHeadsAsync(
+            new HeadScan("p/", null, 1, int.MaxValue, NotExpiredAt: Noon.AddSeconds(1))
+        );
 
         Assert.Equal("p/b", Assert.Single(page.Heads).Key);
-        Assert.Equal("p/a", Assert.Single((await Store.ScanHeadsAsync(new HeadScan("p/", null, 1, int.MaxValue, Noon))).Heads).Key);
+        Assert.Equal(
+            "p/a",
+            Assert.Single((await Store.ScanHeadsAsync(new HeadScan("p/", null, 1, int.MaxValue, Noon))).Heads).Key
+        );
     }
 
     [Fact]
@@ -133,7 +147,10 @@ public abstract partial class StoreContract
         IReadOnlyList<EntryHead?> heads = await Store.ReadHeadsAsync(keys);
 
         Assert.All(heads.Take(500), Assert.Null);
-        Assert.Equal([EntryHead.Of(batch.Entries[3]), EntryHead.Of(batch.Entries[1]), EntryHead.Of(batch.Entries[0])], heads.Skip(500));
+        Assert.Equal(
+            [EntryHead.Of(batch.Entries[3]), EntryHead.Of(batch.Entries[1]), EntryHead.Of(batch.Entries[0])],
+            heads.Skip(500)
+        );
     }
 
     [Fact]
@@ -179,9 +196,7 @@ public abstract partial class StoreContract
         Time.Advance(TimeSpan.FromHours(1));
         Assert.True(await Store.CollectTombstonesAsync(Time.GetUtcNow(), long.MaxValue));
         await WriteAsync(Store, 1, Put(Numbered(Many - 1), "back"));
-        while (await Store.CollectTombstonesAsync(Time.GetUtcNow(), long.MaxValue))
-        {
-        }
+        while (await Store.CollectTombstonesAsync(Time.GetUtcNow(), long.MaxValue)) { }
 
         Assert.Equal("back", Text(Assert.Single((await Store.ScanAsync(All)).Entries)));
     }

@@ -14,13 +14,26 @@ public abstract partial class StoreContract
     [Fact]
     public async Task Expired_entries_are_returned_earliest_first_up_to_the_limit()
     {
-        await ApplyAsync(Mortal("c", 30), Mortal("a", 20), Mortal("d", 10), Mortal("b", 20), Local("immortal", "1"), Mortal("later", 41));
+        await ApplyAsync(
+            Mortal("c", 30),
+            Mortal("a", 20),
+            Mortal("d", 10),
+            Mortal("b", 20),
+            Local("immortal", "1"),
+            Mortal("later", 41)
+        );
 
         IReadOnlyList<EntryHead> expired = await Store.ReadExpiredAsync(Noon.AddSeconds(40), 100);
 
         Assert.Equal(["d", "a", "b", "c"], expired.Select(static entry => entry.Key));
-        Assert.Equal(new int[] { 10, 20, 20, 30 }, expired.Select(static entry => (int)(entry.ExpiresAt!.Value - Noon).TotalSeconds));
-        Assert.Equal(["d", "a"], (await Store.ReadExpiredAsync(Noon.AddSeconds(40), 2)).Select(static entry => entry.Key));
+        Assert.Equal(
+            new int[] { 10, 20, 20, 30 },
+            expired.Select(static entry => (int)(entry.ExpiresAt!.Value - Noon).TotalSeconds)
+        );
+        Assert.Equal(
+            ["d", "a"],
+            (await Store.ReadExpiredAsync(Noon.AddSeconds(40), 2)).Select(static entry => entry.Key)
+        );
         Assert.Equal(["d"], (await Store.ReadExpiredAsync(Noon.AddSeconds(10), 100)).Select(static entry => entry.Key));
         Assert.Empty(await Store.ReadExpiredAsync(Noon.AddSeconds(10).AddTicks(-1), 100));
     }
@@ -36,17 +49,29 @@ public abstract partial class StoreContract
         Store = await ReopenTrackedAsync(Store);
         await Store.ApplyAsync(batch.Last);
 
-        Assert.Equal(EntryHead.Of(batch.Entries[0]), Assert.Single(await Store.ReadExpiredAsync(DateTimeOffset.MaxValue, 100)));
+        Assert.Equal(
+            EntryHead.Of(batch.Entries[0]),
+            Assert.Single(await Store.ReadExpiredAsync(DateTimeOffset.MaxValue, 100))
+        );
     }
 
     [Fact]
     public async Task A_replaced_or_deleted_entry_has_no_old_expiry_time()
     {
-        await ApplyAsync(Mortal("later", 1), Mortal("never", 1), Mortal("gone", 1), Mortal("twice", 1), Mortal("twice", 5));
+        await ApplyAsync(
+            Mortal("later", 1),
+            Mortal("never", 1),
+            Mortal("gone", 1),
+            Mortal("twice", 1),
+            Mortal("twice", 5)
+        );
         await ApplyAsync(Mortal("later", 9), Local("never", "1"), new Entry("gone", null, null, LogPosition.Zero));
 
         Assert.Empty(await Store.ReadExpiredAsync(Noon.AddSeconds(4), 100));
-        Assert.Equal(["twice", "later"], (await Store.ReadExpiredAsync(DateTimeOffset.MaxValue, 100)).Select(static entry => entry.Key));
+        Assert.Equal(
+            ["twice", "later"],
+            (await Store.ReadExpiredAsync(DateTimeOffset.MaxValue, 100)).Select(static entry => entry.Key)
+        );
     }
 
     [Fact]
@@ -76,7 +101,10 @@ public abstract partial class StoreContract
         await Store.WriteChangesAsync(1, Changes(7, true, 7, changed, other));
         Store = await ReopenTrackedAsync(Store);
 
-        Assert.Equal([EntryHead.Of(changed), EntryHead.Of(other)], await Store.ReadExpiredAsync(DateTimeOffset.MaxValue, 100));
+        Assert.Equal(
+            [EntryHead.Of(changed), EntryHead.Of(other)],
+            await Store.ReadExpiredAsync(DateTimeOffset.MaxValue, 100)
+        );
         Assert.Equal(4, Store.State.LiveBytes);
     }
 
@@ -109,9 +137,15 @@ public abstract partial class StoreContract
 
         Assert.Equal(before, await Store.ReadAsync("a"));
         Assert.Equal(Noon.AddSeconds(1), before.ExpiresAt);
-        Assert.Equal(["a", "b"], (await Store.ReadExpiredAsync(DateTimeOffset.MaxValue, 100)).Select(static entry => entry.Key));
+        Assert.Equal(
+            ["a", "b"],
+            (await Store.ReadExpiredAsync(DateTimeOffset.MaxValue, 100)).Select(static entry => entry.Key)
+        );
         await ApplyAsync(new Entry("a", null, null, LogPosition.Zero));
-        Assert.Equal(["b"], (await Store.ReadExpiredAsync(DateTimeOffset.MaxValue, 100)).Select(static entry => entry.Key));
+        Assert.Equal(
+            ["b"],
+            (await Store.ReadExpiredAsync(DateTimeOffset.MaxValue, 100)).Select(static entry => entry.Key)
+        );
     }
 
     [Fact]
@@ -119,13 +153,24 @@ public abstract partial class StoreContract
     {
         for (int i = 0; i < 10; i++)
         {
-            await WriteAsync(Store, 1, [.. Enumerable.Range(0, 500).Select(number => Put($"k{i}{number:000}", $"{i}"))]);
+            await WriteAsync(
+                Store,
+                1,
+                [.. Enumerable.Range(0, 500).Select(number => Put($"k{i}{number:000}", $"{i}"))]
+            );
         }
 
         int step = 0;
         ScrubResult result = await ScrubAsync(Store, async () =>
         {
-            await WriteAsync(Store, 1, Put("k0100", $"{step}"), Delete($"k5{step:000}"), Put($"k9{step:000}", "new"), Put($"l{step}", "1"));
+            await WriteAsync(
+                Store,
+                1,
+                Put("k0100", $"{step}"),
+                Delete($"k5{step:000}"),
+                Put($"k9{step:000}", "new"),
+                Put($"l{step}", "1")
+            );
             step++;
         });
 
@@ -162,18 +207,30 @@ public abstract partial class StoreContract
         return result;
     }
 
-    private static long DigestOf(IEnumerable<Entry> entries) => entries
-        .Where(static entry => !entry.IsTombstone && !InternalKeys.Is(entry.Key))
-        .Aggregate(0L, static (sum, entry) => unchecked(sum + EntryHash.Of(Encoding.UTF8.GetBytes(entry.Key), entry)));
+    private static long DigestOf(IEnumerable<Entry> entries) =>
+        entries
+            .Where(static entry => !entry.IsTombstone && !InternalKeys.Is(entry.Key))
+            .Aggregate(0L, static (sum, entry) =>
+                unchecked(sum + EntryHash.Of(Encoding.UTF8.GetBytes(entry.Key), entry))
+            );
 
-    private static long LiveBytes(Entry entry) => entry.IsTombstone ? 0 : Encoding.UTF8.GetByteCount(entry.Key) + entry.Value!.Length;
+    private static long LiveBytes(Entry entry) =>
+        entry.IsTombstone ? 0 : Encoding.UTF8.GetByteCount(entry.Key) + entry.Value!.Length;
 
-    private static Entry Mortal(string key, int seconds) => Local(key, $"{seconds}") with { ExpiresAt = Noon.AddSeconds(seconds) };
+    private static Entry Mortal(string key, int seconds) =>
+        Local(key, $"{seconds}") with
+        {
+            ExpiresAt = Noon.AddSeconds(seconds),
+        };
 
     private Batch Ordered(params Entry[] entries)
     {
         LogPosition last = Store.State.Last;
-        return new Batch(last, [.. entries.Select((entry, i) => entry with { Version = new LogPosition(1, last.Sequence + 1 + i) })], Time.GetUtcNow());
+        return new Batch(
+            last,
+            [.. entries.Select((entry, i) => entry with { Version = new LogPosition(1, last.Sequence + 1 + i) })],
+            Time.GetUtcNow()
+        );
     }
 
     private async Task ApplyAsync(params Entry[] entries)

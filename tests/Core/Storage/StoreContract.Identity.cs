@@ -24,7 +24,10 @@ public abstract partial class StoreContract
     public async Task An_empty_store_without_its_view_is_like_a_new_one_but_for_its_local_only_entries()
     {
         await Store.PutLocalOnlyAsync(new Entry("here", [1, 2], null, LogPosition.Zero));
-        await Store.AdoptAsync(new MasterView(7, History, A, null, OtherInSync: false, ClusterIdentity: Cluster), asPrimary: false);
+        await Store.AdoptAsync(
+            new MasterView(7, History, A, null, OtherInSync: false, ClusterIdentity: Cluster),
+            asPrimary: false
+        );
         await Store.ForgetViewAsync(epoch: 6, Guid.Empty); // a higher one was seen
         Assert.Equal(7, Store.State.View!.Epoch);
 
@@ -37,7 +40,10 @@ public abstract partial class StoreContract
     public async Task A_store_with_entries_keeps_them_when_it_begins_a_cluster()
     {
         await WriteAsync(Store, 1, Put("a", "1"));
-        await Store.AdoptAsync(new MasterView(7, History, A, B, OtherInSync: true, ClusterIdentity: OtherHistory), asPrimary: true);
+        await Store.AdoptAsync(
+            new MasterView(7, History, A, B, OtherInSync: true, ClusterIdentity: OtherHistory),
+            asPrimary: true
+        );
         await Store.ForgetViewAsync(epoch: 7, Cluster);
         Store = await ReopenTrackedAsync(Store);
         Assert.Equal((null, Cluster, 1007L), (Store.State.View, Store.State.ClusterIdentity, Store.State.HighestEpoch));

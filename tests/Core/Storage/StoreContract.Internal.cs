@@ -34,7 +34,10 @@ public abstract partial class StoreContract
             Assert.Empty((await Store.ScanHeadsAsync(new HeadScan("\0", null, 100, int.MaxValue))).Heads);
             Assert.Equal(MemoryKey(1), (await Store.ReadAsync(MemoryKey(1)))!.Key);
             KeyPage page = await Store.ScanAsync(new KeyScan("", null, 100, int.MaxValue, Tombstones: true));
-            Assert.Equal([MemoryKey(1), MemoryKey(2), InternalKeys.IdempotencyExpiredThrough, "a", "b", "c"], page.Entries.Select(static entry => entry.Key));
+            Assert.Equal(
+                [MemoryKey(1), MemoryKey(2), InternalKeys.IdempotencyExpiredThrough, "a", "b", "c"],
+                page.Entries.Select(static entry => entry.Key)
+            );
             Assert.Equal(6, (await Store.ReadChangesAsync(0, int.MaxValue)).Entries.Length);
         }
     }
@@ -78,7 +81,10 @@ public abstract partial class StoreContract
         Assert.NotNull(await Store.ReadAsync(MemoryKey(7)));
         Assert.Null(await Store.ReadAsync(MemoryKey(8)));
         ChangePage left = await Store.ReadChangesAsync(0, int.MaxValue);
-        Assert.Equal([MemoryKey(ManyMemories), "user", MemoryKey(7), InternalKeys.IdempotencyExpiredThrough], left.Entries.Select(static entry => entry.Key));
+        Assert.Equal(
+            [MemoryKey(ManyMemories), "user", MemoryKey(7), InternalKeys.IdempotencyExpiredThrough],
+            left.Entries.Select(static entry => entry.Key)
+        );
         Assert.Equal(0, Store.State.CompactedThrough);
     }
 
@@ -86,9 +92,23 @@ public abstract partial class StoreContract
     public async Task A_sync_carries_the_expired_sequence()
     {
         await Store.StartSyncAsync(1, SyncKind.Full, History);
-        await Store.WritePageAsync(1, null, new KeyPage(Versioned(1, 0, Memory(1), Memory(2), Put("a", "1")), false, new LogPosition(1, 3), 0));
-        await Store.WriteChangesAsync(1,
-            new ChangePage([], 3, true, new LogPosition(1, 3), new EpochHistory([new EpochStart(1, 1)]), 0, IdempotencyExpiredThrough: 1));
+        await Store.WritePageAsync(
+            1,
+            null,
+            new KeyPage(Versioned(1, 0, Memory(1), Memory(2), Put("a", "1")), false, new LogPosition(1, 3), 0)
+        );
+        await Store.WriteChangesAsync(
+            1,
+            new ChangePage(
+                [],
+                3,
+                true,
+                new LogPosition(1, 3),
+                new EpochHistory([new EpochStart(1, 1)]),
+                0,
+                IdempotencyExpiredThrough: 1
+            )
+        );
 
         Assert.Equal((2, 1), (Store.State.Idempotency.Count, Store.State.Idempotency.ExpiredThrough));
         Assert.False(await Store.PurgeIdempotencyRecordsAsync());
@@ -104,7 +124,11 @@ public abstract partial class StoreContract
         Assert.Equal(0, Store.State.Idempotency.ExpiredThrough);
 
         await Store.StartSyncAsync(5, SyncKind.Full, Guid.NewGuid());
-        await Store.WritePageAsync(5, null, new KeyPage(Versioned(5, 6, Memory(3), Put("b", "1")), true, new LogPosition(5, 9), 0));
+        await Store.WritePageAsync(
+            5,
+            null,
+            new KeyPage(Versioned(5, 6, Memory(3), Put("b", "1")), true, new LogPosition(5, 9), 0)
+        );
         await Store.AdoptAsync(View(6, Guid.NewGuid()), asPrimary: true);
         Assert.Equal(9, Store.State.Idempotency.ExpiredThrough);
     }
@@ -112,7 +136,11 @@ public abstract partial class StoreContract
     [Fact]
     public void The_expired_sequence_never_decreases()
     {
-        StoreState state = StoreState.Empty with { Idempotency = new(ExpiredThrough: 5), ShortIdempotency = new(ExpiredThrough: 1) };
+        StoreState state = StoreState.Empty with
+        {
+            Idempotency = new(ExpiredThrough: 5),
+            ShortIdempotency = new(ExpiredThrough: 1),
+        };
         Batch batch = new(LogPosition.Zero, Versioned(1, 0, VoidUpto(3)), Time.GetUtcNow());
         StoreState next = state.WithAppended(batch).ApplyThrough(batch.Last).Next;
         Assert.Equal((5, 1), (next.Idempotency.ExpiredThrough, next.ShortIdempotency.ExpiredThrough));
@@ -128,5 +156,8 @@ public abstract partial class StoreContract
     private static (string Key, byte[]? Value) Memory(int number) => Put(MemoryKey(number), "remembered");
 
     private static (string Key, byte[]? Value) VoidUpto(long sequence) =>
-        (InternalKeys.IdempotencyExpiredThrough, Encoding.ASCII.GetBytes(sequence.ToString(CultureInfo.InvariantCulture)));
+        (
+            InternalKeys.IdempotencyExpiredThrough,
+            Encoding.ASCII.GetBytes(sequence.ToString(CultureInfo.InvariantCulture))
+        );
 }

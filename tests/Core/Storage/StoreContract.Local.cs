@@ -61,8 +61,15 @@ public abstract partial class StoreContract
     public async Task Of_many_local_only_entries_at_once_no_more_are_taken_than_the_quota_holds_and_each_is_new_once()
     {
         // Ten bytes each, two puts of each key, room for twenty keys.
-        WriteOutcome[] outcomes = await Task.WhenAll(Enumerable.Range(0, 100).Select(
-            i => Task.Run(async () => await Store.PutLocalOnlyAsync(Local($"key{i % 50:D2}", "12345"), maxBytes: 200))));
+        WriteOutcome[] outcomes = await Task.WhenAll(
+            Enumerable
+                .Range(0, 100)
+                .Select(i =>
+                    Task.Run(async () =>
+                        await Store.PutLocalOnlyAsync(Local($"key{i % 50:D2}", "12345"), maxBytes: 200)
+                    )
+                )
+        );
 
         Assert.Equal((20L, 200L), (Store.State.LocalEntries, Store.State.LocalBytes));
         Assert.Equal(20, outcomes.Count(static outcome => outcome == WriteOutcome.Created));

@@ -31,11 +31,20 @@ public abstract partial class StoreContract
     private static Gen<(Do What, int Number, (int Key, int Value)[] Writes)[]> Steps =>
         Gen.Select(
             Gen.Frequency(
-                (8, Gen.Const(Do.Append)), (1, Gen.Const(Do.AppendAgain)), (1, Gen.Const(Do.AppendEarly)), (5, Gen.Const(Do.Apply)), (1, Gen.Const(Do.Align)),
-                (1, Gen.Const(Do.Raise)), (1, Gen.Const(Do.Collect)), (1, Gen.Const(Do.Wait)), (1, Gen.Const(Do.Reopen))),
+                (8, Gen.Const(Do.Append)),
+                (1, Gen.Const(Do.AppendAgain)),
+                (1, Gen.Const(Do.AppendEarly)),
+                (5, Gen.Const(Do.Apply)),
+                (1, Gen.Const(Do.Align)),
+                (1, Gen.Const(Do.Raise)),
+                (1, Gen.Const(Do.Collect)),
+                (1, Gen.Const(Do.Wait)),
+                (1, Gen.Const(Do.Reopen))
+            ),
             Gen.Int[0, 1000],
             Gen.Select(Gen.Int[0, Keys - 1], Gen.Int[0, 5]).Array[1, 4],
-            (what, number, writes) => (what, number, writes)).Array[1, 60];
+            (what, number, writes) => (what, number, writes)
+        ).Array[1, 60];
 
     [Fact]
     public async Task A_random_run_of_the_log_matches_a_plain_dictionary()
@@ -61,75 +70,87 @@ public abstract partial class StoreContract
                 }
             },
             iter: RandomRuns,
-            threads: 1);
+            threads: 1
+        );
     }
 
     [Fact]
     public async Task A_random_full_sync_from_a_changing_store_gives_the_same_data()
     {
-        await Gen.Select(Steps, Steps, Gen.Int[1, 4], Gen.Int[1, 2000]).SampleAsync(
-            async (old, steps, maxKeys, maxBytes) =>
-            {
-                var time = new TestTime();
-                await using IStore from = await CreateAsync(time);
-                IStore to = await CreateAsync(time);
-                var (fromModel, toModel) = (new Model(), new Model());
-                foreach ((Do what, int number, (int, int)[] writes) in old)
+        await Gen.Select(Steps, Steps, Gen.Int[1, 4], Gen.Int[1, 2000])
+            .SampleAsync(
+                async (old, steps, maxKeys, maxBytes) =>
                 {
-                    await StepAsync(to, toModel, time, what, number, writes);
-                }
-
-                long epoch = to.State.HighestEpoch;
-                Assert.True(await to.StartSyncAsync(epoch, SyncKind.Full, History));
-                var live = new Queue<(Do What, int Number, (int, int)[] Writes)>(steps);
-                async Task GoOnAsync(int count)
-                {
-                    for (int i = 0; i < count && live.TryDequeue(out var step); i++)
+                    var time = new TestTime();
+                    await using IStore from = await CreateAsync(time);
+                    IStore to = await CreateAsync(time);
+                    var (fromModel, toModel) = (new Model(), new Model());
+                    foreach ((Do what, int number, (int, int)[] writes) in old)
                     {
-                        // A primary keeps the tombstones that a learner still needs.
-                        Do what = step.What == Do.Collect && to.State.Cursor is not null ? Do.Wait : step.What;
-                        await StepAsync(from, fromModel, time, what, step.Number, step.Writes);
+                        await StepAsync(to, toModel, time, what, number, writes);
                     }
-                }
 
-                await GoOnAsync(steps.Length / 3);
-                KeyPage page;
-                do
-                {
-                    string? after = to.State.Cursor?.After;
-                    page = await from.ScanAsync(new KeyScan("", after, maxKeys, maxBytes, Tombstones: true));
-                    Assert.Equal(PageOutcome.Written, await to.WritePageAsync(epoch, after, page));
-                    await GoOnAsync(3);
-                    to = await ReopenAsync(to, time);
-                }
-                while (page.HasMore);
+                    long epoch = to.State.HighestEpoch;
+                    Assert.True(await to.StartSyncAsync(epoch, SyncKind.Full, History));
+                    var live = new Queue<(Do What, int Number, (int, int)[] Writes)>(steps);
+                    async Task GoOnAsync(int count)
+                    {
+                        for (int i = 0; i < count && live.TryDequeue(out var step); i++)
+                        {
+                            // A primary keeps the tombstones that a learner still needs.
+                            Do what = step.What == Do.Collect && to.State.Cursor is not null ? Do.Wait : step.What;
+                            await StepAsync(from, fromModel, time, what, step.Number, step.Writes);
+                        }
+                    }
 
-                long since = to.State.Cursor!.FirstSequence;
-                ChangePage changes;
-                do
-                {
-                    changes = await from.ReadChangesAsync(since, maxBytes);
-                    Assert.True(await to.WriteChangesAsync(epoch, changes));
-                    since = changes.Through;
-                    await GoOnAsync(1);
-                }
-                while (!changes.IsComplete);
+                    await GoOnAsync(steps.Length / 3);
+                    KeyPage page;
+                    do
+                    {
+                        string? after = to.State.Cursor?.After;
+                        page = await from.ScanAsync(new KeyScan("", after, maxKeys, maxBytes, Tombstones: true));
+                        Assert.Equal(PageOutcome.Written, await to.WritePageAsync(epoch, after, page));
+                        await GoOnAsync(3);
+                        to = await ReopenAsync(to, time);
+                    } while (page.HasMore);
 
-                await GoOnAsync(int.MaxValue);
-                await SyncChangesAsync(from, to, epoch, maxBytes);
-                Assert.Equal(await ContentAsync(from), (await ContentAsync(to)).AsEnumerable());
-                Assert.Equal(
-                    (from.State.Applied, from.State.Entries, from.State.LiveBytes, true, true),
-                    (to.State.Applied, to.State.Entries, to.State.LiveBytes, to.State.IsFullySynced, to.State.CompactedThrough >= from.State.CompactedThrough));
-                Assert.Equal(
-                    (await from.ReadExpiredAsync(DateTimeOffset.MaxValue, int.MaxValue)).OrderBy(ByVersion),
-                    (await to.ReadExpiredAsync(DateTimeOffset.MaxValue, int.MaxValue)).OrderBy(ByVersion));
-                Assert.Equal(from.State.Epochs.Starts.AsEnumerable(), to.State.Epochs.Starts);
-                Assert.Equal((DigestOf(await ContentAsync(from)), from.State.Digest), (to.State.Digest, to.State.Digest));
-                await to.DisposeAsync();
-            },
-            iter: RandomRuns,
-            threads: 1);
+                    long since = to.State.Cursor!.FirstSequence;
+                    ChangePage changes;
+                    do
+                    {
+                        changes = await from.ReadChangesAsync(since, maxBytes);
+                        Assert.True(await to.WriteChangesAsync(epoch, changes));
+                        since = changes.Through;
+                        await GoOnAsync(1);
+                    } while (!changes.IsComplete);
+
+                    await GoOnAsync(int.MaxValue);
+                    await SyncChangesAsync(from, to, epoch, maxBytes);
+                    Assert.Equal(await ContentAsync(from), (await ContentAsync(to)).AsEnumerable());
+                    Assert.Equal(
+                        (from.State.Applied, from.State.Entries, from.State.LiveBytes, true, true),
+                        (
+                            to.State.Applied,
+                            to.State.Entries,
+                            to.State.LiveBytes,
+                            to.State.IsFullySynced,
+                            to.State.CompactedThrough >= from.State.CompactedThrough
+                        )
+                    );
+                    Assert.Equal(
+                        (await from.ReadExpiredAsync(DateTimeOffset.MaxValue, int.MaxValue)).OrderBy(ByVersion),
+                        (await to.ReadExpiredAsync(DateTimeOffset.MaxValue, int.MaxValue)).OrderBy(ByVersion)
+                    );
+                    Assert.Equal(from.State.Epochs.Starts.AsEnumerable(), to.State.Epochs.Starts);
+                    Assert.Equal(
+                        (DigestOf(await ContentAsync(from)), from.State.Digest),
+                        (to.State.Digest, to.State.Digest)
+                    );
+                    await to.DisposeAsync();
+                },
+                iter: RandomRuns,
+                threads: 1
+            );
     }
 
     // The source compacts tombstones meanwhile. A learner that still needs them would start over.
@@ -148,30 +169,49 @@ public abstract partial class StoreContract
             changes = await from.ReadChangesAsync(since, maxBytes);
             Assert.True(await to.WriteChangesAsync(epoch, changes));
             since = changes.Through;
-        }
-        while (!changes.IsComplete);
+        } while (!changes.IsComplete);
 
         // Ignores tombstones that only one side has compacted.
         await from.CollectTombstonesAsync(DateTimeOffset.MaxValue, long.MaxValue);
         await to.CollectTombstonesAsync(DateTimeOffset.MaxValue, long.MaxValue);
     }
 
-    private static async Task StepAsync(IStore store, Model model, TestTime time, Do what, int number, (int Key, int Value)[] writes)
+    private static async Task StepAsync(
+        IStore store,
+        Model model,
+        TestTime time,
+        Do what,
+        int number,
+        (int Key, int Value)[] writes
+    )
     {
         Batch batch = model.Next(store.State.HighestEpoch, writes, time.GetUtcNow());
         switch (what)
         {
             case Do.Append:
-                Assert.Equal(new AppendResult(AppendStatus.Persisted, batch.Last), await store.AppendAsync(batch.First.Epoch, batch));
+                Assert.Equal(
+                    new AppendResult(AppendStatus.Persisted, batch.Last),
+                    await store.AppendAsync(batch.First.Epoch, batch)
+                );
                 model.Append(batch);
                 break;
             case Do.AppendAgain when model.Log.Count > 0:
                 Batch held = model.Log[number % model.Log.Count];
-                Assert.Equal(new AppendResult(AppendStatus.Persisted, model.Last), await store.AppendAsync(store.State.HighestEpoch, held));
+                Assert.Equal(
+                    new AppendResult(AppendStatus.Persisted, model.Last),
+                    await store.AppendAsync(store.State.HighestEpoch, held)
+                );
                 break;
             case Do.AppendEarly:
-                Batch early = batch with { Before = new LogPosition(batch.First.Epoch, model.Last.Sequence + 1), Entries = Shift(batch.Entries) };
-                Assert.Equal(new AppendResult(AppendStatus.Gap, model.Last), await store.AppendAsync(store.State.HighestEpoch, early));
+                Batch early = batch with
+                {
+                    Before = new LogPosition(batch.First.Epoch, model.Last.Sequence + 1),
+                    Entries = Shift(batch.Entries),
+                };
+                Assert.Equal(
+                    new AppendResult(AppendStatus.Gap, model.Last),
+                    await store.AppendAsync(store.State.HighestEpoch, early)
+                );
                 break;
             case Do.Apply when model.Pending.Count > 0:
                 LogPosition commit = model.Pending[number % model.Pending.Count].Last;
@@ -209,7 +249,10 @@ public abstract partial class StoreContract
         DateTimeOffset now = model.Content.Values.Max(static entry => entry.ExpiresAt)?.AddSeconds(-1) ?? default;
         IReadOnlyList<EntryHead> expired = await store.ReadExpiredAsync(now, int.MaxValue);
         Assert.Equal(expired.OrderBy(static entry => entry.ExpiresAt), expired);
-        Assert.Equal(model.Content.Values.Where(entry => entry.HasExpired(now)).Select(EntryHead.Of).OrderBy(ByVersion), expired.OrderBy(ByVersion));
+        Assert.Equal(
+            model.Content.Values.Where(entry => entry.HasExpired(now)).Select(EntryHead.Of).OrderBy(ByVersion),
+            expired.OrderBy(ByVersion)
+        );
         foreach (string key in Enumerable.Range(0, Keys).Select(Model.Key))
         {
             Assert.Equal(model.Content.GetValueOrDefault(key), await store.ReadAsync(key));
@@ -221,15 +264,20 @@ public abstract partial class StoreContract
         KeyPage page;
         do
         {
-            page = await store.ScanAsync(new KeyScan(prefix, pages.Count > 0 ? pages[^1].Key : null, 1 + (number % 5), 400, tombstones));
+            page = await store.ScanAsync(
+                new KeyScan(prefix, pages.Count > 0 ? pages[^1].Key : null, 1 + (number % 5), 400, tombstones)
+            );
             pages.AddRange(page.Entries);
             Assert.True(page.Entries.Length > 0 || !page.HasMore);
-        }
-        while (page.HasMore);
+        } while (page.HasMore);
         Assert.Equal(
-            model.Content.Values.Where(entry => (tombstones || !entry.IsTombstone) && entry.Key.StartsWith(prefix, StringComparison.Ordinal))
+            model
+                .Content.Values.Where(entry =>
+                    (tombstones || !entry.IsTombstone) && entry.Key.StartsWith(prefix, StringComparison.Ordinal)
+                )
                 .OrderBy(entry => entry.Key, KeyOrder.Instance),
-            pages);
+            pages
+        );
 
         var changes = new List<Entry>();
         long start = number % 7;
@@ -246,7 +294,10 @@ public abstract partial class StoreContract
             Assert.NotEmpty(next.Entries);
         }
 
-        Assert.Equal(model.Content.Values.Where(entry => entry.Version.Sequence > start).OrderBy(entry => entry.Version), changes);
+        Assert.Equal(
+            model.Content.Values.Where(entry => entry.Version.Sequence > start).OrderBy(entry => entry.Version),
+            changes
+        );
     }
 
     private static LogPosition ByVersion(Entry entry) => entry.Version;
@@ -254,7 +305,14 @@ public abstract partial class StoreContract
     private static LogPosition ByVersion(EntryHead head) => head.Version;
 
     private static ImmutableArray<Entry> Shift(ImmutableArray<Entry> entries) =>
-        [.. entries.Select(entry => entry with { Version = entry.Version with { Sequence = entry.Version.Sequence + 1 } })];
+        [
+            .. entries.Select(entry =>
+                entry with
+                {
+                    Version = entry.Version with { Sequence = entry.Version.Sequence + 1 },
+                }
+            ),
+        ];
 
     private sealed class Model
     {
@@ -300,7 +358,8 @@ public abstract partial class StoreContract
 
         public void Collect(DateTimeOffset before, long keepFrom)
         {
-            Func<Entry, bool> isOld = entry => entry.IsTombstone && entry.Version.Sequence < keepFrom && _orderedAt[entry.Key] < before;
+            Func<Entry, bool> isOld = entry =>
+                entry.IsTombstone && entry.Version.Sequence < keepFrom && _orderedAt[entry.Key] < before;
             foreach (Entry entry in Content.Values.Where(isOld).ToList())
             {
                 Content.Remove(entry.Key);
@@ -309,9 +368,12 @@ public abstract partial class StoreContract
         }
 
         // Some expire, at few different times.
-        private static Entry Mortal(Entry entry, DateTimeOffset at, int value) => value < 4 ? entry : entry with { ExpiresAt = at.AddSeconds(value) };
+        private static Entry Mortal(Entry entry, DateTimeOffset at, int value) =>
+            value < 4 ? entry : entry with { ExpiresAt = at.AddSeconds(value) };
 
         private static (string Key, byte[]? Value) Write((int Key, int Value) write) =>
-            write.Value == 0 ? Delete(Key(write.Key)) : Put(Key(write.Key), write.Value == 3 ? new string('3', 3000) : $"{write.Value}");
+            write.Value == 0
+                ? Delete(Key(write.Key))
+                : Put(Key(write.Key), write.Value == 3 ? new string('3', 3000) : $"{write.Value}");
     }
 }

@@ -105,7 +105,10 @@ public abstract partial class StoreContract
 
         ChangePage page = await Store.ReadChangesAsync(0, int.MaxValue);
 
-        Assert.Equal([("b", 2L), ("a", 4L), ("c", 5L)], page.Entries.Select(entry => (entry.Key, entry.Version.Sequence)));
+        Assert.Equal(
+            [("b", 2L), ("a", 4L), ("c", 5L)],
+            page.Entries.Select(entry => (entry.Key, entry.Version.Sequence))
+        );
         Assert.Equal((5L, true), (page.Through, page.IsComplete));
         Assert.True(page.Entries[^1].IsTombstone);
         Assert.Equal(["a", "c"], (await Store.ReadChangesAsync(2, int.MaxValue)).Entries.Select(entry => entry.Key));
@@ -140,9 +143,14 @@ public abstract partial class StoreContract
         ChangeIndexPage nothing = await Store.ReadChangeIndexAsync(rest.Through, 1);
 
         Assert.Equal([(2L, "\u00e4"), (4L, "a"), (5L, "c")], index.Rows.Select(static row => (row.Sequence, row.Key)));
-        Assert.Equal(changes.Entries.Select(static entry => (entry.Version.Sequence, entry.Key)), index.Rows.Select(static row => (row.Sequence, row.Key)));
-        Assert.Equal((changes.Through, true, changes.Applied, changes.CompactedThrough),
-            (index.Through, index.IsComplete, index.Applied, index.CompactedThrough));
+        Assert.Equal(
+            changes.Entries.Select(static entry => (entry.Version.Sequence, entry.Key)),
+            index.Rows.Select(static row => (row.Sequence, row.Key))
+        );
+        Assert.Equal(
+            (changes.Through, true, changes.Applied, changes.CompactedThrough),
+            (index.Through, index.IsComplete, index.Applied, index.CompactedThrough)
+        );
         Assert.Equal(changes.Epochs.Starts.AsEnumerable(), index.Epochs.Starts.AsEnumerable());
         Assert.Equal(("\u00e4", 2L, false), (Assert.Single(first.Rows).Key, first.Through, first.IsComplete));
         Assert.Equal((2, 5L, true), (rest.Rows.Length, rest.Through, rest.IsComplete));
@@ -152,7 +160,8 @@ public abstract partial class StoreContract
     [Fact]
     public async Task A_page_of_the_change_index_is_bounded_in_bytes()
     {
-        const int KeyBytes = 1000, Keys = ChangeIndexPage.MaxBytes / (sizeof(char) * KeyBytes);
+        const int KeyBytes = 1000,
+            Keys = ChangeIndexPage.MaxBytes / (sizeof(char) * KeyBytes);
         foreach (int[] part in Enumerable.Range(0, Keys + 10).Chunk(100))
         {
             await WriteAsync(Store, 1, [.. part.Select(static i => Put($"{i:0000}".PadRight(KeyBytes, 'x'), "1"))]);
@@ -189,7 +198,10 @@ public abstract partial class StoreContract
         Assert.Null(await Store.ReadAsync("a"));
         Assert.Equal("b c d", await KeysAsync(All));
         Assert.Equal(2, Store.State.CompactedThrough); // b's tombstone was the third, but a write replaced it
-        Assert.Equal([4L, 5L, 6L], (await Store.ReadChangesAsync(0, int.MaxValue)).Entries.Select(entry => entry.Version.Sequence));
+        Assert.Equal(
+            [4L, 5L, 6L],
+            (await Store.ReadChangesAsync(0, int.MaxValue)).Entries.Select(entry => entry.Version.Sequence)
+        );
         Store = await ReopenTrackedAsync(Store);
         Assert.Equal(2, Store.State.CompactedThrough);
         await Store.CollectTombstonesAsync(Time.GetUtcNow().AddTicks(1), long.MaxValue);
@@ -249,23 +261,36 @@ public abstract partial class StoreContract
         // Each batch writes the same number to both keys, so any page must show one number and the point that goes with it.
         const int Writes = 500;
         using var stop = new CancellationTokenSource();
-        Task[] readers = [.. Enumerable.Range(0, 2).Select(_ => Task.Run(async () =>
-        {
-            while (!stop.IsCancellationRequested)
-            {
-                await Task.Yield(); // or readers that never wait would hold all threads of the pool
-                KeyPage page = await Store.ScanAsync(All);
-                ChangePage changes = await Store.ReadChangesAsync(0, int.MaxValue);
-                Assert.True(page.Entries.Length is 0 or 2);
-                Assert.True(page.Entries.Select(Text).Distinct().Count() <= 1);
-                Assert.Equal(page.Applied, page.Entries.Select(entry => entry.Version).DefaultIfEmpty().Max());
-                Assert.Equal(changes.Applied, changes.Entries.Select(entry => entry.Version).DefaultIfEmpty().Max());
+        Task[] readers =
+        [
+            .. Enumerable
+                .Range(0, 2)
+                .Select(_ =>
+                    Task.Run(async () =>
+                    {
+                        while (!stop.IsCancellationRequested)
+                        {
+                            await Task.Yield(); // or readers that never wait would hold all threads of the pool
+                            KeyPage page = await Store.ScanAsync(All);
+                            ChangePage changes = await Store.ReadChangesAsync(0, int.MaxValue);
+                            Assert.True(page.Entries.Length is 0 or 2);
+                            Assert.True(page.Entries.Select(Text).Distinct().Count() <= 1);
+                            Assert.Equal(
+                                page.Applied,
+                                page.Entries.Select(entry => entry.Version).DefaultIfEmpty().Max()
+                            );
+                            Assert.Equal(
+                                changes.Applied,
+                                changes.Entries.Select(entry => entry.Version).DefaultIfEmpty().Max()
+                            );
 
-                // All entries up to the applied position must be readable.
-                long applied = Store.State.Applied.Sequence;
-                Assert.True(applied == 0 || (await Store.ReadAsync("b"))!.Version.Sequence >= applied);
-            }
-        }))];
+                            // All entries up to the applied position must be readable.
+                            long applied = Store.State.Applied.Sequence;
+                            Assert.True(applied == 0 || (await Store.ReadAsync("b"))!.Version.Sequence >= applied);
+                        }
+                    })
+                ),
+        ];
 
         for (int i = 0; i < Writes; i++)
         {
@@ -286,27 +311,51 @@ public abstract partial class StoreContract
         using var stop = new CancellationTokenSource();
         using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(60));
         int states = 0;
-        Task[] readers = [.. Enumerable.Range(0, 2).Select(reader => Task.Run(async () =>
-        {
-            var seen = new HashSet<string>();
-            while (!stop.IsCancellationRequested)
-            {
-                // A single read first, so that caches hold the newest entry of one key.
-                _ = await Store.ReadAsync(keys[(reader + seen.Count) % keys.Length]);
-                IReadOnlyList<Entry?> entries = (await Store.ReadSnapshotAsync(keys, long.MaxValue)).Entries;
-                string[] numbers = [.. entries.Where(static entry => entry is { IsTombstone: false }).Select(static entry => Text(entry)!.TrimEnd('.'))];
-                Assert.True(numbers.Distinct().Count() <= 1, string.Join(' ', numbers));
-                Assert.True(numbers.Length is 0 or 20 or 40, $"{numbers.Length}");
-                Assert.All(entries.OfType<Entry>(), entry => Assert.True(entry.Version.Sequence > entries[0]!.Version.Sequence - keys.Length));
-                Interlocked.Add(ref states, seen.Add(numbers.FirstOrDefault("none")) ? 1 : 0);
-            }
-        }))];
+        Task[] readers =
+        [
+            .. Enumerable
+                .Range(0, 2)
+                .Select(reader =>
+                    Task.Run(async () =>
+                    {
+                        var seen = new HashSet<string>();
+                        while (!stop.IsCancellationRequested)
+                        {
+                            // A single read first, so that caches hold the newest entry of one key.
+                            _ = await Store.ReadAsync(keys[(reader + seen.Count) % keys.Length]);
+                            IReadOnlyList<Entry?> entries = (
+                                await Store.ReadSnapshotAsync(keys, long.MaxValue)
+                            ).Entries;
+                            string[] numbers =
+                            [
+                                .. entries
+                                    .Where(static entry => entry is { IsTombstone: false })
+                                    .Select(static entry => Text(entry)!.TrimEnd('.')),
+                            ];
+                            Assert.True(numbers.Distinct().Count() <= 1, string.Join(' ', numbers));
+                            Assert.True(numbers.Length is 0 or 20 or 40, $"{numbers.Length}");
+                            Assert.All(entries.OfType<Entry>(), entry =>
+                                Assert.True(entry.Version.Sequence > entries[0]!.Version.Sequence - keys.Length)
+                            );
+                            Interlocked.Add(ref states, seen.Add(numbers.FirstOrDefault("none")) ? 1 : 0);
+                        }
+                    })
+                ),
+        ];
 
         for (int i = 0; Volatile.Read(ref states) < MinStates && !readers.Any(static reader => reader.IsCompleted); i++)
         {
             deadline.Token.ThrowIfCancellationRequested();
-            await WriteAsync(Store, 1, [.. keys.Select((key, at) =>
-                i % 3 == 2 && at % 2 == 1 ? Delete(key) : Put(key, at % 4 < 2 ? $"{i}" : $"{i}{padding}"))]);
+            await WriteAsync(
+                Store,
+                1,
+                [
+                    .. keys.Select(
+                        (key, at) =>
+                            i % 3 == 2 && at % 2 == 1 ? Delete(key) : Put(key, at % 4 < 2 ? $"{i}" : $"{i}{padding}")
+                    ),
+                ]
+            );
             await Task.Yield();
         }
 
@@ -320,5 +369,6 @@ public abstract partial class StoreContract
         return string.Join(' ', page.Entries.Select(entry => entry.Key));
     }
 
-    private protected static async Task<ImmutableArray<Entry>> ContentAsync(IStore store) => (await store.ScanAsync(All)).Entries;
+    private protected static async Task<ImmutableArray<Entry>> ContentAsync(IStore store) =>
+        (await store.ScanAsync(All)).Entries;
 }

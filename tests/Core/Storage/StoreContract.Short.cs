@@ -37,10 +37,22 @@ public abstract partial class StoreContract
     {
         IStore learner = await OpenAsync();
         await WriteAsync(learner, 1, ShortMemory(9));
-        await WriteAsync(Store, 1, ShortMemory(1), ShortMemory(2), Put("a", "1"), Put(InternalKeys.ShortIdempotencyExpiredThrough, "1"));
+        await WriteAsync(
+            Store,
+            1,
+            ShortMemory(1),
+            ShortMemory(2),
+            Put("a", "1"),
+            Put(InternalKeys.ShortIdempotencyExpiredThrough, "1")
+        );
         await learner.StartSyncAsync(1, SyncKind.Full, OtherHistory);
         Assert.Equal(PageOutcome.Written, await learner.WritePageAsync(1, null, await Store.ScanAsync(All)));
-        Assert.True(await learner.WriteChangesAsync(1, await Store.ReadChangesAsync(learner.State.Cursor!.FirstSequence, int.MaxValue)));
+        Assert.True(
+            await learner.WriteChangesAsync(
+                1,
+                await Store.ReadChangesAsync(learner.State.Cursor!.FirstSequence, int.MaxValue)
+            )
+        );
 
         Assert.Equal(CountsOf(Store), CountsOf(learner));
         Assert.Equal(1, learner.State.ShortIdempotency.ExpiredThrough);
@@ -50,7 +62,12 @@ public abstract partial class StoreContract
     }
 
     private static (long Kept, long Short, long ShortBytes, long Entries) CountsOf(IStore store) =>
-        (store.State.Idempotency.Count, store.State.ShortIdempotency.Count, store.State.ShortIdempotencyBytes, store.State.Entries);
+        (
+            store.State.Idempotency.Count,
+            store.State.ShortIdempotency.Count,
+            store.State.ShortIdempotencyBytes,
+            store.State.Entries
+        );
 
     private static string ShortKey(int number) => InternalKeys.ShortIdempotencyRecord(MemoryKey(number));
 

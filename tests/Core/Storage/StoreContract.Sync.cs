@@ -32,7 +32,10 @@ public abstract partial class StoreContract
     {
         await Store.AdoptAsync(View(5), asPrimary: false);
         StoreState before = Store.State;
-        Assert.Equal(new AppendResult(AppendStatus.StaleEpoch, LogPosition.Zero), await Store.AppendAsync(4, Next(Store, 4, Put("a", "1"))));
+        Assert.Equal(
+            new AppendResult(AppendStatus.StaleEpoch, LogPosition.Zero),
+            await Store.AppendAsync(4, Next(Store, 4, Put("a", "1")))
+        );
         Assert.False(await Store.AlignAsync(4, EpochHistory.Empty, LogPosition.Zero));
         Assert.False(await Store.StartSyncAsync(4, SyncKind.Full, History));
         Assert.False(await Store.StartSyncAsync(4, SyncKind.Changes, History));
@@ -49,10 +52,22 @@ public abstract partial class StoreContract
     [Fact]
     public async Task A_page_replaces_all_entries_of_its_range()
     {
-        await WriteAsync(Store, 7, Put("a", "old"), Put("b", "old"), Put("c", "old"), Put("d", "old"), Delete("e"), Put("z", "old"));
+        await WriteAsync(
+            Store,
+            7,
+            Put("a", "old"),
+            Put("b", "old"),
+            Put("c", "old"),
+            Put("d", "old"),
+            Delete("e"),
+            Put("z", "old")
+        );
         await Store.StartSyncAsync(7, SyncKind.Full, History);
 
-        Assert.Equal(PageOutcome.Written, await Store.WritePageAsync(7, null, Page(9, more: true, Applied("b", 1), Applied("d", 2))));
+        Assert.Equal(
+            PageOutcome.Written,
+            await Store.WritePageAsync(7, null, Page(9, more: true, Applied("b", 1), Applied("d", 2)))
+        );
 
         // "e" and "z" lie beyond the page. "d" has a lower version than the one it replaced.
         Assert.Equal(["b", "d", "e", "z"], (await ContentAsync(Store)).Select(entry => entry.Key));
@@ -60,7 +75,10 @@ public abstract partial class StoreContract
         Assert.Equal(new SyncCursor("d", 9), Store.State.Cursor);
         Assert.Equal(3, Store.State.Entries);
 
-        Assert.Equal(PageOutcome.Written, await Store.WritePageAsync(7, "d", Page(12, more: false, Applied("f", 11)) with { CompactedThrough = 4 }));
+        Assert.Equal(
+            PageOutcome.Written,
+            await Store.WritePageAsync(7, "d", Page(12, more: false, Applied("f", 11)) with { CompactedThrough = 4 })
+        );
 
         Assert.Equal(["b", "d", "f"], (await ContentAsync(Store)).Select(entry => entry.Key));
         Assert.Equal(new SyncCursor("f", 9), Store.State.Cursor);
@@ -89,7 +107,9 @@ public abstract partial class StoreContract
         await Store.StartSyncAsync(1, SyncKind.Full, History);
 
         Assert.Equal(PageOutcome.Written, await Store.WritePageAsync(1, null, Page(0, more: false)));
-        Assert.True(await Store.WriteChangesAsync(1, new ChangePage([], 0, true, LogPosition.Zero, EpochHistory.Empty, 0)));
+        Assert.True(
+            await Store.WriteChangesAsync(1, new ChangePage([], 0, true, LogPosition.Zero, EpochHistory.Empty, 0))
+        );
 
         Assert.Empty(await ContentAsync(Store));
         Assert.True(Store.State.IsFullySynced);
@@ -103,12 +123,21 @@ public abstract partial class StoreContract
         await Store.WritePageAsync(1, null, Page(9, more: true, Applied("a", 1)));
 
         // The changes since the ninth write no longer contain all deletes.
-        Assert.Equal(PageOutcome.Written, await Store.WritePageAsync(1, "a", Page(20, more: true, Applied("b", 2)) with { CompactedThrough = 9 }));
-        Assert.Equal(PageOutcome.Refused, await Store.WritePageAsync(1, "b", Page(20, more: false) with { CompactedThrough = 10 }));
+        Assert.Equal(
+            PageOutcome.Written,
+            await Store.WritePageAsync(1, "a", Page(20, more: true, Applied("b", 2)) with { CompactedThrough = 9 })
+        );
+        Assert.Equal(
+            PageOutcome.Refused,
+            await Store.WritePageAsync(1, "b", Page(20, more: false) with { CompactedThrough = 10 })
+        );
         await Store.StartSyncAsync(1, SyncKind.Full, History);
 
         Assert.Null(Store.State.Cursor);
-        Assert.Equal(PageOutcome.Written, await Store.WritePageAsync(1, null, Page(20, more: false, Applied("a", 1)) with { CompactedThrough = 10 }));
+        Assert.Equal(
+            PageOutcome.Written,
+            await Store.WritePageAsync(1, null, Page(20, more: false, Applied("a", 1)) with { CompactedThrough = 10 })
+        );
         Assert.Equal(new SyncCursor("a", 20), Store.State.Cursor);
     }
 
@@ -152,7 +181,10 @@ public abstract partial class StoreContract
 
         Assert.Equal((last.Applied, 3L, 3L), (Store.State.Applied, Store.State.CompactedThrough, Store.State.Entries));
         Assert.Equal(last.Epochs.Starts.AsEnumerable(), Store.State.Epochs.Starts);
-        Assert.Equal(["b", "c", "a"], (await Store.ReadChangesAsync(0, int.MaxValue)).Entries.Select(entry => entry.Key));
+        Assert.Equal(
+            ["b", "c", "a"],
+            (await Store.ReadChangesAsync(0, int.MaxValue)).Entries.Select(entry => entry.Key)
+        );
     }
 
     [Fact]
@@ -163,7 +195,13 @@ public abstract partial class StoreContract
         await Store.StartSyncAsync(1, SyncKind.Changes, History);
         Assert.Equal(new LogPosition(1, 2), Store.State.SyncPosition);
 
-        await Store.WriteChangesAsync(1, Changes(5, false, 9, Applied("a", 5)) with { Epochs = new EpochHistory([new(1, 1), new(2, 4)]) });
+        await Store.WriteChangesAsync(
+            1,
+            Changes(5, false, 9, Applied("a", 5)) with
+            {
+                Epochs = new EpochHistory([new(1, 1), new(2, 4)]),
+            }
+        );
 
         Store = await ReopenTrackedAsync(Store);
         Assert.Equal((new LogPosition(1, 2), new LogPosition(2, 5)), (Store.State.Applied, Store.State.SyncPosition));
@@ -234,7 +272,11 @@ public abstract partial class StoreContract
         Time.Advance(TimeSpan.FromHours(1));
         DateTimeOffset taken = Time.GetUtcNow();
         await Store.StartSyncAsync(1, SyncKind.Full, History);
-        await Store.WritePageAsync(1, null, Page(9, more: false, Applied("a", 1) with { Value = null }, Applied("c", 4)));
+        await Store.WritePageAsync(
+            1,
+            null,
+            Page(9, more: false, Applied("a", 1) with { Value = null }, Applied("c", 4))
+        );
         await Store.WriteChangesAsync(1, Changes(9, true, 9, Applied("b", 9) with { Value = null }));
 
         await Store.CollectTombstonesAsync(taken, long.MaxValue);
@@ -298,7 +340,11 @@ public abstract partial class StoreContract
     }
 
     /// <summary>An entry of epoch 2, whose value is its sequence.</summary>
-    private protected static Entry Applied(string key, long sequence) => Local(key, $"{sequence}") with { Version = new LogPosition(2, sequence) };
+    private protected static Entry Applied(string key, long sequence) =>
+        Local(key, $"{sequence}") with
+        {
+            Version = new LogPosition(2, sequence),
+        };
 
     private protected static KeyPage Page(long applied, bool more, params Entry[] entries) =>
         new([.. entries], more, new LogPosition(2, applied), 0);

@@ -96,18 +96,28 @@ public abstract partial class StoreContract
 
             // The page may contain records that have expired meanwhile.
             Assert.False(await learner.PurgeIdempotencyRecordsAsync());
-        }
-        while (page.HasMore);
+        } while (page.HasMore);
         await WriteAsync(Store, 1, VoidUpto(290), Memory(1001));
         await RemoveAllVoidAsync(Store);
-        Assert.True(await learner.WriteChangesAsync(1, await Store.ReadChangesAsync(learner.State.Cursor!.FirstSequence, int.MaxValue)));
+        Assert.True(
+            await learner.WriteChangesAsync(
+                1,
+                await Store.ReadChangesAsync(learner.State.Cursor!.FirstSequence, int.MaxValue)
+            )
+        );
 
         // The learner has some that the source has purged.
         Assert.True(learner.State.Idempotency.Count > Store.State.Idempotency.Count);
         await RemoveAllVoidAsync(learner);
         Assert.Equal(await ContentAsync(Store), (await ContentAsync(learner)).AsEnumerable());
-        Assert.Equal((290L, 12L, 1L), (learner.State.Idempotency.ExpiredThrough, learner.State.Idempotency.Count, learner.State.Entries));
-        Assert.Equal((await Store.ReadChangesAsync(0, int.MaxValue)).Entries.AsEnumerable(), (await learner.ReadChangesAsync(0, int.MaxValue)).Entries);
+        Assert.Equal(
+            (290L, 12L, 1L),
+            (learner.State.Idempotency.ExpiredThrough, learner.State.Idempotency.Count, learner.State.Entries)
+        );
+        Assert.Equal(
+            (await Store.ReadChangesAsync(0, int.MaxValue)).Entries.AsEnumerable(),
+            (await learner.ReadChangesAsync(0, int.MaxValue)).Entries
+        );
     }
 
     [Fact]
@@ -130,10 +140,12 @@ public abstract partial class StoreContract
             page = await Store.ReadChangesAsync(since, 1);
             since = page.Through;
             Assert.True(await learner.WriteChangesAsync(1, page));
-        }
-        while (!page.IsComplete);
+        } while (!page.IsComplete);
 
-        Assert.Equal((3L, 4L, 2L), (learner.State.Idempotency.Count, learner.State.Idempotency.ExpiredThrough, learner.State.Entries));
+        Assert.Equal(
+            (3L, 4L, 2L),
+            (learner.State.Idempotency.Count, learner.State.Idempotency.ExpiredThrough, learner.State.Entries)
+        );
         await RemoveAllVoidAsync(learner);
         Assert.Equal(await ContentAsync(Store), (await ContentAsync(learner)).AsEnumerable());
         Assert.Equal((1L, 4L), (learner.State.Idempotency.Count, learner.State.Idempotency.PurgedThrough));
@@ -150,7 +162,10 @@ public abstract partial class StoreContract
 
         await Store.AdoptAsync(View(3, OtherHistory), asPrimary: true);
         await RemoveAllVoidAsync(Store);
-        Assert.Equal((6L, 0L, 1L), (Store.State.Idempotency.ExpiredThrough, Store.State.Idempotency.Count, Store.State.Entries));
+        Assert.Equal(
+            (6L, 0L, 1L),
+            (Store.State.Idempotency.ExpiredThrough, Store.State.Idempotency.Count, Store.State.Entries)
+        );
 
         // Pages bring records that are older than all purged ones.
         await Store.StartSyncAsync(3, SyncKind.Full, History);
@@ -162,9 +177,7 @@ public abstract partial class StoreContract
 
     private static async Task RemoveAllVoidAsync(IStore store)
     {
-        while (await store.PurgeIdempotencyRecordsAsync())
-        {
-        }
+        while (await store.PurgeIdempotencyRecordsAsync()) { }
     }
 
     private async Task RememberAsync(int count)

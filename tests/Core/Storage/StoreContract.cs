@@ -118,18 +118,30 @@ public abstract partial class StoreContract : IAsyncLifetime
     private protected static MasterId Master(string name, byte seed) =>
         new(name, new Guid(seed, 0, 0, new byte[8]), new Guid(seed, 1, 0, new byte[8]));
 
-    private protected static MasterView View(long epoch, Guid? history = null) => new(epoch, history ?? History, A, B, OtherInSync: true);
+    private protected static MasterView View(long epoch, Guid? history = null) =>
+        new(epoch, history ?? History, A, B, OtherInSync: true);
 
-    private protected static (string Key, byte[]? Value) Put(string key, string value) => (key, Encoding.UTF8.GetBytes(value));
+    private protected static (string Key, byte[]? Value) Put(string key, string value) =>
+        (key, Encoding.UTF8.GetBytes(value));
 
     private protected static (string Key, byte[]? Value) Delete(string key) => (key, null);
 
-    private protected static Entry Local(string key, string value) => new(key, Encoding.UTF8.GetBytes(value), "text/plain", LogPosition.Zero);
+    private protected static Entry Local(string key, string value) =>
+        new(key, Encoding.UTF8.GetBytes(value), "text/plain", LogPosition.Zero);
 
-    private protected static string? Text(Entry? entry) => entry?.Value is null ? null : Encoding.UTF8.GetString(entry.Value);
+    private protected static string? Text(Entry? entry) =>
+        entry?.Value is null ? null : Encoding.UTF8.GetString(entry.Value);
 
-    private protected static ImmutableArray<Entry> Versioned(long epoch, long before, params (string Key, byte[]? Value)[] writes) =>
-        [.. writes.Select((write, i) => new Entry(write.Key, write.Value, "text/plain", new LogPosition(epoch, before + 1 + i)))];
+    private protected static ImmutableArray<Entry> Versioned(
+        long epoch,
+        long before,
+        params (string Key, byte[]? Value)[] writes
+    ) =>
+        [
+            .. writes.Select(
+                (write, i) => new Entry(write.Key, write.Value, "text/plain", new LogPosition(epoch, before + 1 + i))
+            ),
+        ];
 
     private protected Batch Next(IStore store, long epoch, params (string Key, byte[]? Value)[] writes) =>
         new(store.State.Last, Versioned(epoch, store.State.Last.Sequence, writes), Time.GetUtcNow());
@@ -138,15 +150,26 @@ public abstract partial class StoreContract : IAsyncLifetime
         new(batch.Last, Versioned(epoch, batch.Last.Sequence, writes), Time.GetUtcNow());
 
     /// <summary>Appends a batch that continues the log.</summary>
-    private protected async Task<Batch> AppendAsync(IStore store, long epoch, params (string Key, byte[]? Value)[] writes)
+    private protected async Task<Batch> AppendAsync(
+        IStore store,
+        long epoch,
+        params (string Key, byte[]? Value)[] writes
+    )
     {
         Batch batch = Next(store, epoch, writes);
-        Assert.Equal(new AppendResult(AppendStatus.Persisted, batch.Last), await store.AppendAsync(Math.Max(epoch, store.State.HighestEpoch), batch));
+        Assert.Equal(
+            new AppendResult(AppendStatus.Persisted, batch.Last),
+            await store.AppendAsync(Math.Max(epoch, store.State.HighestEpoch), batch)
+        );
         return batch;
     }
 
     /// <summary>Appends and applies a batch.</summary>
-    private protected async Task<Batch> WriteAsync(IStore store, long epoch, params (string Key, byte[]? Value)[] writes)
+    private protected async Task<Batch> WriteAsync(
+        IStore store,
+        long epoch,
+        params (string Key, byte[]? Value)[] writes
+    )
     {
         Batch batch = await AppendAsync(store, epoch, writes);
         await store.ApplyAsync(batch.Last);

@@ -11,7 +11,9 @@ public sealed class StoreStateTests
 {
     private static readonly Guid History = Guid.NewGuid();
     private static readonly MasterId A = new("a", Guid.NewGuid(), Guid.NewGuid());
-    private static readonly Batch First = Of(3, 1, 2), Second = Of(3, 3, 3), Third = Of(4, 4, 5);
+    private static readonly Batch First = Of(3, 1, 2),
+        Second = Of(3, 3, 3),
+        Third = Of(4, 4, 5);
 
     // Up to 3-2 applied, 3-3 and 4-4..4-5 pending.
     private static readonly StoreState Some = StoreState.Empty with
@@ -23,7 +25,12 @@ public sealed class StoreStateTests
         Pending = [Second, Third],
     };
 
-    private static readonly StoreState Partly = Some with { IsFullySynced = false, Cursor = new SyncCursor("k", 10), Pending = [] };
+    private static readonly StoreState Partly = Some with
+    {
+        IsFullySynced = false,
+        Cursor = new SyncCursor("k", 10),
+        Pending = [],
+    };
 
     [Theory]
     [InlineData(4, 6, true, AppendStatus.Persisted, 3)] // it goes on
@@ -32,10 +39,21 @@ public sealed class StoreStateTests
     [InlineData(4, 8, true, AppendStatus.Gap, 2)]
     [InlineData(3, 6, true, AppendStatus.StaleEpoch, 2)]
     [InlineData(4, 6, false, AppendStatus.Gap, 2)] // a sync is under way
-    public void A_batch_is_persisted_once_and_only_if_it_continues_the_log(long epoch, long first, bool isWhole, AppendStatus expected, int pending)
+    public void A_batch_is_persisted_once_and_only_if_it_continues_the_log(
+        long epoch,
+        long first,
+        bool isWhole,
+        AppendStatus expected,
+        int pending
+    )
     {
         StoreState state = Some with { IsFullySynced = isWhole };
-        Batch batch = first switch { 1 => First, 4 => Third, _ => new Batch(new LogPosition(4, first - 1), [Entry(4, first)], default) };
+        Batch batch = first switch
+        {
+            1 => First,
+            4 => Third,
+            _ => new Batch(new LogPosition(4, first - 1), [Entry(4, first)], default),
+        };
         AppendStatus status = state.EvaluateAppend(epoch, batch);
         Assert.Equal(expected, status);
         Assert.Equal(pending, (status == AppendStatus.Persisted ? state.WithAppended(batch) : state).Pending.Count);
@@ -44,11 +62,20 @@ public sealed class StoreStateTests
     [Fact]
     public void A_batch_belongs_to_the_log_by_its_epoch_and_not_by_that_of_its_message()
     {
-        Assert.Equal(AppendStatus.Persisted, (Some with { HighestEpoch = 7 }).EvaluateAppend(7, new Batch(Third.Last, [Entry(5, 6)], default)));
+        Assert.Equal(
+            AppendStatus.Persisted,
+            (Some with { HighestEpoch = 7 }).EvaluateAppend(7, new Batch(Third.Last, [Entry(5, 6)], default))
+        );
 
         // Other logs have the same sequences in other epochs.
-        Assert.Equal(AppendStatus.Gap, Some.EvaluateAppend(4, new Batch(new LogPosition(2, 1), [Entry(2, 2)], default)));
-        Assert.Equal(AppendStatus.Gap, Some.EvaluateAppend(4, new Batch(Second.Last, [Entry(3, 4), Entry(3, 5)], default)));
+        Assert.Equal(
+            AppendStatus.Gap,
+            Some.EvaluateAppend(4, new Batch(new LogPosition(2, 1), [Entry(2, 2)], default))
+        );
+        Assert.Equal(
+            AppendStatus.Gap,
+            Some.EvaluateAppend(4, new Batch(Second.Last, [Entry(3, 4), Entry(3, 5)], default))
+        );
     }
 
     [Fact]
@@ -98,7 +125,10 @@ public sealed class StoreStateTests
 
         // After an unfinished sync the store holds entries beyond its applied position.
         begun = Partly.WithView(view, asPrimary: true, static () => new LogPosition(4, 77));
-        Assert.Equal((true, new LogPosition(6, 78), 78, null), (begun.IsFullySynced, begun.Applied, begun.CompactedThrough, begun.Cursor));
+        Assert.Equal(
+            (true, new LogPosition(6, 78), 78, null),
+            (begun.IsFullySynced, begun.Applied, begun.CompactedThrough, begun.Cursor)
+        );
     }
 
     [Fact]
@@ -115,7 +145,13 @@ public sealed class StoreStateTests
     [InlineData(4, "j", 0, false, "k")]
     [InlineData(3, "k", 0, false, "k")]
     [InlineData(4, "k", 11, false, null)] // what changed since the first page was forgotten
-    public void A_page_is_written_only_at_the_cursor(long epoch, string? after, long floor, bool isTaken, string? cursor)
+    public void A_page_is_written_only_at_the_cursor(
+        long epoch,
+        string? after,
+        long floor,
+        bool isTaken,
+        string? cursor
+    )
     {
         var page = new KeyPage([Entry(3, 2)], true, new LogPosition(4, 20), floor);
         (bool taken, StoreState otherwise) = Partly.EvaluatePage(epoch, after, page);
@@ -141,12 +177,30 @@ public sealed class StoreStateTests
         EpochHistory epochs = EpochHistory.Empty.With(3, 1).With(4, 4);
         var page = new ChangePage([], 3, false, Third.Last, epochs, 2);
         StoreState pulled = Partly.AfterChanges(4, page)!;
-        Assert.Equal((false, new LogPosition(3, 3), Partly.Applied), (pulled.IsFullySynced, pulled.SyncedThrough, pulled.Applied));
+        Assert.Equal(
+            (false, new LogPosition(3, 3), Partly.Applied),
+            (pulled.IsFullySynced, pulled.SyncedThrough, pulled.Applied)
+        );
 
-        StoreState whole = (Partly with { Pending = [Of(4, 6, 6)] }).AfterChanges(4, page with { Through = 5, IsComplete = true })!;
-        Assert.Equal((true, null, Third.Last, 2, 1), (whole.IsFullySynced, whole.SyncedThrough, whole.Applied, whole.CompactedThrough, whole.Pending.Count));
+        StoreState whole = (Partly with { Pending = [Of(4, 6, 6)] }).AfterChanges(
+            4,
+            page with
+            {
+                Through = 5,
+                IsComplete = true,
+            }
+        )!;
+        Assert.Equal(
+            (true, null, Third.Last, 2, 1),
+            (whole.IsFullySynced, whole.SyncedThrough, whole.Applied, whole.CompactedThrough, whole.Pending.Count)
+        );
         Assert.Null(whole.Cursor);
-        Assert.Equal(3, (Partly with { CompactedThrough = 3 }).AfterChanges(4, page with { Through = 5, IsComplete = true })!.CompactedThrough);
+        Assert.Equal(
+            3,
+            (Partly with { CompactedThrough = 3 })
+                .AfterChanges(4, page with { Through = 5, IsComplete = true })!
+                .CompactedThrough
+        );
         Assert.Null(Partly.AfterChanges(3, page));
     }
 
@@ -154,7 +208,13 @@ public sealed class StoreStateTests
     public void Tombstones_after_the_applied_position_are_kept()
     {
         Assert.Equal((2, 0), (Some.CompactsThrough(9), Some.CompactsThrough(1)));
-        Assert.Equal((5, 5), (Some.WithCompactedThrough(5).CompactedThrough, Some.WithCompactedThrough(5).WithCompactedThrough(4).CompactedThrough));
+        Assert.Equal(
+            (5, 5),
+            (
+                Some.WithCompactedThrough(5).CompactedThrough,
+                Some.WithCompactedThrough(5).WithCompactedThrough(4).CompactedThrough
+            )
+        );
     }
 
     [Fact]
@@ -163,9 +223,15 @@ public sealed class StoreStateTests
         StoreState state = Some with { Idempotency = new(Count: 3, ExpiredThrough: 1) };
         IdempotencyPurge purge = state.NextPurge!.Value;
         Assert.Equal(new IdempotencyPurge(IsShort: false, After: 0, End: 1, IsEmpty: false), purge);
-        Assert.Equal((1, null), state.WithPurged(purge, 9) is var done ? (done.Idempotency.PurgedThrough, done.NextPurge) : default);
+        Assert.Equal(
+            (1, null),
+            state.WithPurged(purge, 9) is var done ? (done.Idempotency.PurgedThrough, done.NextPurge) : default
+        );
         Assert.Equal(1, state.WithPurged(purge, 1).WithPurged(purge, 0).Idempotency.PurgedThrough);
-        Assert.Equal(Some.Applied.Sequence, (state with { Idempotency = new(ExpiredThrough: 77) }).NextPurge!.Value.End);
+        Assert.Equal(
+            Some.Applied.Sequence,
+            (state with { Idempotency = new(ExpiredThrough: 77) }).NextPurge!.Value.End
+        );
         Assert.Null((Partly with { Idempotency = new(Count: 3, ExpiredThrough: 1) }).NextPurge);
 
         // Pages may bring records that are older than the purged ones.
@@ -178,12 +244,19 @@ public sealed class StoreStateTests
     [Fact]
     public void Short_lived_records_are_purged_first_and_apart()
     {
-        StoreState state = Some with { Idempotency = new(Count: 1, ExpiredThrough: 1), ShortIdempotency = new(ExpiredThrough: 2) };
+        StoreState state = Some with
+        {
+            Idempotency = new(Count: 1, ExpiredThrough: 1),
+            ShortIdempotency = new(ExpiredThrough: 2),
+        };
         IdempotencyPurge purge = state.NextPurge!.Value;
         Assert.Equal(new IdempotencyPurge(IsShort: true, After: 0, End: 2, IsEmpty: true), purge);
 
         state = state.WithPurged(purge, 2);
-        Assert.Equal((2, 0, false), (state.ShortIdempotency.PurgedThrough, state.Idempotency.PurgedThrough, state.NextPurge!.Value.IsShort));
+        Assert.Equal(
+            (2, 0, false),
+            (state.ShortIdempotency.PurgedThrough, state.Idempotency.PurgedThrough, state.NextPurge!.Value.IsShort)
+        );
         Assert.Equal(0, state.StartSync(4, SyncKind.Full, History)!.ShortIdempotency.PurgedThrough);
         Assert.Equal(state.ShortIdempotency, state.Restored(Guid.NewGuid(), 0, Guid.NewGuid()).ShortIdempotency);
     }
@@ -191,13 +264,26 @@ public sealed class StoreStateTests
     [Fact]
     public void A_history_that_starts_with_incomplete_data_expires_all_records_and_ends_all_watches()
     {
-        var view = new MasterView(9, Guid.NewGuid(), new MasterId("a", Guid.NewGuid(), Guid.NewGuid()), null, OtherInSync: false);
+        var view = new MasterView(
+            9,
+            Guid.NewGuid(),
+            new MasterId("a", Guid.NewGuid(), Guid.NewGuid()),
+            null,
+            OtherInSync: false
+        );
         var highest = new LogPosition(4, 77);
         StoreState started = Partly.StartHistory(view, highest);
         Assert.Equal((78, 78), ExpiredIn(started));
         Assert.Equal((new LogPosition(9, 78), 78), (started.Applied, started.CompactedThrough));
-        Assert.False(started.Epochs.Contains(highest, started.Applied) || started.Epochs.Contains(new LogPosition(4, 78), started.Applied));
-        StoreState whole = Some with { Idempotency = new(ExpiredThrough: 1), ShortIdempotency = new(ExpiredThrough: 2) };
+        Assert.False(
+            started.Epochs.Contains(highest, started.Applied)
+                || started.Epochs.Contains(new LogPosition(4, 78), started.Applied)
+        );
+        StoreState whole = Some with
+        {
+            Idempotency = new(ExpiredThrough: 1),
+            ShortIdempotency = new(ExpiredThrough: 2),
+        };
         Assert.Equal((1, 2), ExpiredIn(whole.StartHistory(view, First.Last)));
 
         // During a sync of changes some of them are missing. Records from later batches expire too.
@@ -207,14 +293,18 @@ public sealed class StoreStateTests
         Assert.Equal((78, 78), ExpiredIn((pulling with { Pending = [streamed] }).StartHistory(view, highest)));
     }
 
-    private static (long, long) ExpiredIn(StoreState state) => (state.Idempotency.ExpiredThrough, state.ShortIdempotency.ExpiredThrough);
+    private static (long, long) ExpiredIn(StoreState state) =>
+        (state.Idempotency.ExpiredThrough, state.ShortIdempotency.ExpiredThrough);
 
     private static LogPosition Never() => throw new InvalidOperationException("no history begins");
 
-    private static Entry Entry(long epoch, long sequence) => new($"key-{sequence}", [1], null, new LogPosition(epoch, sequence));
+    private static Entry Entry(long epoch, long sequence) =>
+        new($"key-{sequence}", [1], null, new LogPosition(epoch, sequence));
 
-    private static Batch Of(long epoch, int first, int last) => new(
-        first == 1 ? LogPosition.Zero : new LogPosition(first == 4 ? 3 : epoch, first - 1),
-        [.. Enumerable.Range(first, last - first + 1).Select(sequence => Entry(epoch, sequence))],
-        default);
+    private static Batch Of(long epoch, int first, int last) =>
+        new(
+            first == 1 ? LogPosition.Zero : new LogPosition(first == 4 ? 3 : epoch, first - 1),
+            [.. Enumerable.Range(first, last - first + 1).Select(sequence => Entry(epoch, sequence))],
+            default
+        );
 }

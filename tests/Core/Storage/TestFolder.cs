@@ -19,14 +19,15 @@ internal sealed class TestFolder : IDisposable
 
     public RocksStoreOptions Options => OptionsOf(System.IO.Path.Combine(Path, "data"));
 
-    public static RocksStoreOptions OptionsOf(string path) => new()
-    {
-        Path = path,
-        ClusterId = "test",
-        TimeProvider = TimeProvider.System,
-        NodeName = "a",
-        CacheBytes = 4 << 20,
-    };
+    public static RocksStoreOptions OptionsOf(string path) =>
+        new()
+        {
+            Path = path,
+            ClusterId = "test",
+            TimeProvider = TimeProvider.System,
+            NodeName = "a",
+            CacheBytes = 4 << 20,
+        };
 
     public RocksStore Open() => RocksStore.Open(Options);
 
@@ -47,14 +48,22 @@ internal sealed class TestFolder : IDisposable
     public string NewestLog() => Newest("*.log");
 
     public string Newest(string pattern) =>
-        Directory.EnumerateFiles(Options.Path, pattern).OrderBy(file => long.Parse(System.IO.Path.GetFileNameWithoutExtension(file))).Last();
+        Directory
+            .EnumerateFiles(Options.Path, pattern)
+            .OrderBy(file => long.Parse(System.IO.Path.GetFileNameWithoutExtension(file)))
+            .Last();
 
     /// <summary>Returns names and hashes of the files, to check that nothing was changed.</summary>
     public IReadOnlyList<string> Snapshot() =>
-        [.. Directory.EnumerateFiles(Options.Path)
-            .Where(file => new FileInfo(file).Name is not "LOG")
-            .Order(StringComparer.Ordinal)
-            .Select(file => $"{System.IO.Path.GetFileName(file)} {Convert.ToHexString(SHA256.HashData(File.ReadAllBytes(file)))}")];
+        [
+            .. Directory
+                .EnumerateFiles(Options.Path)
+                .Where(file => new FileInfo(file).Name is not "LOG")
+                .Order(StringComparer.Ordinal)
+                .Select(file =>
+                    $"{System.IO.Path.GetFileName(file)} {Convert.ToHexString(SHA256.HashData(File.ReadAllBytes(file)))}"
+                ),
+        ];
 
     public void Dispose() => _folder.Dispose();
 }
@@ -62,11 +71,22 @@ internal sealed class TestFolder : IDisposable
 /// <summary>Writes like a primary.</summary>
 internal static class Writes
 {
-    public static Batch Next(LogPosition last, params (string Key, string? Value)[] writes) => new(
-        last,
-        [.. writes.Select((write, i) => new Entry(
-            write.Key, write.Value is null ? null : Encoding.UTF8.GetBytes(write.Value), null, new LogPosition(1, last.Sequence + 1 + i)))],
-        DateTimeOffset.UnixEpoch);
+    public static Batch Next(LogPosition last, params (string Key, string? Value)[] writes) =>
+        new(
+            last,
+            [
+                .. writes.Select(
+                    (write, i) =>
+                        new Entry(
+                            write.Key,
+                            write.Value is null ? null : Encoding.UTF8.GetBytes(write.Value),
+                            null,
+                            new LogPosition(1, last.Sequence + 1 + i)
+                        )
+                ),
+            ],
+            DateTimeOffset.UnixEpoch
+        );
 
     public static async Task<Batch> WriteAsync(this IStore store, params (string Key, string? Value)[] writes)
     {

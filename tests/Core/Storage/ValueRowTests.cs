@@ -32,7 +32,9 @@ public sealed class ValueRowTests : IDisposable
         Assert.Equal(2000, (await without.ReadHeadsAsync(["a"]))[0]!.ValueBytes);
 
         // A read that needs the value fails, and so does the store.
-        StoreFailedException e = await Assert.ThrowsAsync<StoreFailedException>(async () => await without.ReadAsync("a"));
+        StoreFailedException e = await Assert.ThrowsAsync<StoreFailedException>(async () =>
+            await without.ReadAsync("a")
+        );
         Assert.Contains("the value of key 'a' is missing", e.Message, StringComparison.Ordinal);
     }
 
@@ -56,19 +58,26 @@ public sealed class ValueRowTests : IDisposable
         await using RocksStore store = _folder.Open();
         await store.WriteAsync(("a", new string('0', 5000)));
         using var end = new CancellationTokenSource();
-        Task[] readers = [.. Enumerable.Range(0, 3).Select(_ => Task.Run(async () =>
-        {
-            for (LogPosition last = default; !end.IsCancellationRequested;)
-            {
-                await Task.Yield(); // otherwise synchronous reads would block all pool threads
-                Entry entry = (await store.ReadManyAsync(["a"], 1)).Entries[0]!;
-                string text = entry.Text()!;
-                Assert.True(entry.Version >= last, $"{entry.Version} after {last}");
-                Assert.Equal(new string(text[0], 5000), text);
-                Assert.Equal((char)('0' + ((entry.Version.Sequence - 1) % 10)), text[0]);
-                last = entry.Version;
-            }
-        }))];
+        Task[] readers =
+        [
+            .. Enumerable
+                .Range(0, 3)
+                .Select(_ =>
+                    Task.Run(async () =>
+                    {
+                        for (LogPosition last = default; !end.IsCancellationRequested; )
+                        {
+                            await Task.Yield(); // otherwise synchronous reads would block all pool threads
+                            Entry entry = (await store.ReadManyAsync(["a"], 1)).Entries[0]!;
+                            string text = entry.Text()!;
+                            Assert.True(entry.Version >= last, $"{entry.Version} after {last}");
+                            Assert.Equal(new string(text[0], 5000), text);
+                            Assert.Equal((char)('0' + ((entry.Version.Sequence - 1) % 10)), text[0]);
+                            last = entry.Version;
+                        }
+                    })
+                ),
+        ];
         for (int i = 1; i < 100; i++)
         {
             await store.WriteAsync(("a", new string((char)('0' + (i % 10)), 5000)));
@@ -87,12 +96,26 @@ public sealed class ValueRowTests : IDisposable
         {
             LogPosition last = store.State.Last;
             var version = new LogPosition(1, last.Sequence + 1);
-            var entry = new Entry($"in-{seconds}", Encoding.UTF8.GetBytes(Long), null, version, noon.AddSeconds(seconds));
+            var entry = new Entry(
+                $"in-{seconds}",
+                Encoding.UTF8.GetBytes(Long),
+                null,
+                version,
+                noon.AddSeconds(seconds)
+            );
             var batch = new Batch(last, [entry], noon);
             await store.AppendAsync(1, batch);
             await store.ApplyAsync(batch.Last);
             EntryHead first = (await store.ReadExpiredAsync(noon.AddSeconds(100), 1))[0];
-            Assert.Equal(Math.Min(seconds, seconds is 60 ? 60 : seconds is 30 or 90 ? 30 : 10), (int)(first.ExpiresAt!.Value - noon).TotalSeconds);
+            Assert.Equal(
+                Math.Min(
+                    seconds,
+                    seconds is 60 ? 60
+                        : seconds is 30 or 90 ? 30
+                        : 10
+                ),
+                (int)(first.ExpiresAt!.Value - noon).TotalSeconds
+            );
             Assert.Empty(await store.ReadExpiredAsync(noon, 1));
         }
 

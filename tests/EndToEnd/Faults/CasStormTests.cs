@@ -35,7 +35,9 @@ public sealed class CasStormTests(ITestOutputHelper output)
         for (int round = 0; round < Rounds; round++)
         {
             await WaitForWinsAsync(storm, cluster);
-            SiloProcess primary = cluster[(await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout)).Primary!];
+            SiloProcess primary = cluster[
+                (await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout)).Primary!
+            ];
             primary.Kill();
             up.Up = [.. cluster.Running];
             await WaitForWinsAsync(storm, cluster);
@@ -48,8 +50,12 @@ public sealed class CasStormTests(ITestOutputHelper output)
         await storm;
         Assert.True(_lost > 0, "no write was refused");
         Assert.Equal(_successors.Count, _successors.Values.Distinct().Count());
-        output.WriteLine(string.Create(
-            CultureInfo.InvariantCulture, $"{_won} won, {_lost} lost, {_unknown} unknown; {_successors.Count} versions were followed"));
+        output.WriteLine(
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"{_won} won, {_lost} lost, {_unknown} unknown; {_successors.Count} versions were followed"
+            )
+        );
     }
 
     private async Task CompeteAsync(int number, UpNodes up, CancellationToken stop)
@@ -105,6 +111,7 @@ public sealed class CasStormTests(ITestOutputHelper output)
                 return Volatile.Read(ref _won) >= goal ? null : $"{_won} of {goal} have won";
             },
             Eventually.Timeout,
-            cluster.Tails);
+            cluster.Tails
+        );
     }
 }

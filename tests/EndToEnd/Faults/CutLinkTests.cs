@@ -44,7 +44,10 @@ public sealed class CutLinkTests(ITestOutputHelper output)
         lan.Heal();
         await cluster.WaitUntilCompleteAsync();
         ClusterView after = await cluster.WaitForTwoMastersAsync(other, Eventually.Timeout);
-        Assert.True(after.Epoch > before.Epoch && after.Primary == other.Name, $"{before} -> {after}\n{cluster.Tails()}");
+        Assert.True(
+            after.Epoch > before.Epoch && after.Primary == other.Name,
+            $"{before} -> {after}\n{cluster.Tails()}"
+        );
         foreach (SiloProcess node in cluster.Nodes)
         {
             Assert.Equal("new", await ReadValueAsync(node, "key", cluster));
@@ -54,9 +57,12 @@ public sealed class CutLinkTests(ITestOutputHelper output)
             }
         }
 
-        output.WriteLine(string.Create(
-            CultureInfo.InvariantCulture,
-            $"within the bound {shown} reads were answered, after it none; another primary had acknowledged {replaced.TotalSeconds:0.0} s after the cut"));
+        output.WriteLine(
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"within the bound {shown} reads were answered, after it none; another primary had acknowledged {replaced.TotalSeconds:0.0} s after the cut"
+            )
+        );
     }
 
     [SkippableFact]
@@ -80,9 +86,13 @@ public sealed class CutLinkTests(ITestOutputHelper output)
                 return view.HasTwoMasters && view.Epoch > before.Epoch ? (view, null) : (null, $"{view}");
             },
             Eventually.Timeout,
-            cluster.Tails);
+            cluster.Tails
+        );
         TimeSpan joined = clock.Elapsed;
-        Assert.True(after.Primary == primary.Name && after.Secondary == third.Name, $"{before} -> {after}\n{cluster.Tails()}");
+        Assert.True(
+            after.Primary == primary.Name && after.Secondary == third.Name,
+            $"{before} -> {after}\n{cluster.Tails()}"
+        );
         await third.Http.PutUntilDoneAsync("key", "2", cluster.Tails);
 
         lan.Heal();
@@ -93,9 +103,12 @@ public sealed class CutLinkTests(ITestOutputHelper output)
             Assert.Equal("1", await ReadValueAsync(node, "first", cluster));
         }
 
-        output.WriteLine(string.Create(
-            CultureInfo.InvariantCulture,
-            $"the first write took {stall.TotalSeconds:0.0} s, two masters were in sync again after {joined.TotalSeconds:0.0} s"));
+        output.WriteLine(
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"the first write took {stall.TotalSeconds:0.0} s, two masters were in sync again after {joined.TotalSeconds:0.0} s"
+            )
+        );
     }
 
     [SkippableTheory]
@@ -133,7 +146,10 @@ public sealed class CutLinkTests(ITestOutputHelper output)
     {
         using var stop = new CancellationTokenSource(time);
         await NumberedKey.EachAsync(
-            perSecond: 5, () => node.Http.PutUntilDoneAsync("key", "1", cluster.Tails), stop.Token);
+            perSecond: 5,
+            () => node.Http.PutUntilDoneAsync("key", "1", cluster.Tails),
+            stop.Token
+        );
     }
 
     private static async Task<(Lan Lan, TestCluster Cluster)> StartAsync()
@@ -151,7 +167,8 @@ public sealed class CutLinkTests(ITestOutputHelper output)
         }
     }
 
-    private static void CheckRefused(Answer answer, TestCluster cluster) => Assert.True(answer.Status == 503, $"{answer}\n{cluster.Tails()}");
+    private static void CheckRefused(Answer answer, TestCluster cluster) =>
+        Assert.True(answer.Status == 503, $"{answer}\n{cluster.Tails()}");
 
     // The primary was last confirmed before the cut. From then on it may serve bounded reads for as long as the bound.
     private static async Task<int> CheckBoundedReadsAsync(SiloProcess cut, Stopwatch sinceCut, TestCluster cluster)
@@ -160,25 +177,35 @@ public sealed class CutLinkTests(ITestOutputHelper output)
         while (sinceCut.Elapsed is var elapsed && elapsed <= Bound)
         {
             Answer answer = await cut.Http.ReadAsync("key");
-            Assert.True(answer is { Status: 503 } or { Status: 200, Text: "old" }, $"read after {elapsed}: {answer}\n{cluster.Tails()}");
+            Assert.True(
+                answer is { Status: 503 } or { Status: 200, Text: "old" },
+                $"read after {elapsed}: {answer}\n{cluster.Tails()}"
+            );
             shown += answer.Status == 200 ? 1 : 0;
         }
 
-        Assert.All(await Task.WhenAll(Enumerable.Range(0, Attempts).Select(_ => cut.Http.ReadAsync("key"))), answer => CheckRefused(answer, cluster));
+        Assert.All(await Task.WhenAll(Enumerable.Range(0, Attempts).Select(_ => cut.Http.ReadAsync("key"))), answer =>
+            CheckRefused(answer, cluster)
+        );
         return shown;
     }
 
     private static async Task<bool> HasPendingWritesAsync(SiloProcess node) =>
-        await Metrics.SumAsync(node.Http, "diststore_sequence_pending") > await Metrics.SumAsync(node.Http, "diststore_sequence_applied");
+        await Metrics.SumAsync(node.Http, "diststore_sequence_pending")
+        > await Metrics.SumAsync(node.Http, "diststore_sequence_applied");
 
     // Returns the value of a strong read, or null if the key is not found.
     private static async Task<string?> ReadValueAsync(SiloProcess node, string key, TestCluster cluster)
     {
         Answer? last = null;
         await Eventually.TrueAsync(
-            async () => (last = await node.Http.ReadStrongAsync(key)).Status is 200 or 404 ? null : $"{key} at {node.Name}: {last}",
+            async () =>
+                (last = await node.Http.ReadStrongAsync(key)).Status is 200 or 404
+                    ? null
+                    : $"{key} at {node.Name}: {last}",
             Eventually.Timeout,
-            cluster.Tails);
+            cluster.Tails
+        );
         return last!.Status == 200 ? last.Text : null;
     }
 }

@@ -13,7 +13,8 @@ namespace Diststore.EndToEnd.Tests.Faults;
 /// expression, so all for a dot.
 /// </summary>
 [Trait("Category", "nightly")]
-public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelper output) : IClassFixture<DamageMatrixTests.Rig>
+public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelper output)
+    : IClassFixture<DamageMatrixTests.Rig>
 {
     private const int Small = 300;
     private const int Long = 20;
@@ -32,9 +33,10 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
         "MANIFEST, flipped, both masters, stopped",
     ];
 
-    public static TheoryData<string> Chosen => Environment.GetEnvironmentVariable("DISTSTORE_DAMAGE") is { Length: > 0 } pattern
-        ? [.. Case.All.Select(static one => one.Name).Where(name => Regex.IsMatch(name, pattern))]
-        : [.. Usual];
+    public static TheoryData<string> Chosen =>
+        Environment.GetEnvironmentVariable("DISTSTORE_DAMAGE") is { Length: > 0 } pattern
+            ? [.. Case.All.Select(static one => one.Name).Where(name => Regex.IsMatch(name, pattern))]
+            : [.. Usual];
 
     [SkippableTheory]
     [MemberData(nameof(Chosen))]
@@ -103,9 +105,19 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
 
             Start();
             int lost = await RecoverAsync(one, damaged, keys);
-            string outcome = string.Join("; ", damaged.Zip(logged).Select(static pair => OutcomeOf(pair.First.Process.Output[pair.Second..])).Distinct());
+            string outcome = string.Join(
+                "; ",
+                damaged
+                    .Zip(logged)
+                    .Select(static pair => OutcomeOf(pair.First.Process.Output[pair.Second..]))
+                    .Distinct()
+            );
             await _cluster.FailOverToAsync(damaged[0], Deadline);
-            await Eventually.TrueAsync(async () => await keys.CheckAsync(_cluster) ? null : "not every node answers", Deadline, _cluster.Tails);
+            await Eventually.TrueAsync(
+                async () => await keys.CheckAsync(_cluster) ? null : "not every node answers",
+                Deadline,
+                _cluster.Tails
+            );
             return lost == 0 ? outcome : $"{outcome}; {lost} keys that neither disk has are reported";
         }
 
@@ -120,25 +132,67 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
             : output.Contains("keeps its damaged store", StringComparison.Ordinal) ? "found, synced again"
             : "no effect";
 
-        private void Start() => Array.ForEach([.. _cluster.Nodes.Where(static node => !node.IsRunning)], static node => node.Start());
+        private void Start() =>
+            Array.ForEach([.. _cluster.Nodes.Where(static node => !node.IsRunning)], static node => node.Start());
 
         // Each family gets a table. Three logs follow it, and each has overwritten and deleted other keys.
         private async Task FillAsync()
         {
-            await _savedKeys.WriteAsync(_cluster[1].Http, KnownKeys.Numbered("small", 0, Small), "first ", _cluster.Tails, length: 200);
-            await _savedKeys.WriteAsync(_cluster[1].Http, KnownKeys.Numbered("long", 0, Long), "first ", _cluster.Tails, length: 5000);
-            await _savedKeys.WriteAsync(_cluster[1].Http, KnownKeys.Numbered("small", Small - 5, 5), null, _cluster.Tails);
-            await HttpApi.UntilKnownAsync(() => _cluster[1].Http.SendAsync(HttpMethod.Put, "/v1/kv/expires?ttl=86400", new StringContent("1")));
+            await _savedKeys.WriteAsync(
+                _cluster[1].Http,
+                KnownKeys.Numbered("small", 0, Small),
+                "first ",
+                _cluster.Tails,
+                length: 200
+            );
+            await _savedKeys.WriteAsync(
+                _cluster[1].Http,
+                KnownKeys.Numbered("long", 0, Long),
+                "first ",
+                _cluster.Tails,
+                length: 5000
+            );
+            await _savedKeys.WriteAsync(
+                _cluster[1].Http,
+                KnownKeys.Numbered("small", Small - 5, 5),
+                null,
+                _cluster.Tails
+            );
+            await HttpApi.UntilKnownAsync(() =>
+                _cluster[1].Http.SendAsync(HttpMethod.Put, "/v1/kv/expires?ttl=86400", new StringContent("1"))
+            );
             await _cluster.WaitForTwoMastersAsync(_cluster[1], Deadline);
             Parallel.ForEach(_cluster.Nodes, static node => node.Kill());
             Start(); // writes tables
             for (int log = 0; log < 3; log++)
             {
-                await _savedKeys.WriteAsync(_cluster[1].Http, KnownKeys.Numbered("small", log * 60, 30), $"log {log} ", _cluster.Tails, length: 200);
-                await _savedKeys.WriteAsync(_cluster[1].Http, KnownKeys.Numbered("small", log * 60 + 30, 15), null, _cluster.Tails);
-                await _savedKeys.WriteAsync(_cluster[1].Http, KnownKeys.Numbered("long", log * 5, 3), $"log {log} ", _cluster.Tails, length: 5000);
+                await _savedKeys.WriteAsync(
+                    _cluster[1].Http,
+                    KnownKeys.Numbered("small", log * 60, 30),
+                    $"log {log} ",
+                    _cluster.Tails,
+                    length: 200
+                );
+                await _savedKeys.WriteAsync(
+                    _cluster[1].Http,
+                    KnownKeys.Numbered("small", log * 60 + 30, 15),
+                    null,
+                    _cluster.Tails
+                );
+                await _savedKeys.WriteAsync(
+                    _cluster[1].Http,
+                    KnownKeys.Numbered("long", log * 5, 3),
+                    $"log {log} ",
+                    _cluster.Tails,
+                    length: 5000
+                );
                 await _savedKeys.WaitUntilCompleteAsync(_cluster, Deadline);
-                _masters = [.. (await _cluster.WaitForTwoMastersAsync(_cluster[1], Deadline)).Masters.Order(StringComparer.Ordinal)];
+                _masters =
+                [
+                    .. (await _cluster.WaitForTwoMastersAsync(_cluster[1], Deadline)).Masters.Order(
+                        StringComparer.Ordinal
+                    ),
+                ];
                 if (log < 2)
                 {
                     await BeginLogsAsync();
@@ -152,7 +206,8 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
             }
         }
 
-        private Task BeginLogsAsync() => Task.WhenAll(_masters.Select(name => StoreFile.BeginLogAsync(_cluster, _cluster[name])));
+        private Task BeginLogsAsync() =>
+            Task.WhenAll(_masters.Select(name => StoreFile.BeginLogAsync(_cluster, _cluster[name])));
 
         // Waits until all data is there. If neither disk has some of it, the cluster must say so, and an operator accepts the loss.
         private async Task<int> RecoverAsync(Case one, SiloProcess[] damaged, KnownKeys keys)
@@ -174,7 +229,8 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
                     return reported.Elapsed > Settled ? null : problem;
                 },
                 Deadline,
-                _cluster.Tails);
+                _cluster.Tails
+            );
             if (loss is null)
             {
                 return 0;
@@ -182,7 +238,16 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
 
             Assert.True(one.CanLose, loss);
             (int code, string output) = await ChildProcess.RunAsync(
-                _saved.Path, [.. Programs.Cli, "force-election", damaged[0].Name, "--accept-data-loss", "--url", _cluster[3].Http.Url]);
+                _saved.Path,
+                [
+                    .. Programs.Cli,
+                    "force-election",
+                    damaged[0].Name,
+                    "--accept-data-loss",
+                    "--url",
+                    _cluster[3].Http.Url,
+                ]
+            );
             Assert.True(code == 0, $"{loss}\n{output}\n{_cluster.Tails()}");
             await _cluster.WaitForTwoMastersAsync(_cluster[3], Deadline);
             int lost = await keys.AcceptAsync(damaged[0].Http, _cluster.Tails);
@@ -193,8 +258,13 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
         private async Task<string?> FindLossAsync()
         {
             using JsonDocument status = JsonDocument.Parse((await _cluster[3].Http.FetchAsync("/v1/cluster")).Body);
-            return status.RootElement.TryGetProperty("writesRefused", out JsonElement refused) && refused.ValueKind == JsonValueKind.String
-                ? status.RootElement.GetProperty("warnings").EnumerateArray().Select(static warning => warning.GetString()!)
+            return
+                status.RootElement.TryGetProperty("writesRefused", out JsonElement refused)
+                && refused.ValueKind == JsonValueKind.String
+                ? status
+                    .RootElement.GetProperty("warnings")
+                    .EnumerateArray()
+                    .Select(static warning => warning.GetString()!)
                     .FirstOrDefault(static warning => warning.Contains("accept the loss", StringComparison.Ordinal))
                 : null;
         }

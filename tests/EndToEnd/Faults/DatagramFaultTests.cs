@@ -26,18 +26,28 @@ public sealed class DatagramFaultTests(ITestOutputHelper output)
         using var stop = new CancellationTokenSource();
         Task sending = noise.RunAsync(stop.Token);
         await using TestCluster cluster = await TestCluster.StartAsync(
-            new ClusterShape { Nodes = 4, Network = network });
+            new ClusterShape { Nodes = 4, Network = network }
+        );
         await cluster[1].Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
         SiloProcess[] copies = [.. cluster.Nodes.Where(node => !view.Masters.Contains(node.Name))];
 
         var up = new UpNodes([.. cluster.Nodes]);
-        MetadataClient[] registers = [.. Enumerable.Range(0, Registers).Select(number => new MetadataClient(number, up))];
+        MetadataClient[] registers =
+        [
+            .. Enumerable.Range(0, Registers).Select(number => new MetadataClient(number, up)),
+        ];
         var numbered = new NumberedKey();
-        Task<List<(int Number, long BegunAt)>[]> reading = Task.WhenAll(cluster.Nodes.Select(node => NumberedKey.ReadAsync(node.Http, stop.Token)));
-        Task working = Task.WhenAll(
-            [sending, .. registers.Select(client => client.RunAsync(stop.Token)), numbered.WriteAsync(cluster, stop.Token, perSecond: 1000),
-                reading, ReadNewAndMissingKeysAsync(copies, stop.Token)]);
+        Task<List<(int Number, long BegunAt)>[]> reading = Task.WhenAll(
+            cluster.Nodes.Select(node => NumberedKey.ReadAsync(node.Http, stop.Token))
+        );
+        Task working = Task.WhenAll([
+            sending,
+            .. registers.Select(client => client.RunAsync(stop.Token)),
+            numbered.WriteAsync(cluster, stop.Token, perSecond: 1000),
+            reading,
+            ReadNewAndMissingKeysAsync(copies, stop.Token),
+        ]);
         await Eventually.TrueAsync(
             async () =>
             {
@@ -47,31 +57,47 @@ public sealed class DatagramFaultTests(ITestOutputHelper output)
                 }
 
                 (long repeated, long delayed, long modified) = noise.Sent;
-                return registers.All(static client => client.Acknowledged >= Writes) && numbered.Writes >= Writes
-                    && repeated > Noise && delayed > Noise && modified > Noise
+                return
+                    registers.All(static client => client.Acknowledged >= Writes)
+                    && numbered.Writes >= Writes
+                    && repeated > Noise
+                    && delayed > Noise
+                    && modified > Noise
                     ? null
                     : $"{numbered.Writes} writes, {noise.Sent}";
             },
             Eventually.Timeout,
-            cluster.Tails);
+            cluster.Tails
+        );
         await stop.CancelAsync();
         await working;
 
-        TimeSpan[] ages = [.. (await reading).SelectMany(static reads => reads).Select(read => numbered.AgeOf(read.Number, read.BegunAt))];
+        TimeSpan[] ages =
+        [
+            .. (await reading)
+                .SelectMany(static reads => reads)
+                .Select(read => numbered.AgeOf(read.Number, read.BegunAt)),
+        ];
         Assert.InRange(ages.Max(), TimeSpan.Zero, TimeSpan.FromSeconds(1)); // the default of Copies:MaxStaleness
         foreach (SiloProcess node in cluster.Nodes)
         {
             await Task.WhenAll(registers.Select(client => client.CheckAsync(node, cluster.Tails)));
             long unknown = await Metrics.SumAsync(node.Http, "diststore_datagrams_dropped_total", "unknown-sender");
             Assert.True(unknown > 0, $"{node.Name} dropped no datagram of an unknown sender");
-            Assert.True(await Metrics.SumAsync(node.Http, "diststore_datagrams_refused_total") > 0, $"{node.Name} refused no datagram");
+            Assert.True(
+                await Metrics.SumAsync(node.Http, "diststore_datagrams_refused_total") > 0,
+                $"{node.Name} refused no datagram"
+            );
         }
 
         Assert.True(network.DroppedDatagrams() > Noise, "too few datagrams were lost");
-        output.WriteLine(string.Create(
-            CultureInfo.InvariantCulture,
-            $"{network.DroppedDatagrams()} datagrams lost, (repeated, delayed, modified) {noise.Sent}; "
-            + $"{registers.Sum(static client => client.Acknowledged)} writes, {ages.Length} bounded reads"));
+        output.WriteLine(
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"{network.DroppedDatagrams()} datagrams lost, (repeated, delayed, modified) {noise.Sent}; "
+                    + $"{registers.Sum(static client => client.Acknowledged)} writes, {ages.Length} bounded reads"
+            )
+        );
     }
 
     // Missing keys and new keys: each read sends a who-has query.
@@ -84,7 +110,10 @@ public sealed class DatagramFaultTests(ITestOutputHelper output)
             Answer written = await nodes[0].Http.PutAsync($"new {i}", $"value {i}");
             Answer read = await nodes[1].Http.GetAsync($"new {i}");
             Assert.True(written.Status is 201 or 503, $"{written}");
-            Assert.True(written.Status == 503 || read.Status == 503 || (read.Status == 200 && read.Text == $"value {i}"), $"new {i}: {written}, then {read}");
+            Assert.True(
+                written.Status == 503 || read.Status == 503 || (read.Status == 200 && read.Text == $"value {i}"),
+                $"new {i}: {written}, then {read}"
+            );
         }
     }
 }

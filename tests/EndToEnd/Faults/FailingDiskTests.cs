@@ -19,7 +19,11 @@ public sealed class FailingDiskTests
         ClusterView before = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
         Assert.Equal("node-01", before.Primary);
 
-        List<string> acknowledged = await FillAsync(cluster[2], async () => (await cluster[2].Http.ClusterAsync()).Primary == "node-02", cluster);
+        List<string> acknowledged = await FillAsync(
+            cluster[2],
+            async () => (await cluster[2].Http.ClusterAsync()).Primary == "node-02",
+            cluster
+        );
         await cluster[2].Http.PutUntilDoneAsync("after", "1", cluster.Tails);
         ClusterView after = await cluster[2].Http.ClusterAsync();
         Assert.True(after.Epoch > before.Epoch, $"{before} -> {after}\n{cluster.Tails()}");
@@ -34,7 +38,10 @@ public sealed class FailingDiskTests
         SiloProcess last = cluster[1];
         await last.Http.PostUntilDoneAsync("first", "1", cluster.Tails);
         List<string> acknowledged = await FillAsync(
-            last, () => Task.FromResult(last.HasLogged("As the last in-sync master this node refuses writes")), cluster);
+            last,
+            () => Task.FromResult(last.HasLogged("As the last in-sync master this node refuses writes")),
+            cluster
+        );
 
         for (int i = 0; i < 10; i++)
         {
@@ -63,7 +70,10 @@ public sealed class FailingDiskTests
             Assert.True(unknown is null or { Status: 503 }, $"{unknown}\n{cluster.Tails()}");
             await other.Http.PutUntilDoneAsync("key", "3", cluster.Tails);
             ClusterView after = await other.Http.ClusterAsync();
-            Assert.True(after.Epoch > before.Epoch && after.Primary == other.Name, $"{before} -> {after}\n{cluster.Tails()}");
+            Assert.True(
+                after.Epoch > before.Epoch && after.Primary == other.Name,
+                $"{before} -> {after}\n{cluster.Tails()}"
+            );
             await failing.WaitForLogAsync("accepts no more writes until it is reopened");
         }
 
@@ -75,18 +85,21 @@ public sealed class FailingDiskTests
     }
 
     // Puts the first node's data on the small disk.
-    private static Task<TestCluster> StartAsync(int nodes, SmallDisk? disk) => TestCluster.StartAsync(new ClusterShape
-    {
-        Nodes = nodes,
-        Prepare = data =>
-        {
-            if (disk is not null)
+    private static Task<TestCluster> StartAsync(int nodes, SmallDisk? disk) =>
+        TestCluster.StartAsync(
+            new ClusterShape
             {
-                Directory.CreateDirectory(data);
-                Directory.CreateSymbolicLink(Path.Combine(data, "node-01"), disk.Path);
+                Nodes = nodes,
+                Prepare = data =>
+                {
+                    if (disk is not null)
+                    {
+                        Directory.CreateDirectory(data);
+                        Directory.CreateSymbolicLink(Path.Combine(data, "node-01"), disk.Path);
+                    }
+                },
             }
-        },
-    });
+        );
 
     private static async Task<List<string>> FillAsync(SiloProcess node, Func<Task<bool>> isFull, TestCluster cluster)
     {
@@ -111,7 +124,10 @@ public sealed class FailingDiskTests
         foreach (string key in keys)
         {
             Answer answer = await node.Http.ReadAsync(key);
-            Assert.True(answer.Status == 200 && answer.Text == Damage.ValueOf(key), $"{key} at {node.Name}: {answer}\n{cluster.Tails()}");
+            Assert.True(
+                answer.Status == 200 && answer.Text == Damage.ValueOf(key),
+                $"{key} at {node.Name}: {answer}\n{cluster.Tails()}"
+            );
         }
     }
 }

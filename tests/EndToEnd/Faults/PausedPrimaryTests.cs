@@ -31,9 +31,13 @@ public sealed class PausedPrimaryTests(ITestOutputHelper output)
         using var stop = new CancellationTokenSource();
         Task writing = Task.WhenAll(writers.Select(writer => writer.RunAsync(stop.Token)));
         await Eventually.TrueAsync(
-            () => Task.FromResult(writers.All(static writer => writer.Acknowledged > 5) ? null : "a writer makes no progress"),
+            () =>
+                Task.FromResult(
+                    writers.All(static writer => writer.Acknowledged > 5) ? null : "a writer makes no progress"
+                ),
             Eventually.Timeout,
-            cluster.Tails);
+            cluster.Tails
+        );
         paused.Process.Pause();
         var clock = Stopwatch.StartNew();
         up.Up = [other];
@@ -45,11 +49,22 @@ public sealed class PausedPrimaryTests(ITestOutputHelper output)
             await other.Http.PutUntilDoneAsync($"meanwhile {i % 100}", $"{i}", cluster.Tails);
         }
 
-        Task<Answer?>[] reads = [.. Enumerable.Range(0, Waiting).SelectMany(_ => new[]
-        {
-            paused.Http.ReadAsync("key").OrNothingAsync(), paused.Http.ReadStrongAsync("key").OrNothingAsync(),
-        })];
-        Task<Answer?>[] writes = [.. Enumerable.Range(0, Waiting).Select(i => paused.Http.PutAsync($"late {i}", "late").OrNothingAsync())];
+        Task<Answer?>[] reads =
+        [
+            .. Enumerable
+                .Range(0, Waiting)
+                .SelectMany(_ =>
+                    new[]
+                    {
+                        paused.Http.ReadAsync("key").OrNothingAsync(),
+                        paused.Http.ReadStrongAsync("key").OrNothingAsync(),
+                    }
+                ),
+        ];
+        Task<Answer?>[] writes =
+        [
+            .. Enumerable.Range(0, Waiting).Select(i => paused.Http.PutAsync($"late {i}", "late").OrNothingAsync()),
+        ];
         paused.Process.Resume();
         Answer?[] read = await Task.WhenAll(reads);
         Array.ForEach(read, answer => CheckNotOld(answer, cluster));
@@ -59,18 +74,26 @@ public sealed class PausedPrimaryTests(ITestOutputHelper output)
         await writing;
         Answer?[] written = await Task.WhenAll(writes);
         await CheckMastersAgreeAsync(cluster, writers, written);
-        output.WriteLine(string.Create(
-            CultureInfo.InvariantCulture,
-            $"paused for {pause.TotalSeconds:0} s, replaced after {replaced.TotalSeconds:0.0} s; of {read.Length} reads that waited "
-            + $"{read.Count(static answer => answer is { Status: 200 })} showed the new value, "
-            + $"{read.Count(static answer => answer is { Status: 503 })} were refused and {read.Count(static answer => answer is null)} broke off, "
-            + $"of {written.Length} writes {written.Count(static answer => answer is { Status: 201 })} were acknowledged"));
+        output.WriteLine(
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"paused for {pause.TotalSeconds:0} s, replaced after {replaced.TotalSeconds:0.0} s; of {read.Length} reads that waited "
+                    + $"{read.Count(static answer => answer is { Status: 200 })} showed the new value, "
+                    + $"{read.Count(static answer => answer is { Status: 503 })} were refused and {read.Count(static answer => answer is null)} broke off, "
+                    + $"of {written.Length} writes {written.Count(static answer => answer is { Status: 201 })} were acknowledged"
+            )
+        );
     }
 
     private static void CheckNotOld(Answer? answer, TestCluster cluster) =>
         Assert.True(answer is null or { Status: 503 } or { Status: 200, Text: "new" }, $"{answer}\n{cluster.Tails()}");
 
-    private static async Task CheckReadsUntilItRejoinsAsync(TestCluster cluster, SiloProcess paused, SiloProcess other, int logged)
+    private static async Task CheckReadsUntilItRejoinsAsync(
+        TestCluster cluster,
+        SiloProcess paused,
+        SiloProcess other,
+        int logged
+    )
     {
         await Eventually.TrueAsync(
             async () =>
@@ -81,14 +104,20 @@ public sealed class PausedPrimaryTests(ITestOutputHelper output)
                 return view.HasTwoMasters && view.Primary == other.Name ? null : $"{view}";
             },
             Eventually.Timeout,
-            cluster.Tails);
+            cluster.Tails
+        );
         foreach (string words in (string[])["Learner in ", "Changes, from "])
         {
             await Eventually.TrueAsync( // log lines reach the file with a delay
-                () => Task.FromResult(
-                    paused.Process.Output[logged..].Contains(words, StringComparison.Ordinal) ? null : $"{paused.Name} did not log \"{words}\""),
+                () =>
+                    Task.FromResult(
+                        paused.Process.Output[logged..].Contains(words, StringComparison.Ordinal)
+                            ? null
+                            : $"{paused.Name} did not log \"{words}\""
+                    ),
                 Eventually.Timeout,
-                cluster.Tails);
+                cluster.Tails
+            );
         }
     }
 
@@ -97,15 +126,31 @@ public sealed class PausedPrimaryTests(ITestOutputHelper output)
     {
         foreach (OwnKeysWriter writer in writers)
         {
-            await OwnKeysWriter.CheckAsync(cluster[1].Http, writer.AcknowledgedWrites(), cluster.Tails(), strongly: true);
-            await OwnKeysWriter.CheckAsync(cluster[2].Http, writer.AcknowledgedWrites(), cluster.Tails(), strongly: true);
+            await OwnKeysWriter.CheckAsync(
+                cluster[1].Http,
+                writer.AcknowledgedWrites(),
+                cluster.Tails(),
+                strongly: true
+            );
+            await OwnKeysWriter.CheckAsync(
+                cluster[2].Http,
+                writer.AcknowledgedWrites(),
+                cluster.Tails(),
+                strongly: true
+            );
         }
 
         for (int i = 0; i < written.Length; i++)
         {
             Answer[] ends = await Task.WhenAll(cluster.Nodes.Select(node => node.Http.ReadStrongAsync($"late {i}")));
-            Assert.True(ends[0].Status == ends[1].Status && ends[0].Status is 200 or 404, $"{ends[0]} and {ends[1]}\n{cluster.Tails()}");
-            Assert.True(written[i] is not { Status: 201 } || ends[0].Status == 200, $"late {i}: {written[i]}, then {ends[0]}\n{cluster.Tails()}");
+            Assert.True(
+                ends[0].Status == ends[1].Status && ends[0].Status is 200 or 404,
+                $"{ends[0]} and {ends[1]}\n{cluster.Tails()}"
+            );
+            Assert.True(
+                written[i] is not { Status: 201 } || ends[0].Status == 200,
+                $"late {i}: {written[i]}, then {ends[0]}\n{cluster.Tails()}"
+            );
         }
     }
 }

@@ -30,12 +30,14 @@ public sealed class PowerCutTests(ITestOutputHelper output)
         LoopDisk[] disks = [first, second, third];
         string bootId = directory["boot_id"];
         await DrawBootIdAsync(bootId);
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape
-        {
-            Nodes = disks.Length,
-            Prefix = _ => WithBootId(bootId),
-            SettingsOf = name => [$"Data:Path={Path.Combine(directory[name], "data")}"],
-        });
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            new ClusterShape
+            {
+                Nodes = disks.Length,
+                Prefix = _ => WithBootId(bootId),
+                SettingsOf = name => [$"Data:Path={Path.Combine(directory[name], "data")}"],
+            }
+        );
         await cluster[1].Http.PutUntilDoneAsync("first", "1", cluster.Tails);
 
         int rounds = LongRun.Number("DISTSTORE_POWER_ROUNDS", 10);
@@ -45,7 +47,9 @@ public sealed class PowerCutTests(ITestOutputHelper output)
             await cluster.WaitForTwoMastersAsync(cluster[1], Eventually.Timeout);
             var up = new UpNodes([.. cluster.Nodes]);
             OwnKeysWriter[] writers =
-                [.. Enumerable.Range(all.Count, Writers).Select(number => new OwnKeysWriter(number, up, PaddingBytes))];
+            [
+                .. Enumerable.Range(all.Count, Writers).Select(number => new OwnKeysWriter(number, up, PaddingBytes)),
+            ];
             all.AddRange(writers);
 
             await CutPowerUnderLoadAsync(cluster, disks, writers, $"canary-{round}");
@@ -56,7 +60,11 @@ public sealed class PowerCutTests(ITestOutputHelper output)
             string seen = await File.ReadAllTextAsync($"/proc/{cluster[1].Process.Id}/root{BootId}");
             Assert.Equal(await File.ReadAllTextAsync(bootId), seen);
             await OwnKeysWriter.CheckAsync(
-                cluster[1].Http, all.SelectMany(static writer => writer.AcknowledgedWrites()), at, strongly: true);
+                cluster[1].Http,
+                all.SelectMany(static writer => writer.AcknowledgedWrites()),
+                at,
+                strongly: true
+            );
 
             // Otherwise the other master could hide that a node took its store for damaged.
             Assert.All(disks, disk => Assert.False(Directory.Exists(Path.Combine(disk.Path, "data", "kept")), at));
@@ -68,7 +76,11 @@ public sealed class PowerCutTests(ITestOutputHelper output)
 
     // Ends with all nodes killed, and their disks mounted again.
     private static async Task CutPowerUnderLoadAsync(
-        TestCluster cluster, LoopDisk[] disks, OwnKeysWriter[] writers, string canary)
+        TestCluster cluster,
+        LoopDisk[] disks,
+        OwnKeysWriter[] writers,
+        string canary
+    )
     {
         using var stop = new CancellationTokenSource();
         Task writing = Task.WhenAll(writers.Select(writer => writer.RunAsync(stop.Token)));
@@ -76,7 +88,9 @@ public sealed class PowerCutTests(ITestOutputHelper output)
         try
         {
             await Eventually.TrueAsync(
-                () => writers.Sum(static writer => writer.Acknowledged) >= WritesPerRound, cluster.Tails);
+                () => writers.Sum(static writer => writer.Acknowledged) >= WritesPerRound,
+                cluster.Tails
+            );
             Array.ForEach(disks, disk => File.WriteAllBytes(Path.Combine(disk.Path, canary), unsynced));
             Parallel.ForEach(disks, static disk => disk.CutPower());
         }

@@ -18,7 +18,9 @@ public sealed class RegistryFaultTests
         Answer answer = await primary.Http.SendAsync(HttpMethod.Post, $"/v1/cluster/step-down?node={first.Secondary}");
         Assert.True(answer.Status == 200, $"{answer}\n{cluster.Tails()}");
         await Eventually.TrueAsync(
-            async () => (await primary.Http.ClusterAsync()).Secondary == secondary.Name, cluster.Tails);
+            async () => (await primary.Http.ClusterAsync()).Secondary == secondary.Name,
+            cluster.Tails
+        );
 
         (_, SiloProcess third) = await cluster.WaitForRegistryOnThirdNodeAsync();
         secondary.Process.Pause();
@@ -39,7 +41,10 @@ public sealed class RegistryFaultTests
         third.Kill();
         foreach (string key in RestartTests.Keys(Keys))
         {
-            Answer answer = await (key.EndsWith('1') ? secondary : primary).Http.PostAsync(key, RestartTests.ValueOf(key));
+            Answer answer = await (key.EndsWith('1') ? secondary : primary).Http.PostAsync(
+                key,
+                RestartTests.ValueOf(key)
+            );
             Assert.True(answer.Status == 200, $"{key}: {answer}\n{cluster.Tails()}");
         }
 
@@ -52,13 +57,20 @@ public sealed class RegistryFaultTests
         primary.Kill();
         await third.Http.PostUntilDoneAsync("after", "1", cluster.Tails);
         ClusterView after = await cluster.WaitForTwoMastersAsync(third, Eventually.Timeout);
-        Assert.True(after.Epoch > before.Epoch && after.Primary == secondary.Name, $"{before} -> {after}\n{cluster.Tails()}");
+        Assert.True(
+            after.Epoch > before.Epoch && after.Primary == secondary.Name,
+            $"{before} -> {after}\n{cluster.Tails()}"
+        );
         await Eventually.TrueAsync(
-            () => Task.FromResult(cluster.Nodes.Any(static node => node.HasLogged(", because the primary is lost"))
-                ? null
-                : "no node logged the reason"),
+            () =>
+                Task.FromResult(
+                    cluster.Nodes.Any(static node => node.HasLogged(", because the primary is lost"))
+                        ? null
+                        : "no node logged the reason"
+                ),
             Eventually.Timeout,
-            cluster.Tails);
+            cluster.Tails
+        );
         await RestartTests.HoldsAsync(cluster, third, [.. RestartTests.Keys(Keys), "after"]);
     }
 }

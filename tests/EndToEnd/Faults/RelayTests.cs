@@ -21,15 +21,22 @@ public sealed class RelayTests
     {
         Skip.IfNot(NetworkNamespace.Missing is null, NetworkNamespace.Missing);
         using Lan lan = Lan.Create(4);
-        var shape = new ClusterShape { Nodes = 4, Lan = lan, Settings = Settings };
+        var shape = new ClusterShape
+        {
+            Nodes = 4,
+            Lan = lan,
+            Settings = Settings,
+        };
         await using TestCluster cluster = await TestCluster.StartAsync(shape);
         (ClusterView before, SiloProcess registry) = await cluster.MakeMastersApartFromRegistryAsync();
         SiloProcess primary = cluster[before.Primary!];
         SiloProcess cut = cluster.Nodes.Single(node => node != registry && !before.Masters.Contains(node.Name));
 
         // All calls of this gateway pass the node that is cut off, so it does not reach the primary either.
-        using GatewayProcess gateway = await cluster.StartGatewayAsync(
-            [.. Settings, $"Cluster:Join={cut.Address}:{cluster.SiloGatewayPort}"]);
+        using GatewayProcess gateway = await cluster.StartGatewayAsync([
+            .. Settings,
+            $"Cluster:Join={cut.Address}:{cluster.SiloGatewayPort}",
+        ]);
         using Wire atNode = await ConnectAsync(cut.Network!);
         using Wire atGateway = await ConnectAsync(lan.Server);
 
@@ -51,16 +58,18 @@ public sealed class RelayTests
         await Eventually.TrueAsync(
             "the node calls directly",
             () => Task.FromResult(cut.HasLogged("calls the primary directly again")),
-            within: MaxRetransmissionPause + Eventually.Timeout);
+            within: MaxRetransmissionPause + Eventually.Timeout
+        );
 
         lan.CutOff(cut.Network!);
-        await Eventually.TrueAsync(
-            "the node is not ready", async () => (await cut.Http.FetchAsync("/health/ready")).Status == 503);
+        await Eventually.TrueAsync("the node is not ready", async () =>
+            (await cut.Http.FetchAsync("/health/ready")).Status == 503
+        );
         foreach (Wire client in new[] { atNode, atGateway })
         {
-            await Eventually.TrueAsync(
-                "PING gets LOADING",
-                async () => (await client.AskAsync("PING")).StartsWith("-LOADING ", StringComparison.Ordinal));
+            await Eventually.TrueAsync("PING gets LOADING", async () =>
+                (await client.AskAsync("PING")).StartsWith("-LOADING ", StringComparison.Ordinal)
+            );
             Assert.Contains("loading:1", await client.AskAsync("INFO"), StringComparison.Ordinal);
         }
     }
@@ -72,20 +81,22 @@ public sealed class RelayTests
     }
 
     // A gateway uses its nodes in turn, so a few writes would succeed by chance.
-    private static Task WaitForWritesAsync(HttpApi http, TestCluster cluster) => Eventually.TrueAsync(
-        async () =>
-        {
-            for (int i = 1; i <= WritesInARow; i++)
+    private static Task WaitForWritesAsync(HttpApi http, TestCluster cluster) =>
+        Eventually.TrueAsync(
+            async () =>
             {
-                Answer answer = await http.PutAsync("key", $"{i}");
-                if (answer.Status >= 300)
+                for (int i = 1; i <= WritesInARow; i++)
                 {
-                    return $"write {i} at {http.Url}: {answer}";
+                    Answer answer = await http.PutAsync("key", $"{i}");
+                    if (answer.Status >= 300)
+                    {
+                        return $"write {i} at {http.Url}: {answer}";
+                    }
                 }
-            }
 
-            return null;
-        },
-        Eventually.Timeout,
-        cluster.Tails);
+                return null;
+            },
+            Eventually.Timeout,
+            cluster.Tails
+        );
 }

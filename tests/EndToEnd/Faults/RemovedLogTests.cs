@@ -43,6 +43,10 @@ public sealed class RemovedLogTests
         damaged.Start();
         await keys.WaitUntilCompleteAsync(cluster, Deadline);
         await cluster.FailOverToAsync(damaged, Deadline);
-        await Eventually.TrueAsync(async () => await keys.CheckAsync(cluster) ? null : "not every node answers", Deadline, cluster.Tails);
+        await Eventually.TrueAsync(
+            async () => await keys.CheckAsync(cluster) ? null : "not every node answers",
+            Deadline,
+            cluster.Tails
+        );
     }
 }

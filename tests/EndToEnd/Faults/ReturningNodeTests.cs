@@ -28,14 +28,21 @@ public sealed class ReturningNodeTests
                 {
                     Answer read = await away.Http.GetAsync(key);
                     Answer copy = await away.Http.GetLocalAsync(key);
-                    return read.Status == 200 && copy.Status == 200 ? null : $"{key} at {away.Name}: {read}, then {copy}";
+                    return read.Status == 200 && copy.Status == 200
+                        ? null
+                        : $"{key} at {away.Name}: {read}, then {copy}";
                 },
                 Eventually.Timeout,
-                cluster.Tails);
+                cluster.Tails
+            );
         }
 
         away.Process.Pause();
-        await Task.WhenAll(RestartTests.Keys(Keys).Select(key => cluster[view.Primary!].Http.PutUntilDoneAsync(key, null, cluster.Tails)));
+        await Task.WhenAll(
+            RestartTests
+                .Keys(Keys)
+                .Select(key => cluster[view.Primary!].Http.PutUntilDoneAsync(key, null, cluster.Tails))
+        );
         await Task.Delay(Bound); // polls: until then, a read may return the value from before the delete
         away.Process.Resume();
 
@@ -48,7 +55,9 @@ public sealed class ReturningNodeTests
     [SkippableFact]
     public async Task An_old_master_returns_and_no_deleted_key_comes_back()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(new ClusterShape { Nodes = 2, Settings = ShortRetention });
+        await using TestCluster cluster = await TestCluster.StartAsync(
+            new ClusterShape { Nodes = 2, Settings = ShortRetention }
+        );
         ClusterView view = await RestartTests.FillAsync(cluster, Keys);
         SiloProcess away = cluster[view.Secondary!];
         SiloProcess stays = cluster[view.Primary!];
@@ -57,7 +66,9 @@ public sealed class ReturningNodeTests
 
         away.Start();
         await away.WaitUntilReadyAsync();
-        await CheckStayDeletedAsync(cluster, cluster.Nodes, async () => (await stays.Http.ClusterAsync()).HasTwoMasters);
+        await CheckStayDeletedAsync(cluster, cluster.Nodes, async () =>
+            (await stays.Http.ClusterAsync()).HasTwoMasters
+        );
         stays.Kill();
         await away.Http.PostUntilDoneAsync("after", "1", cluster.Tails);
         await CheckStayDeletedAsync(cluster, [away], () => Task.FromResult(true));
@@ -74,15 +85,21 @@ public sealed class ReturningNodeTests
         }
 
         await Eventually.TrueAsync(
-            async () => (await primary.Http.FetchAsync($"/v1/changes?since={since}&live=false")).Status == 410
-                ? null
-                : "the tombstones are not purged yet",
+            async () =>
+                (await primary.Http.FetchAsync($"/v1/changes?since={since}&live=false")).Status == 410
+                    ? null
+                    : "the tombstones are not purged yet",
             Eventually.Timeout,
-            cluster.Tails);
+            cluster.Tails
+        );
     }
 
     // Reads each key at each node until the condition holds. 404 and 503 are allowed, a value is not.
-    private static async Task CheckStayDeletedAsync(TestCluster cluster, IEnumerable<SiloProcess> nodes, Func<Task<bool>> condition)
+    private static async Task CheckStayDeletedAsync(
+        TestCluster cluster,
+        IEnumerable<SiloProcess> nodes,
+        Func<Task<bool>> condition
+    )
     {
         foreach (SiloProcess node in nodes)
         {
@@ -92,13 +109,19 @@ public sealed class ReturningNodeTests
                     async () =>
                     {
                         Answer[] answers = await Task.WhenAll(node.Http.GetAsync(key), node.Http.ReadStrongAsync(key));
-                        Assert.All(answers, answer => Assert.True(answer.Status is 404 or 503, $"{key} at {node.Name}: {answer}\n{cluster.Tails()}"));
+                        Assert.All(answers, answer =>
+                            Assert.True(
+                                answer.Status is 404 or 503,
+                                $"{key} at {node.Name}: {answer}\n{cluster.Tails()}"
+                            )
+                        );
                         return answers.All(static answer => answer.Status == 404) && await condition()
                             ? null
                             : $"{key} at {node.Name}: {answers[0]}, {answers[1]}";
                     },
                     Eventually.Timeout,
-                    cluster.Tails);
+                    cluster.Tails
+                );
             }
         }
     }

@@ -38,7 +38,8 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
     }
 
     [Fact, Trait("Category", "long")]
-    public Task With_three_nodes_a_rolled_back_store_is_refused_or_its_losses_are_reported() => RunRoundsAsync(nodes: 3);
+    public Task With_three_nodes_a_rolled_back_store_is_refused_or_its_losses_are_reported() =>
+        RunRoundsAsync(nodes: 3);
 
     [Fact, Trait("Category", "nightly")]
     public Task With_five_nodes_a_rolled_back_store_is_refused_or_its_losses_are_reported() => RunRoundsAsync(nodes: 5);
@@ -55,14 +56,23 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
             bool atOnce = (round + round / 2) % 2 == 1;
             var clock = Stopwatch.StartNew();
             string result = await RunAsync(cluster, keys, round, withVoter, atOnce);
-            output.WriteLine(string.Create(
-                CultureInfo.InvariantCulture,
-                $"{nodes} nodes, round {round}, {(withVoter ? "data and voter" : "data")} rolled back, killed {(atOnce ? "at once" : "after 10 s")}: "
-                + $"{result} ({clock.Elapsed.TotalSeconds:0} s)"));
+            output.WriteLine(
+                string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"{nodes} nodes, round {round}, {(withVoter ? "data and voter" : "data")} rolled back, killed {(atOnce ? "at once" : "after 10 s")}: "
+                        + $"{result} ({clock.Elapsed.TotalSeconds:0} s)"
+                )
+            );
         }
     }
 
-    private static async Task<string> RunAsync(TestCluster cluster, KnownKeys keys, int round, bool withVoter, bool atOnce)
+    private static async Task<string> RunAsync(
+        TestCluster cluster,
+        KnownKeys keys,
+        int round,
+        bool withVoter,
+        bool atOnce
+    )
     {
         await keys.WriteAsync(cluster[1].Http, KnownKeys.Numbered("key", 0, Keys), $"before {round}", cluster.Tails);
         using var copies = new TempDirectory();
@@ -86,13 +96,22 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
         await RollBackAsync(cluster.DataOf(older), copy, withVoter);
         SiloProcess[] others = [.. cluster.Nodes.Where(node => node != newer)];
         Array.ForEach(others, static node => node.Start());
-        Outcome outcome = await ObserveAsync(cluster, keys, newer, mayElect: atOnce && !(restoresVoter && others.Length == 2), mayLackVoters: withVoter);
+        Outcome outcome = await ObserveAsync(
+            cluster,
+            keys,
+            newer,
+            mayElect: atOnce && !(restoresVoter && others.Length == 2),
+            mayLackVoters: withVoter
+        );
         newer.Start();
         await Task.WhenAll(cluster.Nodes.Select(static node => node.WaitUntilReadyAsync()));
         await cluster.WaitUntilCompleteAsync();
 
         // Without a majority, the voter of the newer node starts the election, and its store may be too late for it.
-        if (outcome == Outcome.Elected || (atOnce && outcome == Outcome.NoMajority && !await keys.AreAllAtAsync(cluster[1].Http, cluster.Tails)))
+        if (
+            outcome == Outcome.Elected
+            || (atOnce && outcome == Outcome.NoMajority && !await keys.AreAllAtAsync(cluster[1].Http, cluster.Tails))
+        )
         {
             await CheckReportAsync(cluster, newer);
             int lost = await keys.AcceptAsync(cluster[1].Http, cluster.Tails);
@@ -104,7 +123,10 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
     }
 
     // Copies the folder of a running secondary. Afterwards both masters are in sync again.
-    private static async Task<(SiloProcess Primary, SiloProcess Secondary)> CopySecondaryAsync(TestCluster cluster, string copy)
+    private static async Task<(SiloProcess Primary, SiloProcess Secondary)> CopySecondaryAsync(
+        TestCluster cluster,
+        string copy
+    )
     {
         while (true)
         {
@@ -138,14 +160,23 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
     }
 
     // Waits until the nodes without the newer store have decided. If they must not elect, no node may return an old value.
-    private static async Task<Outcome> ObserveAsync(TestCluster cluster, KnownKeys keys, SiloProcess newer, bool mayElect, bool mayLackVoters)
+    private static async Task<Outcome> ObserveAsync(
+        TestCluster cluster,
+        KnownKeys keys,
+        SiloProcess newer,
+        bool mayElect,
+        bool mayLackVoters
+    )
     {
         SiloProcess[] others = [.. cluster.Running];
         var clock = Stopwatch.StartNew();
         Outcome? outcome = null;
         while (outcome is null || (outcome != Outcome.Elected && clock.Elapsed < NoElection))
         {
-            Assert.True(clock.Elapsed < Deadline, $"writes are neither accepted nor refused for this reason\n{cluster.Tails()}");
+            Assert.True(
+                clock.Elapsed < Deadline,
+                $"writes are neither accepted nor refused for this reason\n{cluster.Tails()}"
+            );
             foreach (SiloProcess node in others)
             {
                 // Voters that start slowly lack a majority for a moment.
@@ -181,7 +212,10 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
             return Outcome.Refused;
         }
 
-        return refused is null && ClusterView.Parse(json.RootElement) is { Primary: { } primary } view && view.Roles.GetValueOrDefault(primary) == "primary"
+        return
+            refused is null
+            && ClusterView.Parse(json.RootElement) is { Primary: { } primary } view
+            && view.Roles.GetValueOrDefault(primary) == "primary"
             ? Outcome.Elected
             : null;
     }
@@ -199,17 +233,28 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
                     return $"{events}"; // the node starts again with an empty store
                 }
 
-                bool isEvent = JsonDocument.Parse(events.Body).RootElement.GetProperty("events").EnumerateArray().Any(one =>
-                    one.GetProperty("level").GetString() == "bad" && one.GetProperty("text").GetString()!.Contains(newer.Name, StringComparison.Ordinal));
+                bool isEvent = JsonDocument
+                    .Parse(events.Body)
+                    .RootElement.GetProperty("events")
+                    .EnumerateArray()
+                    .Any(one =>
+                        one.GetProperty("level").GetString() == "bad"
+                        && one.GetProperty("text").GetString()!.Contains(newer.Name, StringComparison.Ordinal)
+                    );
                 string? warning = await FindWarningAsync(cluster, newer);
                 return !isEvent ? $"no event reports the loss: {events.Text}"
                     : warning is null ? "no warning reports the loss"
-                    : Directory.Exists(kept) && Directory.EnumerateFiles(kept, "*", SearchOption.AllDirectories).Any() ? null
+                    : Directory.Exists(kept) && Directory.EnumerateFiles(kept, "*", SearchOption.AllDirectories).Any()
+                        ? null
                     : $"{kept} is empty";
             },
             Deadline,
-            cluster.Tails);
-        (int exitCode, string check) = await ChildProcess.RunAsync(Path.GetTempPath(), [.. Programs.Cli, "check", "--url", cluster[1].Http.Url]);
+            cluster.Tails
+        );
+        (int exitCode, string check) = await ChildProcess.RunAsync(
+            Path.GetTempPath(),
+            [.. Programs.Cli, "check", "--url", cluster[1].Http.Url]
+        );
         Assert.True(exitCode != 0 && check.Contains(newer.Name, StringComparison.Ordinal), $"{exitCode} {check}");
 
         Directory.Delete(kept, recursive: true);
@@ -219,8 +264,14 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
     private static async Task<string?> FindWarningAsync(TestCluster cluster, SiloProcess node)
     {
         Answer answer = await HttpApi.UntilKnownAsync(() => cluster[1].Http.FetchAsync("/v1/cluster"), cluster.Tails);
-        return JsonDocument.Parse(answer.Body).RootElement.GetProperty("warnings").EnumerateArray()
+        return JsonDocument
+            .Parse(answer.Body)
+            .RootElement.GetProperty("warnings")
+            .EnumerateArray()
             .Select(static warning => warning.GetString()!)
-            .FirstOrDefault(warning => warning.StartsWith(node.Name, StringComparison.Ordinal) && warning.Contains("kept", StringComparison.Ordinal));
+            .FirstOrDefault(warning =>
+                warning.StartsWith(node.Name, StringComparison.Ordinal)
+                && warning.Contains("kept", StringComparison.Ordinal)
+            );
     }
 }

@@ -17,7 +17,8 @@ internal sealed class Browser : IAsyncDisposable
     private Browser(IPlaywright playwright, IBrowser browser) => (_playwright, _browser) = (playwright, browser);
 
     /// <summary>The reason why tests cannot use it here, or <see langword="null"/>.</summary>
-    public static string? Missing { get; } = File.Exists(Program) ? null : "chromium is not installed (Debian: apt-get install chromium)";
+    public static string? Missing { get; } =
+        File.Exists(Program) ? null : "chromium is not installed (Debian: apt-get install chromium)";
 
     /// <summary>Starts the browser.</summary>
     public static async Task<Browser> StartAsync()
@@ -25,12 +26,21 @@ internal sealed class Browser : IAsyncDisposable
         IPlaywright playwright = await Playwright.CreateAsync();
         try
         {
-            return new Browser(playwright, await playwright.Chromium.LaunchAsync(new BrowserTypeLaunchOptions
-            {
-                ExecutablePath = Program,
-                Args = ["--no-proxy-server", "--host-resolver-rules=MAP *.test 127.1.2.1, MAP * ~NOTFOUND, EXCLUDE 127.*"],
-                Timeout = TimeoutMilliseconds,
-            }));
+            return new Browser(
+                playwright,
+                await playwright.Chromium.LaunchAsync(
+                    new BrowserTypeLaunchOptions
+                    {
+                        ExecutablePath = Program,
+                        Args =
+                        [
+                            "--no-proxy-server",
+                            "--host-resolver-rules=MAP *.test 127.1.2.1, MAP * ~NOTFOUND, EXCLUDE 127.*",
+                        ],
+                        Timeout = TimeoutMilliseconds,
+                    }
+                )
+            );
         }
         catch
         {

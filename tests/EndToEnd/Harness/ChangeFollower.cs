@@ -52,10 +52,20 @@ internal sealed class ChangeFollower(UpNodes nodes)
     /// <summary>Checks that the mirrored keys are exactly those that the masters list.</summary>
     public async Task CheckAsync(HttpApi http, string at)
     {
-        Dictionary<string, string?> alive = _state.Where(static pair => pair.Value is not null).ToDictionary(StringComparer.Ordinal);
+        Dictionary<string, string?> alive = _state
+            .Where(static pair => pair.Value is not null)
+            .ToDictionary(StringComparer.Ordinal);
         Dictionary<string, string?> listed = (await ListAsync(http, at)).Keys;
-        string[] differ = [.. alive.Keys.Union(listed.Keys).Where(key => alive.GetValueOrDefault(key) != listed.GetValueOrDefault(key))];
-        Assert.True(differ.Length == 0, $"the follower and the masters differ in {differ.Length} keys, {differ.FirstOrDefault()} among them; {at}");
+        string[] differ =
+        [
+            .. alive
+                .Keys.Union(listed.Keys)
+                .Where(key => alive.GetValueOrDefault(key) != listed.GetValueOrDefault(key)),
+        ];
+        Assert.True(
+            differ.Length == 0,
+            $"the follower and the masters differ in {differ.Length} keys, {differ.FirstOrDefault()} among them; {at}"
+        );
     }
 
     /// <summary>Starts from a listing and resumes at its id.</summary>
@@ -73,7 +83,8 @@ internal sealed class ChangeFollower(UpNodes nodes)
     public static async Task<(Dictionary<string, string?> Keys, string Id)> ListAsync(HttpApi http, string at)
     {
         var keys = new Dictionary<string, string?>(StringComparer.Ordinal);
-        string? after = null, id = null;
+        string? after = null,
+            id = null;
         do
         {
             string target = $"/v1/kv?limit=1000{(after is null ? "" : $"&after={Uri.EscapeDataString(after)}")}";
@@ -87,8 +98,7 @@ internal sealed class ChangeFollower(UpNodes nodes)
 
             id ??= json.GetProperty("id").GetString();
             after = json.GetProperty("next").GetString();
-        }
-        while (after is not null);
+        } while (after is not null);
         return (keys, id!);
     }
 
@@ -98,7 +108,9 @@ internal sealed class ChangeFollower(UpNodes nodes)
         Assert.True(answer.Status is 200 or 503, $"/v1/changes?since={_since}: {answer}");
         if (answer.Status == 200)
         {
-            foreach (string line in Encoding.UTF8.GetString(answer.Body).Split('\n', StringSplitOptions.RemoveEmptyEntries))
+            foreach (
+                string line in Encoding.UTF8.GetString(answer.Body).Split('\n', StringSplitOptions.RemoveEmptyEntries)
+            )
             {
                 Apply(JsonDocument.Parse(line).RootElement);
             }

@@ -20,13 +20,14 @@ internal sealed partial class ChildProcess : IDisposable
 
     private readonly Process _process;
 
-    static ChildProcess() => AppDomain.CurrentDomain.ProcessExit += (_, _) =>
-    {
-        foreach (ChildProcess left in Running.Keys)
+    static ChildProcess() =>
+        AppDomain.CurrentDomain.ProcessExit += (_, _) =>
         {
-            left.Kill();
-        }
-    };
+            foreach (ChildProcess left in Running.Keys)
+            {
+                left.Kill();
+            }
+        };
 
     private ChildProcess(Process process, string logFile)
     {
@@ -52,7 +53,12 @@ internal sealed partial class ChildProcess : IDisposable
     {
         get
         {
-            using var file = new FileStream(LogFile, FileMode.OpenOrCreate, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
+            using var file = new FileStream(
+                LogFile,
+                FileMode.OpenOrCreate,
+                FileAccess.Read,
+                FileShare.ReadWrite | FileShare.Delete
+            );
             using var reader = new StreamReader(file);
             return reader.ReadToEnd();
         }
@@ -72,12 +78,18 @@ internal sealed partial class ChildProcess : IDisposable
         // The shell redirects the output and then becomes the program, so the process id is the program's. A pipe would
         // block the program if its reader stopped.
         var start = new ProcessStartInfo("/bin/sh") { WorkingDirectory = directory, RedirectStandardInput = true };
-        foreach (string argument in new[] { "-c", "exec \"$@\" >>\"$0\" 2>&1", log }.Concat(DefaultSignals.Wrap(command)))
+        foreach (
+            string argument in new[] { "-c", "exec \"$@\" >>\"$0\" 2>&1", log }.Concat(DefaultSignals.Wrap(command))
+        )
         {
             start.ArgumentList.Add(argument);
         }
 
-        foreach (string inherited in start.Environment.Keys.Where(static key => key.StartsWith("Diststore__", StringComparison.OrdinalIgnoreCase)).ToArray())
+        foreach (
+            string inherited in start
+                .Environment.Keys.Where(static key => key.StartsWith("Diststore__", StringComparison.OrdinalIgnoreCase))
+                .ToArray()
+        )
         {
             start.Environment.Remove(inherited);
         }
@@ -92,7 +104,11 @@ internal sealed partial class ChildProcess : IDisposable
     }
 
     /// <summary>Runs a program until it exits. Fails after the deadline, by default <see cref="Eventually.Timeout"/>.</summary>
-    public static async Task<(int ExitCode, string Output)> RunAsync(string directory, IEnumerable<string> command, TimeSpan? deadline = null)
+    public static async Task<(int ExitCode, string Output)> RunAsync(
+        string directory,
+        IEnumerable<string> command,
+        TimeSpan? deadline = null
+    )
     {
         using ChildProcess process = Start(directory, $"run-{Guid.NewGuid():N}", command);
         int exitCode = await process.WaitForExitAsync(deadline ?? Eventually.Timeout);

@@ -13,7 +13,8 @@ internal static class Damage
     public const string SmallCache = "Data:CacheBytes=1MiB";
 
     /// <summary>The keys that <see cref="FillAsync"/> stores.</summary>
-    public static string[] LargeKeys { get; } = [.. Enumerable.Range(0, Keys).Select(static number => $"large-{number:000}")];
+    public static string[] LargeKeys { get; } =
+    [.. Enumerable.Range(0, Keys).Select(static number => $"large-{number:000}")];
 
     /// <summary>Returns the value of a key. It cannot be compressed.</summary>
     public static string ValueOf(string key)
@@ -24,10 +25,10 @@ internal static class Damage
     }
 
     /// <summary>Stores all keys. They do not fit in memory, so most of them are in tables.</summary>
-    public static Task FillAsync(HttpApi http, Func<string> explain) => Parallel.ForEachAsync(
-        LargeKeys,
-        new ParallelOptions { MaxDegreeOfParallelism = Concurrency },
-        async (key, _) => await http.PutUntilDoneAsync(key, ValueOf(key), explain));
+    public static Task FillAsync(HttpApi http, Func<string> explain) =>
+        Parallel.ForEachAsync(LargeKeys, new ParallelOptions { MaxDegreeOfParallelism = Concurrency }, async (key, _) =>
+            await http.PutUntilDoneAsync(key, ValueOf(key), explain)
+        );
 
     /// <summary>Flips one bit in each megabyte of all large tables of a running node.</summary>
     public static void FlipBytes(string data)
@@ -37,8 +38,14 @@ internal static class Damage
         bool isComplete = false;
         while (!isComplete)
         {
-            string[] tables = [.. Directory.EnumerateFiles(data, "*.sst")
-                .Where(file => !damaged.Contains(file) && new FileInfo(file) is { Exists: true, Length: > LargeTable })];
+            string[] tables =
+            [
+                .. Directory
+                    .EnumerateFiles(data, "*.sst")
+                    .Where(file =>
+                        !damaged.Contains(file) && new FileInfo(file) is { Exists: true, Length: > LargeTable }
+                    ),
+            ];
             isComplete = tables.Count(FlipBytesOf) == tables.Length;
             damaged.UnionWith(tables);
         }
@@ -50,7 +57,12 @@ internal static class Damage
     {
         try
         {
-            using FileStream file = File.Open(table, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete);
+            using FileStream file = File.Open(
+                table,
+                FileMode.Open,
+                FileAccess.ReadWrite,
+                FileShare.ReadWrite | FileShare.Delete
+            );
             for (long at = 100_000; at < file.Length - 1_000_000; at += 1_000_000)
             {
                 file.Position = at;
@@ -77,11 +89,15 @@ internal static class Damage
                 {
                     Answer answer = await http.FetchAsync($"/v1/kv/{key}");
                     Assert.True(answer.Status is 200 or 503, $"{key} at {http.Url}: {answer}\n{explain()}");
-                    Assert.True(answer.Status == 503 || answer.Text == ValueOf(key), $"{key} at {http.Url} has another value\n{explain()}");
+                    Assert.True(
+                        answer.Status == 503 || answer.Text == ValueOf(key),
+                        $"{key} at {http.Url} has another value\n{explain()}"
+                    );
                     return answer.Status == 200 ? null : $"{key} at {http.Url}: {answer}";
                 },
                 Eventually.Timeout,
-                explain);
+                explain
+            );
         }
     }
 }

@@ -42,10 +42,18 @@ internal sealed class DatagramNoise : IDisposable
     /// <summary>Opens the sockets inside a network.</summary>
     public static async Task<DatagramNoise> OpenAsync(NetworkNamespace network)
     {
-        Socket receiver = await network.MakeSocketAsync(static () => new Socket(AddressFamily.InterNetwork, SocketType.Raw, ProtocolType.Udp));
-        Socket sender = await network.MakeSocketAsync(static () => new Socket(AddressFamily.InterNetwork, SocketType.Raw, ProtocolType.Raw));
+        Socket receiver = await network.MakeSocketAsync(static () =>
+            new Socket(AddressFamily.InterNetwork, SocketType.Raw, ProtocolType.Udp)
+        );
+        Socket sender = await network.MakeSocketAsync(static () =>
+            new Socket(AddressFamily.InterNetwork, SocketType.Raw, ProtocolType.Raw)
+        );
         sender.SetSocketOption(SocketOptionLevel.IP, SocketOptionName.HeaderIncluded, true);
-        sender.SetSocketOption(SocketOptionLevel.IP, SocketOptionName.MulticastInterface, IPAddress.Parse("127.1.2.1").GetAddressBytes());
+        sender.SetSocketOption(
+            SocketOptionLevel.IP,
+            SocketOptionName.MulticastInterface,
+            IPAddress.Parse("127.1.2.1").GetAddressBytes()
+        );
         return new DatagramNoise(receiver, sender);
     }
 
@@ -90,7 +98,10 @@ internal sealed class DatagramNoise : IDisposable
         if (packet.Length > datagram + BodyAt)
         {
             Send(Changed(packet, at => at[datagram + TypeAt] = (byte)(1 + _random.Next(Types))), ref _modified);
-            Send(Changed(packet, at => at[_random.Next(datagram + BodyAt, at.Length)] ^= (byte)(1 << _random.Next(8))), ref _modified);
+            Send(
+                Changed(packet, at => at[_random.Next(datagram + BodyAt, at.Length)] ^= (byte)(1 << _random.Next(8))),
+                ref _modified
+            );
             Send(Changed(packet, at => at[_random.Next(datagram, at.Length)] = (byte)_random.Next(256)), ref _modified);
             Send(Changed(packet, at => Stranger.GetAddressBytes().CopyTo(at, SourceAt)), ref _modified);
         }

@@ -104,22 +104,30 @@ internal sealed class DelayedRelay : IAsyncDisposable
     private static async Task ForwardAsync(Socket from, Socket to, CancellationToken stop)
     {
         byte[] buffer = new byte[ChunkBytes];
-        for (int read; (read = await from.ReceiveAsync(buffer, stop)) > 0;)
+        for (int read; (read = await from.ReceiveAsync(buffer, stop)) > 0; )
         {
             await to.SendAsync(buffer.AsMemory(0, read), stop);
         }
     }
 
-    private async Task ReceiveAsync(Socket from, ChannelWriter<(DateTime Due, byte[] Bytes)> delayed, CancellationToken stop)
+    private async Task ReceiveAsync(
+        Socket from,
+        ChannelWriter<(DateTime Due, byte[] Bytes)> delayed,
+        CancellationToken stop
+    )
     {
         byte[] buffer = new byte[ChunkBytes];
-        for (int read; (read = await from.ReceiveAsync(buffer, stop)) > 0;)
+        for (int read; (read = await from.ReceiveAsync(buffer, stop)) > 0; )
         {
             await delayed.WriteAsync((DateTime.UtcNow + Delay, buffer[..read]), stop);
         }
     }
 
-    private static async Task SendDelayedAsync(ChannelReader<(DateTime Due, byte[] Bytes)> delayed, Socket to, CancellationToken stop)
+    private static async Task SendDelayedAsync(
+        ChannelReader<(DateTime Due, byte[] Bytes)> delayed,
+        Socket to,
+        CancellationToken stop
+    )
     {
         await foreach ((DateTime due, byte[] bytes) in delayed.ReadAllAsync(stop))
         {

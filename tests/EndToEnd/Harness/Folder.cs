@@ -10,7 +10,9 @@ internal static class Folder
     {
         // File.Copy respects the locks of other processes. cp does not.
         (int exitCode, string output) = await ChildProcess.RunAsync(
-            Path.GetDirectoryName(to)!, ["cp", "--archive", "--no-target-directory", from, to]);
+            Path.GetDirectoryName(to)!,
+            ["cp", "--archive", "--no-target-directory", from, to]
+        );
         Assert.True(exitCode == 0, output);
     }
 }

@@ -20,12 +20,19 @@ internal sealed class GatewayProcess : IDisposable
 
     /// <summary>Starts a gateway and waits until it is ready.</summary>
     public static async Task<GatewayProcess> StartAsync(
-        IPAddress address, int port, string directory, IEnumerable<string> settings, NetworkNamespace? network = null)
+        IPAddress address,
+        int port,
+        string directory,
+        IEnumerable<string> settings,
+        NetworkNamespace? network = null
+    )
     {
         IReadOnlyList<string> command =
         [
-            .. Programs.Gateway, .. new[] { $"Node:Address={address}", $"Http:Port={port}" }
-                .Concat(settings).Select(static setting => "--Diststore:" + setting),
+            .. Programs.Gateway,
+            .. new[] { $"Node:Address={address}", $"Http:Port={port}" }
+                .Concat(settings)
+                .Select(static setting => "--Diststore:" + setting),
         ];
         ChildProcess process = ChildProcess.Start(directory, "gateway", network?.Wrap(command) ?? command);
         var gateway = new GatewayProcess(process, new HttpApi(address, port, network));

@@ -36,7 +36,10 @@ internal sealed class HttpApi : IDisposable
             // Do not reuse a connection from before a node's restart.
             PooledConnectionIdleTimeout = TimeSpan.FromSeconds(5),
             ConnectCallback = async (context, _) =>
-                new NetworkStream(await NetworkNamespace.ConnectAsync(network, context.DnsEndPoint.Parsed()), ownsSocket: true),
+                new NetworkStream(
+                    await NetworkNamespace.ConnectAsync(network, context.DnsEndPoint.Parsed()),
+                    ownsSocket: true
+                ),
         };
         _client = new HttpClient(handler) { Timeout = TimeSpan.FromSeconds(20) };
     }
@@ -49,7 +52,12 @@ internal sealed class HttpApi : IDisposable
     /// <param name="target">Path and query, exactly as they are sent.</param>
     /// <param name="content">The body, if any.</param>
     /// <param name="ifMatch">The <c>If-Match</c> header, if any.</param>
-    public async Task<Answer> SendAsync(HttpMethod method, string target, HttpContent? content = null, string? ifMatch = null)
+    public async Task<Answer> SendAsync(
+        HttpMethod method,
+        string target,
+        HttpContent? content = null,
+        string? ifMatch = null
+    )
     {
         using HttpRequestMessage request = Request(method, target, content);
         if (ifMatch is not null)
@@ -59,8 +67,16 @@ internal sealed class HttpApi : IDisposable
 
         using HttpResponseMessage response = await SendAsync(request, HttpCompletionOption.ResponseContentRead);
         byte[] body = await response.Content.ReadAsByteArrayAsync();
-        string? node = response.Headers.TryGetValues("Diststore-Node", out IEnumerable<string>? values) ? values.First() : null;
-        return new Answer((int)response.StatusCode, body, response.Headers.ETag?.ToString(), node, response.Content.Headers.ContentType?.ToString());
+        string? node = response.Headers.TryGetValues("Diststore-Node", out IEnumerable<string>? values)
+            ? values.First()
+            : null;
+        return new Answer(
+            (int)response.StatusCode,
+            body,
+            response.Headers.ETag?.ToString(),
+            node,
+            response.Content.Headers.ContentType?.ToString()
+        );
     }
 
     /// <summary>Sends a request and returns when the headers have arrived. The caller reads the body.</summary>
@@ -77,7 +93,8 @@ internal sealed class HttpApi : IDisposable
     public Task<Answer> PostAsync(string key, string value) => SendAsync(HttpMethod.Post, "/", Form(key, value));
 
     /// <summary>Posts a form to this node alone.</summary>
-    public Task<Answer> PostLocalAsync(string key, string value) => SendAsync(HttpMethod.Post, "/local", Form(key, value));
+    public Task<Answer> PostLocalAsync(string key, string value) =>
+        SendAsync(HttpMethod.Post, "/local", Form(key, value));
 
     /// <summary>Reads a key with the plain route.</summary>
     public Task<Answer> GetAsync(string key) => FetchAsync("/get/" + Escape(key));
@@ -102,7 +119,8 @@ internal sealed class HttpApi : IDisposable
     }
 
     /// <summary>Lists the keys that this node holds.</summary>
-    public async Task<string[]> ListAsync() => (await FetchAsync("/list")).Text.Split('\n', StringSplitOptions.RemoveEmptyEntries);
+    public async Task<string[]> ListAsync() =>
+        (await FetchAsync("/list")).Text.Split('\n', StringSplitOptions.RemoveEmptyEntries);
 
     /// <summary>Returns this node's view of the cluster.</summary>
     public async Task<ClusterView> ClusterAsync()
@@ -121,47 +139,60 @@ internal sealed class HttpApi : IDisposable
     /// <summary>
     /// Sends a request until the answer is not 503, for tests that have harmed nodes. Repeating the request must be safe.
     /// </summary>
-    public static Task<Answer> UntilKnownAsync(Func<Task<Answer>> send, Func<string>? explain = null) => Eventually.GetAsync<Answer>(
-        async () => await send() is var answer && answer.Status != 503 ? (answer, null) : (null, $"{answer}"),
-        Eventually.Timeout,
-        explain);
+    public static Task<Answer> UntilKnownAsync(Func<Task<Answer>> send, Func<string>? explain = null) =>
+        Eventually.GetAsync<Answer>(
+            async () => await send() is var answer && answer.Status != 503 ? (answer, null) : (null, $"{answer}"),
+            Eventually.Timeout,
+            explain
+        );
 
     /// <summary>
     /// Sends a request to healthy nodes. Repeats it after 503 only if the machine has just stood still. Repeating the
     /// request must be safe.
     /// </summary>
-    public static Task<Answer> SteadyAsync(Func<Task<Answer>> send) => Eventually.GetAsync<Answer>(
-        async () => await send() is var answer && (answer.Status != 503 || !Stalls.WasOneWithin(Eventually.Timeout))
-            ? (answer, null)
-            : (null, $"{answer}"),
-        Eventually.Timeout);
+    public static Task<Answer> SteadyAsync(Func<Task<Answer>> send) =>
+        Eventually.GetAsync<Answer>(
+            async () =>
+                await send() is var answer && (answer.Status != 503 || !Stalls.WasOneWithin(Eventually.Timeout))
+                    ? (answer, null)
+                    : (null, $"{answer}"),
+            Eventually.Timeout
+        );
 
     /// <summary>Posts until the write is acknowledged. Retries after 503 only.</summary>
-    public Task PostUntilDoneAsync(string key, string value, Func<string>? explain = null) => Eventually.TrueAsync(
-        async () =>
-        {
-            Answer answer = await PostAsync(key, value);
-            Assert.True(answer.Status is 200 or 503, $"POST {key} at {Url}: {answer}");
-            return answer.Status == 200 ? null : $"POST {key} at {Url}: {answer}";
-        },
-        Eventually.Timeout,
-        explain);
+    public Task PostUntilDoneAsync(string key, string value, Func<string>? explain = null) =>
+        Eventually.TrueAsync(
+            async () =>
+            {
+                Answer answer = await PostAsync(key, value);
+                Assert.True(answer.Status is 200 or 503, $"POST {key} at {Url}: {answer}");
+                return answer.Status == 200 ? null : $"POST {key} at {Url}: {answer}";
+            },
+            Eventually.Timeout,
+            explain
+        );
 
     /// <summary>
     /// Puts a value until the write is acknowledged, or deletes the key if the value is null. Retries after 503 only.
     /// Repeating the write is safe.
     /// </summary>
-    public Task PutUntilDoneAsync(string key, string? value, Func<string>? explain = null) => Eventually.TrueAsync(
-        async () =>
-        {
-            using StringContent? body = value is null ? null : new StringContent(value);
-            Answer answer = await SendAsync(value is null ? HttpMethod.Delete : HttpMethod.Put, $"/v1/kv/{Escape(key)}", body);
-            bool isDone = answer.Status is 201 or 204 || (value is null && answer.Status == 404);
-            Assert.True(isDone || answer.Status == 503, $"{key} at {Url}: {answer}");
-            return isDone ? null : $"{key} at {Url}: {answer}";
-        },
-        Eventually.Timeout,
-        explain);
+    public Task PutUntilDoneAsync(string key, string? value, Func<string>? explain = null) =>
+        Eventually.TrueAsync(
+            async () =>
+            {
+                using StringContent? body = value is null ? null : new StringContent(value);
+                Answer answer = await SendAsync(
+                    value is null ? HttpMethod.Delete : HttpMethod.Put,
+                    $"/v1/kv/{Escape(key)}",
+                    body
+                );
+                bool isDone = answer.Status is 201 or 204 || (value is null && answer.Status == 404);
+                Assert.True(isDone || answer.Status == 503, $"{key} at {Url}: {answer}");
+                return isDone ? null : $"{key} at {Url}: {answer}";
+            },
+            Eventually.Timeout,
+            explain
+        );
 
     /// <inheritdoc/>
     public void Dispose() => _client.Dispose();

@@ -26,7 +26,9 @@ internal sealed class KnownKeys
 
     /// <summary>Returns keys with the numbers from <paramref name="first"/> on.</summary>
     public static IEnumerable<string> Numbered(string prefix, int first, int count) =>
-        Enumerable.Range(first, count).Select(number => string.Create(CultureInfo.InvariantCulture, $"{prefix} {number:000}"));
+        Enumerable
+            .Range(first, count)
+            .Select(number => string.Create(CultureInfo.InvariantCulture, $"{prefix} {number:000}"));
 
     /// <summary>Writes a value to each key, or deletes the keys if it is null. Returns when all writes are acknowledged.</summary>
     /// <param name="http">The node that receives the writes.</param>
@@ -34,14 +36,21 @@ internal sealed class KnownKeys
     /// <param name="value">The beginning of each value, or <see langword="null"/>.</param>
     /// <param name="explain">Returns details for the failure message.</param>
     /// <param name="length">The length of the rest. It cannot be compressed and differs between keys.</param>
-    public async Task WriteAsync(HttpApi http, IEnumerable<string> keys, string? value, Func<string> explain, int length = 0)
+    public async Task WriteAsync(
+        HttpApi http,
+        IEnumerable<string> keys,
+        string? value,
+        Func<string> explain,
+        int length = 0
+    )
     {
         string[] written = [.. keys];
         string?[] values = [.. written.Select(key => value is null ? null : value + Rest(key, length))];
         await Parallel.ForEachAsync(
             written.Zip(values),
             new ParallelOptions { MaxDegreeOfParallelism = Concurrency },
-            async (write, _) => await http.PutUntilDoneAsync(write.First, write.Second, explain));
+            async (write, _) => await http.PutUntilDoneAsync(write.First, write.Second, explain)
+        );
         foreach ((string key, string? done) in written.Zip(values))
         {
             _last[key] = done;
@@ -60,11 +69,18 @@ internal sealed class KnownKeys
     /// </summary>
     public async Task<string?> FindProblemAsync(TestCluster cluster)
     {
-        string[] ended = [.. cluster.Nodes.Where(static node => !node.IsRunning).Select(static node => $"{node.Name} ended: {node.Process.Tail(1)}")];
+        string[] ended =
+        [
+            .. cluster
+                .Nodes.Where(static node => !node.IsRunning)
+                .Select(static node => $"{node.Name} ended: {node.Process.Tail(1)}"),
+        ];
         Assert.True(ended.Length == 0, string.Join("; ", ended));
         bool isComplete = await CheckAsync(cluster);
         ClusterView view = await cluster.Nodes[^1].Http.ClusterAsync();
-        return !isComplete ? $"a node does not answer: {view}" : view.HasTwoMasters ? null : $"{view}";
+        return !isComplete ? $"a node does not answer: {view}"
+            : view.HasTwoMasters ? null
+            : $"{view}";
     }
 
     /// <summary>Fails if a running node returns a wrong value. A node may refuse to answer.</summary>
@@ -76,7 +92,10 @@ internal sealed class KnownKeys
         {
             string[]? wrong = await FindWrongAsync(node.Http);
             string first = string.Join("; ", wrong?.Take(5) ?? []);
-            Assert.True(wrong is null or [], $"{wrong?.Length} of {_last.Count} keys are wrong at {node.Name}: {first}\n{cluster.Tails()}");
+            Assert.True(
+                wrong is null or [],
+                $"{wrong?.Length} of {_last.Count} keys are wrong at {node.Name}: {first}\n{cluster.Tails()}"
+            );
             isComplete &= wrong is not null;
         }
 
@@ -86,7 +105,11 @@ internal sealed class KnownKeys
     /// <summary>Returns whether a node has the last value of each key. Waits until it answers.</summary>
     public async Task<bool> AreAllAtAsync(HttpApi http, Func<string> explain)
     {
-        string[] wrong = await Eventually.GetAsync(async () => (await FindWrongAsync(http), $"{http.Url} does not answer"), Eventually.Timeout, explain);
+        string[] wrong = await Eventually.GetAsync(
+            async () => (await FindWrongAsync(http), $"{http.Url} does not answer"),
+            Eventually.Timeout,
+            explain
+        );
         return wrong.Length == 0;
     }
 
@@ -95,10 +118,17 @@ internal sealed class KnownKeys
     public async Task<int> AcceptAsync(HttpApi http, Func<string> explain)
     {
         string?[] read = await Eventually.GetAsync<string?[]>(
-            async () => (await ReadAsync(http), $"{http.Url} does not answer"), Eventually.Timeout, explain);
-        (string Key, string? Value)[] lost = [.. _last.Zip(read)
-            .Where(static pair => pair.First.Value != pair.Second)
-            .Select(static pair => (pair.First.Key, pair.Second))];
+            async () => (await ReadAsync(http), $"{http.Url} does not answer"),
+            Eventually.Timeout,
+            explain
+        );
+        (string Key, string? Value)[] lost =
+        [
+            .. _last
+                .Zip(read)
+                .Where(static pair => pair.First.Value != pair.Second)
+                .Select(static pair => (pair.First.Key, pair.Second)),
+        ];
         Array.ForEach(lost, pair => _last[pair.Key] = pair.Value);
         return lost.Length;
     }
@@ -112,8 +142,13 @@ internal sealed class KnownKeys
             return null;
         }
 
-        string[] wrong = [.. _last.Zip(read).Where(static pair => pair.First.Value != pair.Second)
-            .Select(static pair => $"{pair.First.Key} is {Short(pair.Second)}, not {Short(pair.First.Value)}")];
+        string[] wrong =
+        [
+            .. _last
+                .Zip(read)
+                .Where(static pair => pair.First.Value != pair.Second)
+                .Select(static pair => $"{pair.First.Key} is {Short(pair.Second)}, not {Short(pair.First.Value)}"),
+        ];
         return mayBeOld && wrong.Length > 0 ? null : wrong;
     }
 
@@ -131,8 +166,17 @@ internal sealed class KnownKeys
         Assert.True(answer.Status == 200, $"{http.Url}: {answer}");
         using JsonDocument json = JsonDocument.Parse(answer.Body);
         Assert.Equal(JsonValueKind.Null, json.RootElement.GetProperty("next").ValueKind);
-        return [.. json.RootElement.GetProperty("entries").EnumerateArray().Select(static entry =>
-            entry.ValueKind == JsonValueKind.Null ? null : Encoding.UTF8.GetString(entry.GetProperty("value").GetBytesFromBase64()))];
+        return
+        [
+            .. json
+                .RootElement.GetProperty("entries")
+                .EnumerateArray()
+                .Select(static entry =>
+                    entry.ValueKind == JsonValueKind.Null
+                        ? null
+                        : Encoding.UTF8.GetString(entry.GetProperty("value").GetBytesFromBase64())
+                ),
+        ];
     }
 
     private static string Rest(string key, int length)
@@ -142,5 +186,6 @@ internal sealed class KnownKeys
         return Convert.ToBase64String(bytes);
     }
 
-    private static string Short(string? value) => value is null ? "gone" : $"'{(value.Length > 30 ? value[..30] + "..." : value)}'";
+    private static string Short(string? value) =>
+        value is null ? "gone" : $"'{(value.Length > 30 ? value[..30] + "..." : value)}'";
 }

@@ -20,7 +20,10 @@ internal sealed class MessageLoad : IDisposable
 
     private readonly CancellationTokenSource _stopPublishing = new();
     private readonly CancellationTokenSource _stop = new();
-    private readonly List<bool>[] _acknowledged = [.. Enumerable.Range(0, Publishers).Select(static _ => new List<bool>())]; // by number
+    private readonly List<bool>[] _acknowledged =
+    [
+        .. Enumerable.Range(0, Publishers).Select(static _ => new List<bool>()),
+    ]; // by number
     private readonly int[] _sent = new int[Publishers];
     private readonly Subscriber[] _subscribers;
     private readonly Task[] _publishing;
@@ -32,10 +35,24 @@ internal sealed class MessageLoad : IDisposable
     public MessageLoad(IPEndPoint[] servers, int batch)
     {
         _batch = batch;
-        _subscribers = [.. Enumerable.Range(0, Subscribers).Select(i => new Subscriber(servers[i / Channels % servers.Length], i % Channels))];
-        _subscribing = [.. _subscribers.Select(one => ReconnectAsync(one.Server, wire => SubscribeAsync(wire, one), _stop.Token))];
-        _publishing = [.. Enumerable.Range(0, Publishers)
-            .Select(i => ReconnectAsync(servers[i % servers.Length], wire => PublishAsync(wire, i), _stopPublishing.Token))];
+        _subscribers =
+        [
+            .. Enumerable
+                .Range(0, Subscribers)
+                .Select(i => new Subscriber(servers[i / Channels % servers.Length], i % Channels)),
+        ];
+        _subscribing =
+        [
+            .. _subscribers.Select(one => ReconnectAsync(one.Server, wire => SubscribeAsync(wire, one), _stop.Token)),
+        ];
+        _publishing =
+        [
+            .. Enumerable
+                .Range(0, Publishers)
+                .Select(i =>
+                    ReconnectAsync(servers[i % servers.Length], wire => PublishAsync(wire, i), _stopPublishing.Token)
+                ),
+        ];
     }
 
     /// <summary>The number of acknowledged messages.</summary>
@@ -44,10 +61,17 @@ internal sealed class MessageLoad : IDisposable
     /// <summary>Waits until each subscriber has received more messages than can be under way. Fails if a client has failed.</summary>
     public async Task WaitForMessagesAsync(TestCluster cluster, IPAddress? except = null)
     {
-        (Subscriber Subscriber, int Count)[] needed = [.. _subscribers.Where(one => !one.Server.Address.Equals(except))
-            .Select(one => (one, one.Received + (10 * _batch)))];
+        (Subscriber Subscriber, int Count)[] needed =
+        [
+            .. _subscribers
+                .Where(one => !one.Server.Address.Equals(except))
+                .Select(one => (one, one.Received + (10 * _batch))),
+        ];
         Task<Task> failure = Task.WhenAny([.. _publishing, .. _subscribing]);
-        await Eventually.TrueAsync(() => failure.IsCompleted || needed.All(static one => one.Subscriber.Received >= one.Count), cluster.Tails);
+        await Eventually.TrueAsync(
+            () => failure.IsCompleted || needed.All(static one => one.Subscriber.Received >= one.Count),
+            cluster.Tails
+        );
         await (failure.IsCompleted ? await failure : Task.CompletedTask);
     }
 
@@ -79,7 +103,8 @@ internal sealed class MessageLoad : IDisposable
         (int next, int missed) = (0, 0);
         foreach (Connection connection in subscriber.Connections)
         {
-            string who = $"connection {subscriber.Connections.IndexOf(connection)} to {subscriber.Server}, channel {subscriber.Channel}, publisher {publisher}";
+            string who =
+                $"connection {subscriber.Connections.IndexOf(connection)} to {subscriber.Server}, channel {subscriber.Channel}, publisher {publisher}";
 
             // A connection that stayed open must also have all messages after the last one that it has received.
             bool isOpen = connection == subscriber.Connections[^1];
@@ -91,7 +116,10 @@ internal sealed class MessageLoad : IDisposable
                 {
                     if (next % Channels == subscriber.Channel && _acknowledged[publisher][next])
                     {
-                        Assert.True(!hasReceived && next < connection.SentBefore[publisher], $"{who}: {next} is missing before {number}");
+                        Assert.True(
+                            !hasReceived && next < connection.SentBefore[publisher],
+                            $"{who}: {next} is missing before {number}"
+                        );
                         missed++;
                     }
                 }
@@ -103,40 +131,50 @@ internal sealed class MessageLoad : IDisposable
         return missed;
     }
 
-    private static Task ReconnectAsync(IPEndPoint server, Func<Wire, Task> use, CancellationToken stop) => Task.Run(
-        () => NumberedKey.EachAsync(
-            ConnectsPerSecond,
+    private static Task ReconnectAsync(IPEndPoint server, Func<Wire, Task> use, CancellationToken stop) =>
+        Task.Run(
+            () =>
+                NumberedKey.EachAsync(
+                    ConnectsPerSecond,
+                    async () =>
+                    {
+                        try
+                        {
+                            using Wire wire = await Wire.ConnectAsync(server.Port, server.Address);
+                            await use(wire);
+                        }
+                        catch (Exception e) when (e is IOException or SocketException)
+                        {
+                            // The server has closed the connection, or does not run.
+                        }
+                    },
+                    stop
+                ),
+            CancellationToken.None
+        );
+
+    private Task PublishAsync(Wire wire, int publisher) =>
+        NumberedKey.EachAsync(
+            BatchesPerSecond,
             async () =>
             {
-                try
+                int first = Interlocked.Add(ref _sent[publisher], _batch) - _batch;
+                _acknowledged[publisher].AddRange(new bool[_batch]);
+                string[] replies = await wire.SendAsync(
+                    Enumerable
+                        .Range(first, _batch)
+                        .Select(number => $"PUBLISH {number % Channels} {publisher}:{number};")
+                );
+                foreach ((int index, string reply) in replies.Index())
                 {
-                    using Wire wire = await Wire.ConnectAsync(server.Port, server.Address);
-                    await use(wire);
+                    Assert.Matches("^(:|-LOADING |-UNKNOWN )", reply);
+                    _acknowledged[publisher][first + index] = reply[0] == ':';
                 }
-                catch (Exception e) when (e is IOException or SocketException)
-                {
-                    // The server has closed the connection, or does not run.
-                }
+
+                Interlocked.Add(ref _published, replies.Count(static reply => reply[0] == ':'));
             },
-            stop),
-        CancellationToken.None);
-
-    private Task PublishAsync(Wire wire, int publisher) => NumberedKey.EachAsync(
-        BatchesPerSecond,
-        async () =>
-        {
-            int first = Interlocked.Add(ref _sent[publisher], _batch) - _batch;
-            _acknowledged[publisher].AddRange(new bool[_batch]);
-            string[] replies = await wire.SendAsync(Enumerable.Range(first, _batch).Select(number => $"PUBLISH {number % Channels} {publisher}:{number};"));
-            foreach ((int index, string reply) in replies.Index())
-            {
-                Assert.Matches("^(:|-LOADING |-UNKNOWN )", reply);
-                _acknowledged[publisher][first + index] = reply[0] == ':';
-            }
-
-            Interlocked.Add(ref _published, replies.Count(static reply => reply[0] == ':'));
-        },
-        _stopPublishing.Token);
+            _stopPublishing.Token
+        );
 
     private async Task SubscribeAsync(Wire wire, Subscriber subscriber)
     {
@@ -150,7 +188,12 @@ internal sealed class MessageLoad : IDisposable
         string? message;
         while ((message = await wire.ReadAsync()) is [.., ';', ']'])
         {
-            int[] fields = [.. message[(message.LastIndexOf(' ') + 1)..^2].Split(':').Select(static field => int.Parse(field, CultureInfo.InvariantCulture))];
+            int[] fields =
+            [
+                .. message[(message.LastIndexOf(' ') + 1)..^2]
+                    .Split(':')
+                    .Select(static field => int.Parse(field, CultureInfo.InvariantCulture)),
+            ];
             connection.Numbers[fields[0]].Add(fields[1]);
             subscriber.Received++;
         }

@@ -36,7 +36,11 @@ internal sealed class MetadataClient(int number, UpNodes nodes)
     {
         Answer? last = null;
         await Eventually.TrueAsync(
-            async () => (last = await node.Http.ReadStrongAsync(_key)).Status == 503 ? $"{_key} at {node.Name}: {last}" : null, Eventually.Timeout, explain);
+            async () =>
+                (last = await node.Http.ReadStrongAsync(_key)).Status == 503 ? $"{_key} at {node.Name}: {last}" : null,
+            Eventually.Timeout,
+            explain
+        );
         Verify(last);
     }
 
@@ -72,7 +76,10 @@ internal sealed class MetadataClient(int number, UpNodes nodes)
         }
 
         string at = $"{_key}: {answer}, acknowledged {_lastAcknowledged}, attempted {_attempted}";
-        Assert.True(answer.Status == 200 || (answer is { Status: 404 } && _lastAcknowledged == 0 && _lastRead is null), at);
+        Assert.True(
+            answer.Status == 200 || (answer is { Status: 404 } && _lastAcknowledged == 0 && _lastRead is null),
+            at
+        );
         if (answer.Status == 200)
         {
             int value = int.Parse(answer.Text, CultureInfo.InvariantCulture);

@@ -16,9 +16,16 @@ internal static class Metrics
         }
 
         Assert.Equal(200, metrics.Status);
-        return metrics.Text.Split('\n')
-            .Where(line => (line.StartsWith(name + "{", StringComparison.Ordinal) || line.StartsWith(name + " ", StringComparison.Ordinal))
-                && line.Contains(labels, StringComparison.Ordinal))
-            .Sum(static line => long.Parse(line[(line.IndexOf('}') + 1)..].Split(' ')[1], CultureInfo.InvariantCulture));
+        return metrics
+            .Text.Split('\n')
+            .Where(line =>
+                (
+                    line.StartsWith(name + "{", StringComparison.Ordinal)
+                    || line.StartsWith(name + " ", StringComparison.Ordinal)
+                ) && line.Contains(labels, StringComparison.Ordinal)
+            )
+            .Sum(static line =>
+                long.Parse(line[(line.IndexOf('}') + 1)..].Split(' ')[1], CultureInfo.InvariantCulture)
+            );
     }
 }

@@ -92,24 +92,87 @@ internal sealed partial class NetworkNamespace : IDisposable
     }
 
     /// <summary>Drops a random share of the incoming datagrams, by default all.</summary>
-    public void DropDatagrams(double share = 1) => Filter(
-        ["-A", "INPUT", "-p", "udp", "-m", "statistic", "--mode", "random", "--probability", share.ToString(CultureInfo.InvariantCulture), "-j", "DROP"]);
+    public void DropDatagrams(double share = 1) =>
+        Filter([
+            "-A",
+            "INPUT",
+            "-p",
+            "udp",
+            "-m",
+            "statistic",
+            "--mode",
+            "random",
+            "--probability",
+            share.ToString(CultureInfo.InvariantCulture),
+            "-j",
+            "DROP",
+        ]);
 
     /// <summary>Drops a random share of the packets from other machines.</summary>
-    public void Lose(double share) => Filter(
-        "-A", "INPUT", "-i", "eth0", "-m", "statistic", "--mode", "random", "--probability", share.ToString(CultureInfo.InvariantCulture), "-j", "DROP");
+    public void Lose(double share) =>
+        Filter(
+            "-A",
+            "INPUT",
+            "-i",
+            "eth0",
+            "-m",
+            "statistic",
+            "--mode",
+            "random",
+            "--probability",
+            share.ToString(CultureInfo.InvariantCulture),
+            "-j",
+            "DROP"
+        );
 
     /// <summary>Drops all packets from another machine.</summary>
     public void DropFrom(NetworkNamespace other) => Filter("-A", "INPUT", "-s", $"{other.Address}", "-j", "DROP");
 
     /// <summary>Limits the outgoing traffic, in megabits per second.</summary>
-    public void Slow(int megabits) => Run(
-        "ip", "netns", "exec", _name, "tc", "qdisc", "replace", "dev", "eth0", "root", "tbf", "rate", $"{megabits}mbit", "burst", "64k", "latency", "300ms");
+    public void Slow(int megabits) =>
+        Run(
+            "ip",
+            "netns",
+            "exec",
+            _name,
+            "tc",
+            "qdisc",
+            "replace",
+            "dev",
+            "eth0",
+            "root",
+            "tbf",
+            "rate",
+            $"{megabits}mbit",
+            "burst",
+            "64k",
+            "latency",
+            "300ms"
+        );
 
     /// <summary>Redirects new connections that go to a port of another machine.</summary>
-    public void Divert(NetworkNamespace other, int port, IPEndPoint to) => Run(
-        "ip", "netns", "exec", _name, "iptables", "-t", "nat", "-A", "OUTPUT", "-p", "tcp", "-d", $"{other.Address}", "--dport", $"{port}", "-j", "DNAT",
-        "--to-destination", $"{to}");
+    public void Divert(NetworkNamespace other, int port, IPEndPoint to) =>
+        Run(
+            "ip",
+            "netns",
+            "exec",
+            _name,
+            "iptables",
+            "-t",
+            "nat",
+            "-A",
+            "OUTPUT",
+            "-p",
+            "tcp",
+            "-d",
+            $"{other.Address}",
+            "--dport",
+            $"{port}",
+            "-j",
+            "DNAT",
+            "--to-destination",
+            $"{to}"
+        );
 
     /// <summary>Stops dropping packets.</summary>
     public void DropNothing() => Filter("-F", "INPUT");
@@ -118,8 +181,11 @@ internal sealed partial class NetworkNamespace : IDisposable
     public long DroppedDatagrams()
     {
         string rules = Filter("-L", "INPUT", "-v", "-x", "-n");
-        string rule = rules.Split('\n').Single(
-            static line => line.Contains("DROP", StringComparison.Ordinal) && !line.StartsWith("Chain", StringComparison.Ordinal));
+        string rule = rules
+            .Split('\n')
+            .Single(static line =>
+                line.Contains("DROP", StringComparison.Ordinal) && !line.StartsWith("Chain", StringComparison.Ordinal)
+            );
         return long.Parse(rule.Split(' ', StringSplitOptions.RemoveEmptyEntries)[0], null);
     }
 
@@ -138,7 +204,9 @@ internal sealed partial class NetworkNamespace : IDisposable
                 using SafeFileHandle handle = File.OpenHandle($"/run/netns/{_name}", share: FileShare.ReadWrite);
                 if (EnterNamespace(handle, CloneNewNet) != 0)
                 {
-                    throw new IOException($"cannot enter network namespace {_name}: error {Marshal.GetLastPInvokeError()}");
+                    throw new IOException(
+                        $"cannot enter network namespace {_name}: error {Marshal.GetLastPInvokeError()}"
+                    );
                 }
 
                 made.SetResult(make());
@@ -162,7 +230,8 @@ internal sealed partial class NetworkNamespace : IDisposable
         }
     }
 
-    private static Socket NewSocket() => new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+    private static Socket NewSocket() =>
+        new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
 
     private string Filter(params string[] arguments) => Run("ip", ["netns", "exec", _name, "iptables", .. arguments]);
 

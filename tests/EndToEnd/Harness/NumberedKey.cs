@@ -29,7 +29,8 @@ internal sealed class NumberedKey
     }
 
     /// <summary>Writes until cancelled.</summary>
-    public Task WriteAsync(TestCluster cluster, CancellationToken stop, int perSecond = 10) => EachAsync(perSecond, () => WriteAsync(cluster), stop);
+    public Task WriteAsync(TestCluster cluster, CancellationToken stop, int perSecond = 10) =>
+        EachAsync(perSecond, () => WriteAsync(cluster), stop);
 
     /// <summary>Reads until cancelled, and returns each number with the time at which its read began. 404 counts as 0.</summary>
     public static async Task<List<(int Number, long BegunAt)>> ReadAsync(HttpApi http, CancellationToken stop)
@@ -53,7 +54,8 @@ internal sealed class NumberedKey
     public TimeSpan AgeOf(int number, long begunAt)
     {
         int next = _writes.FindIndex(write => write.Number > number);
-        return next < 0 || _writes[next].AcknowledgedAt >= begunAt ? TimeSpan.Zero
+        return next < 0 || _writes[next].AcknowledgedAt >= begunAt
+            ? TimeSpan.Zero
             : Stopwatch.GetElapsedTime(_writes[next].AcknowledgedAt, begunAt);
     }
 

@@ -74,14 +74,24 @@ internal sealed class OwnKeysWriter(int number, UpNodes nodes, int padding = 0)
     /// <param name="expected">The acknowledged writes.</param>
     /// <param name="at">Details for the failure message.</param>
     /// <param name="strongly">Uses strong reads. Other reads may miss the latest writes.</param>
-    public static async Task CheckAsync(HttpApi http, IEnumerable<(OwnKey Key, int LastAcknowledged)> expected, string at, bool strongly = false)
+    public static async Task CheckAsync(
+        HttpApi http,
+        IEnumerable<(OwnKey Key, int LastAcknowledged)> expected,
+        string at,
+        bool strongly = false
+    )
     {
         foreach ((OwnKey key, int last) in expected)
         {
-            Answer answer = await HttpApi.UntilKnownAsync(() => strongly ? http.ReadStrongAsync(key.Name) : http.ReadAsync(key.Name), () => at);
+            Answer answer = await HttpApi.UntilKnownAsync(
+                () => strongly ? http.ReadStrongAsync(key.Name) : http.ReadAsync(key.Name),
+                () => at
+            );
             bool good = answer.Status switch
             {
-                200 => int.Parse(answer.Text.TrimEnd('.'), CultureInfo.InvariantCulture) is var found && found >= last && found <= key.Attempted,
+                200 => int.Parse(answer.Text.TrimEnd('.'), CultureInfo.InvariantCulture) is var found
+                    && found >= last
+                    && found <= key.Attempted,
                 404 => last == 0 || key.Deletes.Any(delete => delete >= last),
                 _ => false,
             };
@@ -112,7 +122,11 @@ internal sealed class OwnKeysWriter(int number, UpNodes nodes, int padding = 0)
         try
         {
             using var value = new StringContent(attempt.ToString(CultureInfo.InvariantCulture) + _padding);
-            answer = await http.SendAsync(deletes ? HttpMethod.Delete : HttpMethod.Put, $"/v1/kv/{key.Name}", deletes ? null : value);
+            answer = await http.SendAsync(
+                deletes ? HttpMethod.Delete : HttpMethod.Put,
+                $"/v1/kv/{key.Name}",
+                deletes ? null : value
+            );
         }
         catch (Exception e) when (e is HttpRequestException or TaskCanceledException or IOException)
         {

@@ -20,17 +20,25 @@ internal sealed class PrometheusServer : IDisposable
     /// <param name="directory">The directory with its configuration, <c>prometheus.yaml</c>.</param>
     public static async Task<PrometheusServer> StartAsync(NetworkNamespace machine, string directory)
     {
-        ChildProcess process = ChildProcess.Start(directory, "prometheus", machine.Wrap(
-        [
-            "prometheus", "--config.file=prometheus.yaml", "--storage.tsdb.path=data", $"--web.listen-address={machine.Address}:9090",
-        ]));
+        ChildProcess process = ChildProcess.Start(
+            directory,
+            "prometheus",
+            machine.Wrap([
+                "prometheus",
+                "--config.file=prometheus.yaml",
+                "--storage.tsdb.path=data",
+                $"--web.listen-address={machine.Address}:9090",
+            ])
+        );
         var server = new PrometheusServer(process, new HttpApi(machine.Address, 9090, machine));
         try
         {
             await Eventually.TrueAsync(
-                async () => await server._http.FetchAsync("/-/ready") is { Status: not 200 } answer ? $"{answer}" : null,
+                async () =>
+                    await server._http.FetchAsync("/-/ready") is { Status: not 200 } answer ? $"{answer}" : null,
                 Eventually.Timeout,
-                () => process.Tail());
+                () => process.Tail()
+            );
             return server;
         }
         catch
@@ -46,7 +54,10 @@ internal sealed class PrometheusServer : IDisposable
         int before = Reloads();
         _process.HangUp();
         await Eventually.TrueAsync(
-            () => Task.FromResult(Reloads() > before ? null : "it has not read its configuration again"), Eventually.Timeout, () => _process.Tail());
+            () => Task.FromResult(Reloads() > before ? null : "it has not read its configuration again"),
+            Eventually.Timeout,
+            () => _process.Tail()
+        );
 
         int Reloads() => _process.Output.Split("Completed loading of configuration file").Length;
     }
@@ -55,19 +66,28 @@ internal sealed class PrometheusServer : IDisposable
     public async Task<string[]> FiringAsync()
     {
         JsonElement data = await GetAsync("/api/v1/alerts");
-        return [.. data.GetProperty("alerts").EnumerateArray()
-            .Where(static alert => alert.GetProperty("state").GetString() == "firing")
-            .Select(static alert => alert.GetProperty("labels").GetProperty("alertname").GetString()!)
-            .Distinct().Order(StringComparer.Ordinal)];
+        return
+        [
+            .. data.GetProperty("alerts")
+                .EnumerateArray()
+                .Where(static alert => alert.GetProperty("state").GetString() == "firing")
+                .Select(static alert => alert.GetProperty("labels").GetProperty("alertname").GetString()!)
+                .Distinct()
+                .Order(StringComparer.Ordinal),
+        ];
     }
 
     /// <summary>Returns the number of values that a query had in each second of a time span. NaN is no value.</summary>
     public async Task<int> CountAsync(string query, DateTimeOffset start, DateTimeOffset end)
     {
         JsonElement data = await GetAsync(
-            $"/api/v1/query_range?query={Uri.EscapeDataString(query)}&start={start.ToUnixTimeSeconds()}&end={end.ToUnixTimeSeconds()}&step=1");
-        return data.GetProperty("result").EnumerateArray()
-            .Sum(static series => series.GetProperty("values").EnumerateArray().Count(static value => value[1].GetString() != "NaN"));
+            $"/api/v1/query_range?query={Uri.EscapeDataString(query)}&start={start.ToUnixTimeSeconds()}&end={end.ToUnixTimeSeconds()}&step=1"
+        );
+        return data.GetProperty("result")
+            .EnumerateArray()
+            .Sum(static series =>
+                series.GetProperty("values").EnumerateArray().Count(static value => value[1].GetString() != "NaN")
+            );
     }
 
     /// <inheritdoc/>

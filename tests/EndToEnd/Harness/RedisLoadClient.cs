@@ -40,7 +40,14 @@ internal sealed class RedisLoadClient : IDisposable
         _process = ChildProcess.Start(
             directory,
             $"client-{number}",
-            [program, Path.Combine(Programs.Root(), "tests/EndToEnd/RedisLoad", script), $"{address}", $"{port}", $"{(number + 1) * ValuesPerClient}"]);
+            [
+                program,
+                Path.Combine(Programs.Root(), "tests/EndToEnd/RedisLoad", script),
+                $"{address}",
+                $"{port}",
+                $"{(number + 1) * ValuesPerClient}",
+            ]
+        );
     }
 
     /// <summary>The library and the endpoint.</summary>
@@ -81,7 +88,10 @@ internal sealed class RedisLoadClient : IDisposable
         file.ReadExactly(bytes);
         int complete = Array.LastIndexOf(bytes, (byte)'\n') + 1;
         _readBytes += complete;
-        Array.ForEach(Encoding.UTF8.GetString(bytes, 0, complete).Split('\n', StringSplitOptions.RemoveEmptyEntries), Add);
+        Array.ForEach(
+            Encoding.UTF8.GetString(bytes, 0, complete).Split('\n', StringSplitOptions.RemoveEmptyEntries),
+            Add
+        );
     }
 
     /// <summary>Ends all scripts of its directory, and waits for this one. Killing it would lose the line of its last operation.</summary>
@@ -99,15 +109,30 @@ internal sealed class RedisLoadClient : IDisposable
 
     private void Add(string line)
     {
-        if (line.Split(' ', 7) is not [var command, var key, var value, var expected, var began, var ended, var reply]
-            || command is not ("get" or "incrby" or "setnx" or "exec"))
+        if (
+            line.Split(' ', 7) is not [var command, var key, var value, var expected, var began, var ended, var reply]
+            || command is not ("get" or "incrby" or "setnx" or "exec")
+        )
         {
             throw new InvalidDataException($"{Name} printed \"{line}\":\n{_process.Tail()}");
         }
 
-        OperationKind kind = command switch { "get" => OperationKind.Read, "incrby" => OperationKind.Add, _ => OperationKind.Swap };
-        var done = new Operation(kind, Number(value), Number(expected), OperationOutcome.Existed, Number(began), Number(ended));
-        Operation? unknown = kind == OperationKind.Read ? null : done with { Outcome = OperationOutcome.Unknown, Ended = long.MaxValue };
+        OperationKind kind = command switch
+        {
+            "get" => OperationKind.Read,
+            "incrby" => OperationKind.Add,
+            _ => OperationKind.Swap,
+        };
+        var done = new Operation(
+            kind,
+            Number(value),
+            Number(expected),
+            OperationOutcome.Existed,
+            Number(began),
+            Number(ended)
+        );
+        Operation? unknown =
+            kind == OperationKind.Read ? null : done with { Outcome = OperationOutcome.Unknown, Ended = long.MaxValue };
         bool isNumber = long.TryParse(reply, NumberStyles.None, CultureInfo.InvariantCulture, out long number);
         (string result, Operation? operation) = (command, reply) switch
         {
@@ -121,7 +146,13 @@ internal sealed class RedisLoadClient : IDisposable
             ("exec", "nil") => ("refused", null),
 
             // The checker accepts any sum with this outcome, but the increment must count.
-            ("incrby", "-ERR done, but the reply was lost") => ("reply lost", done with { Outcome = OperationOutcome.Absent }),
+            ("incrby", "-ERR done, but the reply was lost") => (
+                "reply lost",
+                done with
+                {
+                    Outcome = OperationOutcome.Absent,
+                }
+            ),
             (_, "-ERR done, but the reply was lost") => ("reply lost", unknown),
             (_, "lost") => ("connection lost", unknown),
             _ when reply.StartsWith("-UNKNOWN ", StringComparison.Ordinal) => ("UNKNOWN", unknown),

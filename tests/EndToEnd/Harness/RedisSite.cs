@@ -18,7 +18,14 @@ internal sealed class RedisSite : IDisposable
     // A holder keeps the lock until so many attempts of the others were refused. So a lock is often held during a failover.
     private const int RefusalsPerHold = 3;
 
-    private static readonly string[] ExpectedErrors = ["LOADING", "UNKNOWN", "the reply was lost", "RedisConnectionException", "RedisTimeoutException"];
+    private static readonly string[] ExpectedErrors =
+    [
+        "LOADING",
+        "UNKNOWN",
+        "the reply was lost",
+        "RedisConnectionException",
+        "RedisTimeoutException",
+    ];
 
     private readonly TempDirectory _directory = new();
     private readonly HttpClient _browser = new(); // sends the one cookie to all ports
@@ -34,7 +41,8 @@ internal sealed class RedisSite : IDisposable
     public int Turns => _instances.Sum(static instance => instance.Turns);
 
     /// <summary>Returns the command that starts the program with a major version of the Redis cache, without its arguments.</summary>
-    public static string[] Command(int version) => ["dotnet", Programs.Built($"tests/EndToEnd/RedisApp/Cache{version}", $"Cache{version}")];
+    public static string[] Command(int version) =>
+        ["dotnet", Programs.Built($"tests/EndToEnd/RedisApp/Cache{version}", $"Cache{version}")];
 
     /// <summary>Starts the instances, with alternating versions, and then their callers.</summary>
     public async Task StartAsync(IEnumerable<IPAddress> nodes, int port)
@@ -45,7 +53,10 @@ internal sealed class RedisSite : IDisposable
             string[] command = [.. Command(_instances.Count % 2 == 0 ? 8 : 10), "serve", $"{node}", $"{port}"];
             ChildProcess process = ChildProcess.Start(_directory.Path, $"{node}", command);
             _instances.Add(new Instance(node, process));
-            await Eventually.TrueAsync(() => process.Output.EndsWith("/\n", StringComparison.Ordinal), () => process.Tail());
+            await Eventually.TrueAsync(
+                () => process.Output.EndsWith("/\n", StringComparison.Ordinal),
+                () => process.Tail()
+            );
             _instances[^1].Url = process.Output.Trim();
         }
 
@@ -55,11 +66,17 @@ internal sealed class RedisSite : IDisposable
     /// <summary>Waits for so many more turns at each selected node, and for another hold of the lock. Fails if a caller has failed.</summary>
     public async Task WaitForWritesAsync(Predicate<IPAddress> nodes, int writes, TestCluster cluster)
     {
-        (Instance Instance, int Turns)[] needed = [.. _instances.Where(one => nodes(one.Node)).Select(one => (one, one.Turns + writes))];
+        (Instance Instance, int Turns)[] needed =
+        [
+            .. _instances.Where(one => nodes(one.Node)).Select(one => (one, one.Turns + writes)),
+        ];
         int holds = _holds.Count;
         await Eventually.TrueAsync(
-            () => _callers.Any(static caller => caller.IsCompleted) || (_holds.Count > holds && needed.All(static one => one.Instance.Turns >= one.Turns)),
-            () => $"{this}\n{cluster.Tails()}");
+            () =>
+                _callers.Any(static caller => caller.IsCompleted)
+                || (_holds.Count > holds && needed.All(static one => one.Instance.Turns >= one.Turns)),
+            () => $"{this}\n{cluster.Tails()}"
+        );
         await Task.WhenAll(_callers.Where(static caller => caller.IsCompleted));
     }
 
@@ -68,7 +85,10 @@ internal sealed class RedisSite : IDisposable
     {
         _stopping = true;
         await Task.WhenAll(_callers);
-        (TimeSpan From, TimeSpan To, IPAddress Node)[] holds = [.. _holds.Where(static hold => hold.From < hold.To).OrderBy(static hold => hold.From)];
+        (TimeSpan From, TimeSpan To, IPAddress Node)[] holds =
+        [
+            .. _holds.Where(static hold => hold.From < hold.To).OrderBy(static hold => hold.From),
+        ];
         foreach (var (first, next) in holds.Zip(holds.Skip(1)))
         {
             Assert.True(first.To <= next.From, $"the lock was held twice: {first} and {next}");
@@ -102,7 +122,10 @@ internal sealed class RedisSite : IDisposable
             }
 
             int seen = int.Parse(text, CultureInfo.InvariantCulture);
-            Assert.True(seen == last || unknown.Remove(seen), $"a write was lost: the session at {instance.Node} has {seen} after {last}");
+            Assert.True(
+                seen == last || unknown.Remove(seen),
+                $"a write was lost: the session at {instance.Node} has {seen} after {last}"
+            );
             last = value;
             instance.Turns++;
         }
@@ -118,7 +141,9 @@ internal sealed class RedisSite : IDisposable
             if (acquired == "true")
             {
                 (TimeSpan from, int refusals) = (_clock.Elapsed, Volatile.Read(ref _refusals) + RefusalsPerHold);
-                await Eventually.TrueAsync(() => Volatile.Read(ref _refusals) >= refusals || _clock.Elapsed > leaseEnd || _stopping);
+                await Eventually.TrueAsync(() =>
+                    Volatile.Read(ref _refusals) >= refusals || _clock.Elapsed > leaseEnd || _stopping
+                );
                 _holds.Enqueue((from, new[] { _clock.Elapsed, leaseEnd }.Min(), instance.Node));
                 await PostAsync(instance, "unlock");
             }

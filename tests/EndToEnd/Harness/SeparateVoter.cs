@@ -25,7 +25,15 @@ internal sealed class SeparateVoter : IDisposable
     {
         Address = $"{network?.Address ?? IPAddress.Loopback}:{Ports.Free(1, [IPAddress.Loopback])[0]}";
         string[] command =
-            ["dotnet", typeof(SeparateVoter).Assembly.Location, Argument, Address, Folder, clusterId, .. key is null ? Array.Empty<string>() : [key]];
+        [
+            "dotnet",
+            typeof(SeparateVoter).Assembly.Location,
+            Argument,
+            Address,
+            Folder,
+            clusterId,
+            .. key is null ? Array.Empty<string>() : [key],
+        ];
         _command = network?.Wrap(command) ?? command;
     }
 
@@ -71,9 +79,13 @@ internal sealed class SeparateVoter : IDisposable
         _process?.Dispose();
         _process = ChildProcess.Start(_directory.Path, $"voter-{Guid.NewGuid():N}", _command);
         await Eventually.TrueAsync(
-            () => Task.FromResult(_process.Output.Contains(Started, StringComparison.Ordinal) ? null : "the voter has not started"),
+            () =>
+                Task.FromResult(
+                    _process.Output.Contains(Started, StringComparison.Ordinal) ? null : "the voter has not started"
+                ),
             Eventually.Timeout,
-            () => _process.Tail());
+            () => _process.Tail()
+        );
     }
 
     /// <summary>Restarts the process without its state, as after the loss of its disk.</summary>

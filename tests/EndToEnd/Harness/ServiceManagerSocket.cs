@@ -32,8 +32,7 @@ internal sealed class ServiceManagerSocket : IDisposable
             {
                 int length = await _socket.ReceiveAsync(_buffer, late.Token);
                 received.Add(Encoding.UTF8.GetString(_buffer, 0, length));
-            }
-            while (!received[^1].StartsWith(beginning, StringComparison.Ordinal));
+            } while (!received[^1].StartsWith(beginning, StringComparison.Ordinal));
         }
         catch (OperationCanceledException)
         {

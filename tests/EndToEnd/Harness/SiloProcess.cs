@@ -20,15 +20,25 @@ internal sealed class SiloProcess : IDisposable
     /// <param name="network">The network that it runs in, or <see langword="null"/> for the host network.</param>
     /// <param name="prefix">The prefix of its command.</param>
     public SiloProcess(
-        string name, IPAddress address, int httpPort, string directory, IEnumerable<string> settings, NetworkNamespace? network, IReadOnlyList<string> prefix)
+        string name,
+        IPAddress address,
+        int httpPort,
+        string directory,
+        IEnumerable<string> settings,
+        NetworkNamespace? network,
+        IReadOnlyList<string> prefix
+    )
     {
         Name = name;
         Address = address;
         _directory = directory;
         IReadOnlyList<string> command =
         [
-            .. prefix, .. Programs.Silo, .. new[] { $"Node:Name={name}", $"Node:Address={address}", $"Http:Port={httpPort}" }
-                .Concat(settings).Select(static setting => "--Diststore:" + setting),
+            .. prefix,
+            .. Programs.Silo,
+            .. new[] { $"Node:Name={name}", $"Node:Address={address}", $"Http:Port={httpPort}" }
+                .Concat(settings)
+                .Select(static setting => "--Diststore:" + setting),
         ];
         _command = network?.Wrap(command) ?? command;
         Http = new HttpApi(address, httpPort, network);
@@ -65,8 +75,12 @@ internal sealed class SiloProcess : IDisposable
     /// <summary>
     /// Waits until the output since the last start contains a text. Log lines reach the file with a delay.
     /// </summary>
-    public Task WaitForLogAsync(string words) => Eventually.TrueAsync(
-        () => Task.FromResult(HasLogged(words) ? null : $"{Name} did not log \"{words}\""), Eventually.Timeout, () => Output);
+    public Task WaitForLogAsync(string words) =>
+        Eventually.TrueAsync(
+            () => Task.FromResult(HasLogged(words) ? null : $"{Name} did not log \"{words}\""),
+            Eventually.Timeout,
+            () => Output
+        );
 
     /// <summary>Starts the node without waiting.</summary>
     public void Start()
@@ -101,13 +115,18 @@ internal sealed class SiloProcess : IDisposable
 internal static class Readiness
 {
     /// <summary>Polls <c>/health/ready</c>. Fails at once if the program has exited.</summary>
-    public static Task WaitAsync(string name, HttpApi http, ChildProcess process) => Eventually.TrueAsync(
-        async () =>
-        {
-            Assert.False(process.HasExited, $"{name} ended with {(process.HasExited ? process.ExitCode : 0)}; output:\n{process.Tail()}");
-            Answer answer = await http.FetchAsync("/health/ready");
-            return answer.Status == 200 ? null : $"{name} is not ready: {answer}";
-        },
-        Eventually.Timeout,
-        () => $"{name} output:\n{process.Tail()}");
+    public static Task WaitAsync(string name, HttpApi http, ChildProcess process) =>
+        Eventually.TrueAsync(
+            async () =>
+            {
+                Assert.False(
+                    process.HasExited,
+                    $"{name} ended with {(process.HasExited ? process.ExitCode : 0)}; output:\n{process.Tail()}"
+                );
+                Answer answer = await http.FetchAsync("/health/ready");
+                return answer.Status == 200 ? null : $"{name} is not ready: {answer}";
+            },
+            Eventually.Timeout,
+            () => $"{name} output:\n{process.Tail()}"
+        );
 }

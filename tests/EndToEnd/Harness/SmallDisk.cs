@@ -12,7 +12,9 @@ internal sealed class SmallDisk : IDisposable
     public static SmallDisk Mount(string size)
     {
         string path = Directory.CreateTempSubdirectory("diststore-disk-").FullName;
-        bool mounted = OperatingSystem.IsLinux() && Environment.UserName == "root"
+        bool mounted =
+            OperatingSystem.IsLinux()
+            && Environment.UserName == "root"
             && Run("mount", "-t", "tmpfs", "-o", $"size={size}", "diststore-test", path);
         if (!mounted)
         {
@@ -24,7 +26,8 @@ internal sealed class SmallDisk : IDisposable
     }
 
     /// <summary>Changes the size.</summary>
-    public void Resize(string size) => Assert.True(Run("mount", "-o", $"remount,size={size}", Path), "the file system was not resized");
+    public void Resize(string size) =>
+        Assert.True(Run("mount", "-o", $"remount,size={size}", Path), "the file system was not resized");
 
     public void Dispose()
     {
@@ -34,7 +37,9 @@ internal sealed class SmallDisk : IDisposable
 
     private static bool Run(string program, params string[] arguments)
     {
-        using Process process = Process.Start(new ProcessStartInfo(program, arguments) { RedirectStandardError = true })!;
+        using Process process = Process.Start(
+            new ProcessStartInfo(program, arguments) { RedirectStandardError = true }
+        )!;
         process.WaitForExit();
         return process.ExitCode == 0;
     }

@@ -34,13 +34,26 @@ internal sealed class SteadyLoad(params HttpApi[] servers)
         for (int round = 1; !stop.IsCancellationRequested; round++)
         {
             string value = round.ToString(CultureInfo.InvariantCulture);
-            await CheckAsync($"POST {value} to {key}", () => writer.PostAsync(key, value), static answer => answer.Status == 200);
-            await CheckAsync($"GET of {key} at {value}", () => reader.GetAsync(key), answer => answer.Status == 200 && IsUpTo(round, answer.Text));
+            await CheckAsync(
+                $"POST {value} to {key}",
+                () => writer.PostAsync(key, value),
+                static answer => answer.Status == 200
+            );
+            await CheckAsync(
+                $"GET of {key} at {value}",
+                () => reader.GetAsync(key),
+                answer => answer.Status == 200 && IsUpTo(round, answer.Text)
+            );
             await CheckAsync(
                 $"strong GET of {key} at {value}",
                 () => reader.FetchAsync($"/v1/kv/{path}?consistency=strong"),
-                answer => answer.Status == 200 && answer.Text == value);
-            await CheckAsync("GET of a missing key", () => reader.GetAsync($"never {key}"), static answer => answer.Status == 404);
+                answer => answer.Status == 200 && answer.Text == value
+            );
+            await CheckAsync(
+                "GET of a missing key",
+                () => reader.GetAsync($"never {key}"),
+                static answer => answer.Status == 404
+            );
             _last[key] = value;
         }
     }
@@ -60,7 +73,10 @@ internal sealed class SteadyLoad(params HttpApi[] servers)
     {
         int target = Answered + MinRequests;
         return Eventually.TrueAsync(
-            () => Task.FromResult(Answered >= target ? null : $"{Answered} of {target} are answered"), Eventually.Timeout, ToString);
+            () => Task.FromResult(Answered >= target ? null : $"{Answered} of {target} are answered"),
+            Eventually.Timeout,
+            ToString
+        );
     }
 
     /// <summary>Records an event of the test.</summary>
@@ -69,7 +85,8 @@ internal sealed class SteadyLoad(params HttpApi[] servers)
     /// <inheritdoc/>
     public override string ToString() => string.Join('\n', _events);
 
-    private static bool IsUpTo(int round, string text) => int.TryParse(text, CultureInfo.InvariantCulture, out int shown) && shown > 0 && shown <= round;
+    private static bool IsUpTo(int round, string text) =>
+        int.TryParse(text, CultureInfo.InvariantCulture, out int shown) && shown > 0 && shown <= round;
 
     private async Task CheckAsync(string what, Func<Task<Answer>> request, Func<Answer, bool> isGood)
     {

@@ -21,7 +21,17 @@ internal enum FileDamage
 internal sealed record StoreFile(string Name, Func<string, string?> Find)
 {
     // The engine writes the name of the column family into the properties of each table.
-    private static readonly string[] Families = ["default", "entries", "values", "changes", "tombstones", "expiries", "pending", "local"];
+    private static readonly string[] Families =
+    [
+        "default",
+        "entries",
+        "values",
+        "changes",
+        "tombstones",
+        "expiries",
+        "pending",
+        "local",
+    ];
 
     /// <summary>A log that is not the newest one.</summary>
     public static StoreFile OlderLog { get; } = new("older log", static data => Logs(data).SkipLast(1).LastOrDefault());
@@ -41,7 +51,8 @@ internal sealed record StoreFile(string Name, Func<string, string?> Find)
     ];
 
     /// <summary>Returns the engine's logs, the oldest first.</summary>
-    public static IEnumerable<string> Logs(string data) => Directory.EnumerateFiles(data, "*.log").Order(StringComparer.Ordinal);
+    public static IEnumerable<string> Logs(string data) =>
+        Directory.EnumerateFiles(data, "*.log").Order(StringComparer.Ordinal);
 
     /// <summary>Damages a file, also under a process that has it open.</summary>
     /// <param name="path">The file.</param>
@@ -55,7 +66,12 @@ internal sealed record StoreFile(string Name, Func<string, string?> Find)
             return;
         }
 
-        using FileStream file = File.Open(path, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete);
+        using FileStream file = File.Open(
+            path,
+            FileMode.Open,
+            FileAccess.ReadWrite,
+            FileShare.ReadWrite | FileShare.Delete
+        );
         if (damage == FileDamage.Cut)
         {
             file.SetLength(file.Length / 2);
@@ -85,7 +101,9 @@ internal sealed record StoreFile(string Name, Func<string, string?> Find)
     private static string? Newest(string folder, string pattern) =>
         Directory.EnumerateFiles(folder, pattern).MaxBy(static file => (File.GetLastWriteTimeUtc(file), file));
 
-    private static string? FindTable(string data, string family) => Directory.EnumerateFiles(data, "*.sst")
-        .Where(file => File.ReadAllBytes(file).AsSpan().IndexOf(Encoding.ASCII.GetBytes("name" + family)) > 0)
-        .MaxBy(static file => new FileInfo(file).Length);
+    private static string? FindTable(string data, string family) =>
+        Directory
+            .EnumerateFiles(data, "*.sst")
+            .Where(file => File.ReadAllBytes(file).AsSpan().IndexOf(Encoding.ASCII.GetBytes("name" + family)) > 0)
+            .MaxBy(static file => new FileInfo(file).Length);
 }

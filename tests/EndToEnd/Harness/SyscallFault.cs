@@ -21,11 +21,16 @@ internal sealed class SyscallFault : IDisposable
     /// <param name="process">The program.</param>
     /// <param name="calls">The names of the system calls, separated by commas.</param>
     /// <param name="error">The name of the error, such as EIO.</param>
-    public static Task<SyscallFault> InjectAsync(ChildProcess process, string calls, string error) => TraceAsync(process, calls, $"error={error}");
+    public static Task<SyscallFault> InjectAsync(ChildProcess process, string calls, string error) =>
+        TraceAsync(process, calls, $"error={error}");
 
     /// <summary>Begins to delay the end of calls.</summary>
     public static Task<SyscallFault> DelayAsync(ChildProcess process, string calls, TimeSpan delay) =>
-        TraceAsync(process, calls, string.Create(CultureInfo.InvariantCulture, $"delay_exit={delay.TotalMicroseconds:F0}"));
+        TraceAsync(
+            process,
+            calls,
+            string.Create(CultureInfo.InvariantCulture, $"delay_exit={delay.TotalMicroseconds:F0}")
+        );
 
     private static async Task<SyscallFault> TraceAsync(ChildProcess process, string calls, string fault)
     {
@@ -34,9 +39,13 @@ internal sealed class SyscallFault : IDisposable
         string[] command = ["strace", "-f", "-p", id, "-e", $"trace={calls}", "-e", $"inject={calls}:{fault}"];
         var tracing = new SyscallFault(directory, ChildProcess.Start(directory.Path, "strace", command));
         await Eventually.TrueAsync(
-            () => Task.FromResult(tracing._tracer.Output.Contains(" attached", StringComparison.Ordinal) ? null : "not attached"),
+            () =>
+                Task.FromResult(
+                    tracing._tracer.Output.Contains(" attached", StringComparison.Ordinal) ? null : "not attached"
+                ),
             Eventually.Timeout,
-            () => tracing._tracer.Tail());
+            () => tracing._tracer.Tail()
+        );
         return tracing;
     }
 

@@ -66,26 +66,49 @@ internal sealed class TestCluster : IAsyncDisposable
     {
         (Id, _voter) = (id, voter);
         _network = NetworkOf(shape);
-        IPAddress[] addresses = [.. Enumerable.Range(1, shape.Nodes)
-            .Select(number => shape.Lan?.Machines[number - 1].Address ?? IPAddress.Parse($"127.1.2.{number}"))];
-        int[] ports = Ports.Free(6, [IPAddress.Loopback, .. addresses.Where(static address => IPAddress.IsLoopback(address))]);
+        IPAddress[] addresses =
+        [
+            .. Enumerable
+                .Range(1, shape.Nodes)
+                .Select(number => shape.Lan?.Machines[number - 1].Address ?? IPAddress.Parse($"127.1.2.{number}")),
+        ];
+        int[] ports = Ports.Free(
+            6,
+            [IPAddress.Loopback, .. addresses.Where(static address => IPAddress.IsLoopback(address))]
+        );
         GatewayPort = ports[4];
         SiloPort = ports[1];
         SiloGatewayPort = ports[2];
         _voterPort = ports[5];
-        string Join(IEnumerable<IPAddress> nodes, int port) => $"Cluster:Join={string.Join(',', nodes.Select(address => $"{address}:{port}"))}";
+        string Join(IEnumerable<IPAddress> nodes, int port) =>
+            $"Cluster:Join={string.Join(',', nodes.Select(address => $"{address}:{port}"))}";
         _gatewaySettings = [Join(addresses, ports[2]), $"Cluster:Id={Id}"];
         int http = ports[0];
         string[] settings =
         [
             voter is null ? Join(addresses.Take(Voters), ports[5]) : $"Cluster:Join={voter.Address}",
-            $"Cluster:Port={ports[5]}", $"Cluster:Id={Id}", $"Silo:Port={ports[1]}", $"Silo:GatewayPort={ports[2]}", $"Multicast:Port={ports[3]}",
+            $"Cluster:Port={ports[5]}",
+            $"Cluster:Id={Id}",
+            $"Silo:Port={ports[1]}",
+            $"Silo:GatewayPort={ports[2]}",
+            $"Multicast:Port={ports[3]}",
             .. shape.Settings,
         ];
         (_http, _nodeSettings) = (http, settings);
-        _nodes = [.. addresses.Select((address, index) => (address, index, name: $"node-{index + 1:00}")).Select(node => new SiloProcess(
-            node.name, node.address, http, _directory.Path, [.. KeySetting(shape.Key), .. settings, .. shape.SettingsOf(node.name)],
-            shape.Lan?.Machines[node.index] ?? shape.Network, shape.Prefix(node.name)))];
+        _nodes =
+        [
+            .. addresses
+                .Select((address, index) => (address, index, name: $"node-{index + 1:00}"))
+                .Select(node => new SiloProcess(
+                    node.name,
+                    node.address,
+                    http,
+                    _directory.Path,
+                    [.. KeySetting(shape.Key), .. settings, .. shape.SettingsOf(node.name)],
+                    shape.Lan?.Machines[node.index] ?? shape.Network,
+                    shape.Prefix(node.name)
+                )),
+        ];
     }
 
     /// <summary>The name of the cluster.</summary>
@@ -119,7 +142,10 @@ internal sealed class TestCluster : IAsyncDisposable
     public static async Task<TestCluster> StartAsync(ClusterShape shape)
     {
         string id = $"test-{Guid.NewGuid():N}";
-        SeparateVoter? voter = shape.HasSeparateVoter || shape.Nodes == 2 ? await SeparateVoter.StartAsync(NetworkOf(shape), id, shape.Key) : null;
+        SeparateVoter? voter =
+            shape.HasSeparateVoter || shape.Nodes == 2
+                ? await SeparateVoter.StartAsync(NetworkOf(shape), id, shape.Key)
+                : null;
         var cluster = new TestCluster(shape, id, voter);
         try
         {
@@ -145,7 +171,8 @@ internal sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>Returns the address of a node as a voter.</summary>
-    public string VoterOf(SiloProcess node) => string.Create(CultureInfo.InvariantCulture, $"{node.Address}:{_voterPort}");
+    public string VoterOf(SiloProcess node) =>
+        string.Create(CultureInfo.InvariantCulture, $"{node.Address}:{_voterPort}");
 
     /// <summary>Returns the data directory of a node.</summary>
     public string DataOf(SiloProcess node) => Path.Combine(_directory.Path, "data", node.Name);
@@ -163,57 +190,75 @@ internal sealed class TestCluster : IAsyncDisposable
     /// Creates another node in the network of the others without starting it. It is not in <see cref="Nodes"/>.
     /// </summary>
     public SiloProcess Another(
-        string name, string address, string? directory = null, IReadOnlyList<string>? prefix = null, string? key = Key, params string[] settings)
+        string name,
+        string address,
+        string? directory = null,
+        IReadOnlyList<string>? prefix = null,
+        string? key = Key,
+        params string[] settings
+    )
     {
         var node = new SiloProcess(
-            name, IPAddress.Parse(address), _http, directory ?? _directory.Path, [.. KeySetting(key), .. _nodeSettings, .. settings], _network, prefix ?? []);
+            name,
+            IPAddress.Parse(address),
+            _http,
+            directory ?? _directory.Path,
+            [.. KeySetting(key), .. _nodeSettings, .. settings],
+            _network,
+            prefix ?? []
+        );
         _others.Add(node);
         return node;
     }
 
     /// <summary>Starts a gateway.</summary>
-    public Task<GatewayProcess> StartGatewayAsync(params string[] settings) =>
-        StartGatewayAsync(_network, settings);
+    public Task<GatewayProcess> StartGatewayAsync(params string[] settings) => StartGatewayAsync(_network, settings);
 
     /// <summary>
     /// Starts a gateway on a machine of the <see cref="Lan"/>. It listens on the machine's loopback address.
     /// </summary>
-    public Task<GatewayProcess> StartGatewayAsync(NetworkNamespace? machine, params string[] settings) => GatewayProcess.StartAsync(
-        IPAddress.Loopback,
-        GatewayPort,
-        _directory.Path,
-        [.. _gatewaySettings, $"Security:ClusterKey={ClusterKey.GatewayKey([Key], "gateway")}", .. settings],
-        machine);
+    public Task<GatewayProcess> StartGatewayAsync(NetworkNamespace? machine, params string[] settings) =>
+        GatewayProcess.StartAsync(
+            IPAddress.Loopback,
+            GatewayPort,
+            _directory.Path,
+            [.. _gatewaySettings, $"Security:ClusterKey={ClusterKey.GatewayKey([Key], "gateway")}", .. settings],
+            machine
+        );
 
     /// <summary>Waits until every running node sees all running nodes and no others.</summary>
-    public Task WaitUntilCompleteAsync() => Eventually.TrueAsync(
-        async () =>
-        {
-            string[] expected = [.. Running.Select(static node => node.Name)];
-            foreach (SiloProcess node in Running)
+    public Task WaitUntilCompleteAsync() =>
+        Eventually.TrueAsync(
+            async () =>
             {
-                ClusterView view = await node.Http.ClusterAsync();
-                if (!view.Nodes.Keys.Order(StringComparer.Ordinal).SequenceEqual(expected))
+                string[] expected = [.. Running.Select(static node => node.Name)];
+                foreach (SiloProcess node in Running)
                 {
-                    return $"{node.Name} sees {view}, expected {string.Join(' ', expected)}";
+                    ClusterView view = await node.Http.ClusterAsync();
+                    if (!view.Nodes.Keys.Order(StringComparer.Ordinal).SequenceEqual(expected))
+                    {
+                        return $"{node.Name} sees {view}, expected {string.Join(' ', expected)}";
+                    }
                 }
-            }
 
-            return null;
-        },
-        Eventually.Timeout,
-        Tails);
+                return null;
+            },
+            Eventually.Timeout,
+            Tails
+        );
 
     /// <summary>Waits until <paramref name="observer"/> reports two in-sync masters that both run.</summary>
-    public Task<ClusterView> WaitForTwoMastersAsync(SiloProcess observer, TimeSpan deadline) => Eventually.GetAsync<ClusterView>(
-        async () =>
-        {
-            ClusterView view = await observer.Http.ClusterAsync();
-            bool good = view.HasTwoMasters && view.Masters.All(name => this[name].IsRunning);
-            return good ? (view, null) : (null, $"{observer.Name} says {view}");
-        },
-        deadline,
-        Tails);
+    public Task<ClusterView> WaitForTwoMastersAsync(SiloProcess observer, TimeSpan deadline) =>
+        Eventually.GetAsync<ClusterView>(
+            async () =>
+            {
+                ClusterView view = await observer.Http.ClusterAsync();
+                bool good = view.HasTwoMasters && view.Masters.All(name => this[name].IsRunning);
+                return good ? (view, null) : (null, $"{observer.Name} says {view}");
+            },
+            deadline,
+            Tails
+        );
 
     /// <summary>Makes one of three nodes the primary and kills the other master, so that all data comes from that node's disk.</summary>
     public async Task FailOverToAsync(SiloProcess next, TimeSpan deadline)
@@ -243,12 +288,17 @@ internal sealed class TestCluster : IAsyncDisposable
             () =>
             {
                 SiloProcess[] at = [.. _nodes.Where(static node => HostsRegistry(node.Output))];
-                return Task.FromResult(at.Length == 1 ? (at[0], (string?)null) : (null, $"the registry is on {at.Length} nodes"));
+                return Task.FromResult(
+                    at.Length == 1 ? (at[0], (string?)null) : (null, $"the registry is on {at.Length} nodes")
+                );
             },
             Eventually.Timeout,
-            Tails);
+            Tails
+        );
         SiloProcess[] others = [.. _nodes.Where(node => node != registry)];
-        foreach ((SiloProcess node, string key) in new[] { (others[0], "own 1"), (others[0], "own 2"), (others[1], "own 3") })
+        foreach (
+            (SiloProcess node, string key) in new[] { (others[0], "own 1"), (others[0], "own 2"), (others[1], "own 3") }
+        )
         {
             Assert.Equal(200, (await node.Http.PostLocalAsync(key, "1")).Status);
         }
@@ -272,7 +322,7 @@ internal sealed class TestCluster : IAsyncDisposable
 
     private static bool HostsRegistry(string output) =>
         output.LastIndexOf("The registry runs on this node", StringComparison.Ordinal)
-            > output.LastIndexOf("The registry leaves this node", StringComparison.Ordinal);
+        > output.LastIndexOf("The registry leaves this node", StringComparison.Ordinal);
 
     /// <summary>Returns the last lines of every node, for failure messages.</summary>
     public string Tails() => string.Join('\n', _nodes.Select(static node => $"--- {node.Name}\n{node.Tail}"));

@@ -99,7 +99,16 @@ internal sealed class TraceReceiver : IAsyncDisposable
             foreach (byte[] span in Fields(resourceSpans, 2).SelectMany(static scope => Fields(scope, 2)))
             {
                 string name = Text(Fields(span, 5).Single());
-                _spans.Enqueue(new Span(Hex(span, 1), Hex(span, 2), Hex(span, 4), name, process, Attribute(span, 9, "diststore.node")));
+                _spans.Enqueue(
+                    new Span(
+                        Hex(span, 1),
+                        Hex(span, 2),
+                        Hex(span, 4),
+                        name,
+                        process,
+                        Attribute(span, 9, "diststore.node")
+                    )
+                );
             }
         }
     }
@@ -117,14 +126,18 @@ internal sealed class TraceReceiver : IAsyncDisposable
         }
     }
 
-    private static string Hex(byte[] message, int field) => Convert.ToHexStringLower(Fields(message, field).SingleOrDefault() ?? []);
+    private static string Hex(byte[] message, int field) =>
+        Convert.ToHexStringLower(Fields(message, field).SingleOrDefault() ?? []);
 
     private static string Text(byte[] bytes) => System.Text.Encoding.UTF8.GetString(bytes);
 
     // A KeyValue has the key in field 1 and an AnyValue in field 2, whose field 1 is a string.
-    private static string Attribute(byte[] message, int field, string name) => Fields(message, field)
-        .Where(pair => Text(Fields(pair, 1).Single()) == name)
-        .Select(static pair => Text(Fields(Fields(pair, 2).Single(), 1).Single())).SingleOrDefault() ?? "";
+    private static string Attribute(byte[] message, int field, string name) =>
+        Fields(message, field)
+            .Where(pair => Text(Fields(pair, 1).Single()) == name)
+            .Select(static pair => Text(Fields(Fields(pair, 2).Single(), 1).Single()))
+            .SingleOrDefault()
+        ?? "";
 
     private static List<byte[]> Fields(byte[] message, int field)
     {
@@ -132,7 +145,10 @@ internal sealed class TraceReceiver : IAsyncDisposable
         var input = new CodedInputStream(message);
         while (input.ReadTag() is not 0 and var tag)
         {
-            if (WireFormat.GetTagFieldNumber(tag) == field && WireFormat.GetTagWireType(tag) == WireFormat.WireType.LengthDelimited)
+            if (
+                WireFormat.GetTagFieldNumber(tag) == field
+                && WireFormat.GetTagWireType(tag) == WireFormat.WireType.LengthDelimited
+            )
             {
                 found.Add(input.ReadBytes().ToByteArray());
             }

@@ -27,21 +27,36 @@ internal sealed record WriteStatus(string? Refused, bool IsRegistryReachable, in
         var status = new WriteStatus(
             root.GetProperty("writesRefused").GetString(),
             root.GetProperty("registryReachable").GetBoolean(),
-            root.GetProperty("masters").GetProperty("inSync").GetArrayLength());
+            root.GetProperty("masters").GetProperty("inSync").GetArrayLength()
+        );
 
         Answer ready = await http.FetchAsync("/health/ready");
-        string metrics = $"{await Metrics.SumAsync(http, "diststore_writable")} {await Metrics.SumAsync(http, "diststore_registry_reachable")} "
+        string metrics =
+            $"{await Metrics.SumAsync(http, "diststore_writable")} {await Metrics.SumAsync(http, "diststore_registry_reachable")} "
             + $"{await Metrics.SumAsync(http, "diststore_masters_in_sync")}";
         (int code, string check) = await RunAsync(http, directory, "check", "--masters", "1");
         (_, string shown) = await RunAsync(http, directory, "cluster", "-o", "table");
-        bool agree = ready.Status == 200
+        bool agree =
+            ready.Status == 200
             && ready.Text == (because is null ? "ok\n" : $"ok, but not writable: {because}\n")
             && metrics == $"{(status.Refused is null ? 1 : 0)} {(status.IsRegistryReachable ? 1 : 0)} {status.InSync}"
-            && (because is null ? code < 2 && shown.StartsWith("Writes are taken", StringComparison.Ordinal)
-                : code == 2 && check.Contains(because, StringComparison.Ordinal) && shown.Contains(because, StringComparison.Ordinal))
-            && (status.IsRegistryReachable
-                || (code > 0 && check.Contains(root.GetProperty("noFailoverBecause").GetString()!, StringComparison.Ordinal)));
-        return agree ? (status, null) : (null, $"{http.Url}: {status}, {because}; {ready}; {metrics}; {code} {check}; {shown}");
+            && (
+                because is null
+                    ? code < 2 && shown.StartsWith("Writes are taken", StringComparison.Ordinal)
+                    : code == 2
+                        && check.Contains(because, StringComparison.Ordinal)
+                        && shown.Contains(because, StringComparison.Ordinal)
+            )
+            && (
+                status.IsRegistryReachable
+                || (
+                    code > 0
+                    && check.Contains(root.GetProperty("noFailoverBecause").GetString()!, StringComparison.Ordinal)
+                )
+            );
+        return agree
+            ? (status, null)
+            : (null, $"{http.Url}: {status}, {because}; {ready}; {metrics}; {code} {check}; {shown}");
     }
 
     private static Task<(int Code, string Output)> RunAsync(HttpApi http, string directory, params string[] command) =>

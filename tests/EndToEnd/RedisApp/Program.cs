@@ -18,16 +18,18 @@ builder.Services.AddDataProtection().SetApplicationName("test").PersistKeysToFil
 Peer.AddServices(builder.Services, redis);
 #endif
 await using WebApplication app = builder.Build();
-await (args[0] switch
-{
-    "cache" => Scenarios.CacheAsync(app),
-    "hybrid" => Scenarios.HybridAsync(app),
-    "session" => Scenarios.SessionAsync(app),
-    "lock" => Scenarios.LockAsync(app),
-    "serve" => Site.ServeAsync(app, redis),
+await (
+    args[0] switch
+    {
+        "cache" => Scenarios.CacheAsync(app),
+        "hybrid" => Scenarios.HybridAsync(app),
+        "session" => Scenarios.SessionAsync(app),
+        "lock" => Scenarios.LockAsync(app),
+        "serve" => Site.ServeAsync(app, redis),
 #if CACHE10
-    "peer" => Peer.ServeAsync(app, redis),
-    "protect" => Peer.ProtectAsync(redis, args[3], int.Parse(args[4], provider: null)),
+        "peer" => Peer.ServeAsync(app, redis),
+        "protect" => Peer.ProtectAsync(redis, args[3], int.Parse(args[4], provider: null)),
 #endif
-    _ => throw new ArgumentException($"no scenario {args[0]}"),
-});
+        _ => throw new ArgumentException($"no scenario {args[0]}"),
+    }
+);

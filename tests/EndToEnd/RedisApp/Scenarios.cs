@@ -17,31 +17,56 @@ internal static class Scenarios
 
     public static async Task CacheAsync(WebApplication app)
     {
-        (IDistributedCache cache, IDatabase db) = (app.Services.GetRequiredService<IDistributedCache>(), app.Services.GetRequiredService<IDatabase>());
+        (IDistributedCache cache, IDatabase db) = (
+            app.Services.GetRequiredService<IDistributedCache>(),
+            app.Services.GetRequiredService<IDatabase>()
+        );
         byte[] binary = [.. Enumerable.Range(0, 100_000).Select(static i => (byte)i)];
         Show("missing", await cache.GetAsync(Key) is null);
         await cache.SetAsync(Key, binary);
-        Show("binary", (await cache.GetAsync(Key))?.SequenceEqual(binary), await db.KeyTypeAsync(Key), await db.KeyTimeToLiveAsync(Key));
+        Show(
+            "binary",
+            (await cache.GetAsync(Key))?.SequenceEqual(binary),
+            await db.KeyTypeAsync(Key),
+            await db.KeyTimeToLiveAsync(Key)
+        );
         await cache.SetAsync(Key, [], new() { AbsoluteExpirationRelativeToNow = Minutes });
         Show("empty", (await cache.GetAsync(Key))?.Length, await db.KeyTimeToLiveAsync(Key) > Minutes / 2);
         cache.Set(Key, Encoding.UTF8.GetBytes("grüße"), new() { SlidingExpiration = 3 * Minutes });
         await db.KeyExpireAsync(Key, Minutes);
         await cache.RefreshAsync(Key);
         Show("sliding", await db.KeyTimeToLiveAsync(Key) > Minutes, cache.GetString(Key));
-        Show(Key, string.Join(' ', (await db.HashGetAllAsync(Key)).Select(static field => $"{field.Name}={field.Value}").Order(StringComparer.Ordinal)));
+        Show(
+            Key,
+            string.Join(
+                ' ',
+                (await db.HashGetAllAsync(Key))
+                    .Select(static field => $"{field.Name}={field.Value}")
+                    .Order(StringComparer.Ordinal)
+            )
+        );
         await cache.RemoveAsync(Key);
         Show("removed", await cache.GetAsync(Key) is null);
     }
 
     public static async Task HybridAsync(WebApplication app)
     {
-        (HybridCache cache, IDatabase db) = (app.Services.GetRequiredService<HybridCache>(), app.Services.GetRequiredService<IDatabase>());
+        (HybridCache cache, IDatabase db) = (
+            app.Services.GetRequiredService<HybridCache>(),
+            app.Services.GetRequiredService<IDatabase>()
+        );
         var options = new HybridCacheEntryOptions { Flags = HybridCacheEntryFlags.DisableLocalCache }; // otherwise no read would reach Redis
         string key = $"{Key}:hybrid";
-        ValueTask<string> GetAsync(string otherwise) => cache.GetOrCreateAsync(key, _ => ValueTask.FromResult(otherwise), options, [key]);
+        ValueTask<string> GetAsync(string otherwise) =>
+            cache.GetOrCreateAsync(key, _ => ValueTask.FromResult(otherwise), options, [key]);
 
         await cache.SetAsync(key, "stored", options, [key]);
-        Show("hit", await GetAsync("created"), await db.KeyTypeAsync(key), await db.KeyTimeToLiveAsync(key) > TimeSpan.Zero);
+        Show(
+            "hit",
+            await GetAsync("created"),
+            await db.KeyTypeAsync(key),
+            await db.KeyTimeToLiveAsync(key) > TimeSpan.Zero
+        );
         await cache.RemoveAsync(key);
         Show("removed", await db.KeyExistsAsync(key));
         await cache.SetAsync(key, "stored", options, [key]);
@@ -52,18 +77,27 @@ internal static class Scenarios
     public static async Task SessionAsync(WebApplication app)
     {
         Uri site = await Site.StartAsync(app);
-        using HttpClient ann = new() { BaseAddress = site }, bob = new() { BaseAddress = site };
-        static async Task<string> VisitAsync(HttpClient user, string path) => await (await user.PostAsync(path, null)).Content.ReadAsStringAsync();
+        using HttpClient ann = new() { BaseAddress = site },
+            bob = new() { BaseAddress = site };
+        static async Task<string> VisitAsync(HttpClient user, string path) =>
+            await (await user.PostAsync(path, null)).Content.ReadAsStringAsync();
 
         Show("new", await VisitAsync(ann, "swap/1"), await VisitAsync(bob, "swap/2"));
-        Show("stored", await VisitAsync(ann, "swap/3"), await VisitAsync(bob, "swap/4"), await VisitAsync(ann, "swap/5"));
+        Show(
+            "stored",
+            await VisitAsync(ann, "swap/3"),
+            await VisitAsync(bob, "swap/4"),
+            await VisitAsync(ann, "swap/5")
+        );
     }
 
     public static async Task LockAsync(WebApplication app)
     {
         IDatabase db = app.Services.GetRequiredService<IDatabase>();
         string key = $"{Key}:lock";
-        var shared = new RedisDistributedLock(key, db, static options => options.Expiry(Minutes).ExtensionCadence(TimeSpan.FromMilliseconds(50)));
+        var shared = new RedisDistributedLock(key, db, static options =>
+            options.Expiry(Minutes).ExtensionCadence(TimeSpan.FromMilliseconds(50))
+        );
         await using (await shared.AcquireAsync())
         {
             Show("held", await shared.TryAcquireAsync() is null);
@@ -81,5 +115,6 @@ internal static class Scenarios
         Show("owner", await db.StringGetAsync(key));
     }
 
-    private static void Show(string label, params object?[] values) => Console.WriteLine($"{label}: {string.Join(' ', values)}");
+    private static void Show(string label, params object?[] values) =>
+        Console.WriteLine($"{label}: {string.Join(' ', values)}");
 }

@@ -15,8 +15,9 @@ internal static class Site
         RedisDistributedLockHandle? held = null;
         app.MapPost("/lock/{seconds}", async (int seconds, IDatabase db) =>
         {
-            var shared = new RedisDistributedLock(
-                "lock", db, options => options.Expiry(TimeSpan.FromSeconds(seconds)).MinValidityTime(TimeSpan.FromSeconds(1)));
+            var shared = new RedisDistributedLock("lock", db, options =>
+                options.Expiry(TimeSpan.FromSeconds(seconds)).MinValidityTime(TimeSpan.FromSeconds(1))
+            );
             return (held = await shared.TryAcquireAsync()) is not null;
         });
         app.MapPost("/unlock", async () => await held!.DisposeAsync());
@@ -27,16 +28,18 @@ internal static class Site
     /// <summary>Starts the server with the endpoint of the session, and returns its URL.</summary>
     public static async Task<Uri> StartAsync(WebApplication app)
     {
-        app.UseExceptionHandler(new ExceptionHandlerOptions
-        {
-            StatusCodeSelector = static _ => StatusCodes.Status503ServiceUnavailable,
-            ExceptionHandler = static context =>
+        app.UseExceptionHandler(
+            new ExceptionHandlerOptions
             {
-                Exception error = context.Features.Get<IExceptionHandlerFeature>()!.Error;
-                error = (error as AggregateException)?.Flatten().InnerException ?? error;
-                return context.Response.WriteAsync($"{error.GetType().Name}: {error.Message}");
-            },
-        });
+                StatusCodeSelector = static _ => StatusCodes.Status503ServiceUnavailable,
+                ExceptionHandler = static context =>
+                {
+                    Exception error = context.Features.Get<IExceptionHandlerFeature>()!.Error;
+                    error = (error as AggregateException)?.Flatten().InnerException ?? error;
+                    return context.Response.WriteAsync($"{error.GetType().Name}: {error.Message}");
+                },
+            }
+        );
         app.UseSession();
 
         // Returns the old value. Without LoadAsync and CommitAsync, a session only logs its errors.

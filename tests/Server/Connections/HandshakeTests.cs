@@ -14,7 +14,10 @@ public sealed class HandshakeTests
     private const string OtherKey = "the key of others";
 
     private static readonly PeerIdentity Node = ClusterKey.IdentityOf(Key, PeerRole.Node, "a");
-    private static readonly PeerIdentity Gateway = ClusterKey.TryParseGateway(ClusterKey.GatewayKey([Key], "web"), "ignored")!;
+    private static readonly PeerIdentity Gateway = ClusterKey.TryParseGateway(
+        ClusterKey.GatewayKey([Key], "web"),
+        "ignored"
+    )!;
     private static readonly byte[] Context = Handshake.Context("diststore", [1, 2, 3]);
 
     [Fact]
@@ -27,26 +30,49 @@ public sealed class HandshakeTests
     [Fact]
     public async Task A_key_can_be_replaced_in_three_steps()
     {
-        string[][] steps = [[OtherKey], [OtherKey, Key], [Key, OtherKey], [Key]];
+        string[][] steps =
+        [
+            [OtherKey],
+            [OtherKey, Key],
+            [Key, OtherKey],
+            [Key],
+        ];
         foreach ((string[] before, string[] after) in steps.Zip(steps.Skip(1)))
         {
             // In each step, machines with the old and with the new setting must reach each other.
-            Assert.Equal("a", await ConnectAsync(ClusterPort.Silo, ClusterKey.IdentityOf(before[0], PeerRole.Node, "a"), after, Context));
-            Assert.Equal("a", await ConnectAsync(ClusterPort.Silo, ClusterKey.IdentityOf(after[0], PeerRole.Node, "a"), before, Context));
+            Assert.Equal(
+                "a",
+                await ConnectAsync(
+                    ClusterPort.Silo,
+                    ClusterKey.IdentityOf(before[0], PeerRole.Node, "a"),
+                    after,
+                    Context
+                )
+            );
+            Assert.Equal(
+                "a",
+                await ConnectAsync(
+                    ClusterPort.Silo,
+                    ClusterKey.IdentityOf(after[0], PeerRole.Node, "a"),
+                    before,
+                    Context
+                )
+            );
             PeerIdentity gateway = ClusterKey.TryParseGateway(ClusterKey.GatewayKey(before, "web"), "")!;
             Assert.Equal("web", await ConnectAsync(ClusterPort.Gateway, gateway, after, Context));
         }
     }
 
-    public static TheoryData<string, string> Refused => new()
-    {
-        { "another key", "has another cluster key" },
-        { "a gateway's key as a node", "has another cluster key" },
-        { "a gateway at the silo port", "has only a gateway's key" },
-        { "another gateway's name", "has another cluster key" },
-        { "another cluster", "its cluster has another name" },
-        { "another certificate", "its cluster has another name" },
-    };
+    public static TheoryData<string, string> Refused =>
+        new()
+        {
+            { "another key", "has another cluster key" },
+            { "a gateway's key as a node", "has another cluster key" },
+            { "a gateway at the silo port", "has only a gateway's key" },
+            { "another gateway's name", "has another cluster key" },
+            { "another cluster", "its cluster has another name" },
+            { "another certificate", "its cluster has another name" },
+        };
 
     [Theory]
     [MemberData(nameof(Refused))]
@@ -54,10 +80,31 @@ public sealed class HandshakeTests
     {
         Task<string> connecting = who switch
         {
-            "another key" => ConnectAsync(ClusterPort.Silo, ClusterKey.IdentityOf(OtherKey, PeerRole.Node, "a"), [Key], Context),
-            "a gateway's key as a node" => ConnectAsync(ClusterPort.Silo, Gateway with { Role = PeerRole.Node }, [Key], Context),
+            "another key" => ConnectAsync(
+                ClusterPort.Silo,
+                ClusterKey.IdentityOf(OtherKey, PeerRole.Node, "a"),
+                [Key],
+                Context
+            ),
+            "a gateway's key as a node" => ConnectAsync(
+                ClusterPort.Silo,
+                Gateway with
+                {
+                    Role = PeerRole.Node,
+                },
+                [Key],
+                Context
+            ),
             "a gateway at the silo port" => ConnectAsync(ClusterPort.Silo, Gateway, [Key], Context),
-            "another gateway's name" => ConnectAsync(ClusterPort.Gateway, Gateway with { Name = "admin" }, [Key], Context),
+            "another gateway's name" => ConnectAsync(
+                ClusterPort.Gateway,
+                Gateway with
+                {
+                    Name = "admin",
+                },
+                [Key],
+                Context
+            ),
             "another cluster" => ConnectAsync(ClusterPort.Silo, Node, [Key], Handshake.Context("other", [1, 2, 3])),
             _ => ConnectAsync(ClusterPort.Silo, Node, [Key], Handshake.Context("diststore", [1, 2, 4])),
         };
@@ -90,7 +137,9 @@ public sealed class HandshakeTests
 
         (client, server) = Pair();
         await client.Output.CompleteAsync(error);
-        refused = await Assert.ThrowsAsync<HandshakeException>(() => Handshake.AcceptAsync(server, ClusterPort.Silo, [Key], Context, default));
+        refused = await Assert.ThrowsAsync<HandshakeException>(() =>
+            Handshake.AcceptAsync(server, ClusterPort.Silo, [Key], Context, default)
+        );
         Assert.Contains("has no cluster key", refused.Message, StringComparison.Ordinal);
     }
 
@@ -105,15 +154,16 @@ public sealed class HandshakeTests
             return copy;
         });
         Gen<byte[]> cut = Gen.Int[0, hello.Length - 1].Select(length => hello[..length]);
-        await Gen.OneOf(damaged, cut, Gen.Byte.Array[0, 600]).SampleAsync(async bytes =>
-        {
-            var (client, server) = Pair();
-            Task<string> accepting = Handshake.AcceptAsync(server, ClusterPort.Silo, [Key], Context, default);
-            await client.Output.WriteAsync(bytes);
-            await client.Output.CompleteAsync();
-            await Assert.ThrowsAsync<HandshakeException>(() => accepting);
-            Assert.False(client.Input.TryRead(out _));
-        });
+        await Gen.OneOf(damaged, cut, Gen.Byte.Array[0, 600])
+            .SampleAsync(async bytes =>
+            {
+                var (client, server) = Pair();
+                Task<string> accepting = Handshake.AcceptAsync(server, ClusterPort.Silo, [Key], Context, default);
+                await client.Output.WriteAsync(bytes);
+                await client.Output.CompleteAsync();
+                await Assert.ThrowsAsync<HandshakeException>(() => accepting);
+                Assert.False(client.Input.TryRead(out _));
+            });
     }
 
     [Theory]
@@ -136,7 +186,12 @@ public sealed class HandshakeTests
         Assert.Equal(name, ClusterKey.TryParseGateway(value, "me")?.Name);
 
     // Returns the name that the server saw. If both ends fail, throws the server's exception.
-    private static async Task<string> ConnectAsync(ClusterPort port, PeerIdentity identity, IReadOnlyList<string> keys, byte[] context)
+    private static async Task<string> ConnectAsync(
+        ClusterPort port,
+        PeerIdentity identity,
+        IReadOnlyList<string> keys,
+        byte[] context
+    )
     {
         var (client, server) = Pair();
         Task connecting = Handshake.ConnectAsync(client, port, identity, context, default);
@@ -170,7 +225,8 @@ public sealed class HandshakeTests
 
     private static (IDuplexPipe Client, IDuplexPipe Server) Pair()
     {
-        Pipe up = new(), down = new();
+        Pipe up = new(),
+            down = new();
         return (new Ends(down.Reader, up.Writer), new Ends(up.Reader, down.Writer));
     }
 

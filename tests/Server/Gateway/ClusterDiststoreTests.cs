@@ -33,13 +33,14 @@ public sealed class ClusterDiststoreTests
     public async Task Reads_in_flight_are_retried_when_their_node_is_declared_dead()
     {
         var nodes = new FakeNodes("a");
-        nodes["b"].Answer = static (method, args) => method switch
-        {
-            "TryGetManyAsync" => new ReadResult?[] { Found("key") },
-            "GetAsync" => Found((string)args[0]!),
-            "ListAsync" => new ListResult(true, [], null, default, "b"),
-            _ => null,
-        };
+        nodes["b"].Answer = static (method, args) =>
+            method switch
+            {
+                "TryGetManyAsync" => new ReadResult?[] { Found("key") },
+                "GetAsync" => Found((string)args[0]!),
+                "ListAsync" => new ListResult(true, [], null, default, "b"),
+                _ => null,
+            };
         Task<ReadResult> read = nodes.Store.GetAsync("key").AsTask();
         Task<ReadResult> strong = nodes.Store.GetAsync("key", new ReadOptions { IsStrong = true }).AsTask();
         Task<ListResult> list = nodes.Store.ListAsync(new ListQuery("", null, 1)).AsTask();
@@ -56,26 +57,34 @@ public sealed class ClusterDiststoreTests
     {
         var nodes = new FakeNodes("a");
         var strong = new ReadOptions(IsStrong: true);
-        nodes["b"].Answer = static (method, args) => method switch
-        {
-            "GetManyAsync" => ((MultiGetRequest)args[0]!).Keys.Select(Found).ToArray(),
-            "BeginSnapshotAsync" => new SnapshotReply(SnapshotStatus.Read, [Found("x").Entry], 1, "b"),
-            _ => null,
-        };
+        nodes["b"].Answer = static (method, args) =>
+            method switch
+            {
+                "GetManyAsync" => ((MultiGetRequest)args[0]!).Keys.Select(Found).ToArray(),
+                "BeginSnapshotAsync" => new SnapshotReply(SnapshotStatus.Read, [Found("x").Entry], 1, "b"),
+                _ => null,
+            };
         Task<MultiGetResult> bounded = nodes.Store.ReadManyAsync(new MultiGetRequest(["x", "y"])).AsTask();
         Task<MultiGetResult> snapshot = nodes.Store.ReadManyAsync(new MultiGetRequest(["x"], strong)).AsTask();
         Assert.False(bounded.IsCompleted || snapshot.IsCompleted);
         nodes.Update(2, "b");
         Assert.Equal(["x", "y"], (await bounded.WaitAsync(Deadline)).Entries.Select(static entry => entry!.Key));
-        Assert.Equal((1, "b"), await snapshot.WaitAsync(Deadline) is var shown ? (shown.Entries.Count, shown.Read.Node) : default);
+        Assert.Equal(
+            (1, "b"),
+            await snapshot.WaitAsync(Deadline) is var shown ? (shown.Entries.Count, shown.Read.Node) : default
+        );
 
         nodes.Update(3, "c");
-        nodes["c"].Answer = static (method, _) => method == "GetManyAsync"
-            ? new ReadResult[] { new(ReadOutcome.Unavailable, null, "c", "why") }
-            : new SnapshotReply(SnapshotStatus.Unknown, [], 0, "c");
+        nodes["c"].Answer = static (method, _) =>
+            method == "GetManyAsync"
+                ? new ReadResult[] { new(ReadOutcome.Unavailable, null, "c", "why") }
+                : new SnapshotReply(SnapshotStatus.Unknown, [], 0, "c");
         MultiGetResult unknown = await nodes.Store.ReadManyAsync(new MultiGetRequest(["x"]));
         Assert.Equal((ReadOutcome.Unavailable, "keys[0]: why"), (unknown.Read.Outcome, unknown.Read.Detail));
-        Assert.Equal(ReadOutcome.Unavailable, (await nodes.Store.ReadManyAsync(new MultiGetRequest(["x"], strong))).Read.Outcome);
+        Assert.Equal(
+            ReadOutcome.Unavailable,
+            (await nodes.Store.ReadManyAsync(new MultiGetRequest(["x"], strong))).Read.Outcome
+        );
         Assert.Empty((await nodes.Store.ReadManyAsync(new MultiGetRequest([], strong))).Entries);
     }
 
@@ -87,15 +96,21 @@ public sealed class ClusterDiststoreTests
         Entry?[] all = [Found("x").Entry, null, Found("y").Entry];
         var reply = new SnapshotReply(SnapshotStatus.Read, all[..1], 3, "p", id, TimeSpan.FromSeconds(1));
         nodes["a"].Answer = (method, _) => method == "BeginSnapshotAsync" ? reply : new TimeoutException();
-        nodes["p"].Answer = (method, args) => method switch
-        {
-            "BeginSnapshotAsync" => reply,
-            "ReadSnapshotRestAsync" when (Guid)args[0]! == id => new SnapshotPart([all[(int)args[1]!]]),
-            _ => new TimeoutException(),
-        };
-        MultiGetResult result = await nodes.Store.ReadManyAsync(new MultiGetRequest(["x", "none", "y"], new ReadOptions(IsStrong: true)));
+        nodes["p"].Answer = (method, args) =>
+            method switch
+            {
+                "BeginSnapshotAsync" => reply,
+                "ReadSnapshotRestAsync" when (Guid)args[0]! == id => new SnapshotPart([all[(int)args[1]!]]),
+                _ => new TimeoutException(),
+            };
+        MultiGetResult result = await nodes.Store.ReadManyAsync(
+            new MultiGetRequest(["x", "none", "y"], new ReadOptions(IsStrong: true))
+        );
         Assert.Equal(all, result.Entries);
-        Assert.Equal((ReadOutcome.Found, TimeSpan.FromSeconds(1), Forwarding.Request), (result.Read.Outcome, result.Read.Age, result.Read.Forwarding));
+        Assert.Equal(
+            (ReadOutcome.Found, TimeSpan.FromSeconds(1), Forwarding.Request),
+            (result.Read.Outcome, result.Read.Age, result.Read.Forwarding)
+        );
         Assert.Equal(2, nodes.Calls.Count(static call => call == "p.ReadSnapshotRestAsync"));
 
         // The snapshot is lost when its node dies.
@@ -103,7 +118,10 @@ public sealed class ClusterDiststoreTests
         nodes["p"].Answer = static (_, _) => new NodeNotFoundException("gone");
         Assert.Equal(
             ReadOutcome.Unavailable,
-            (await nodes.Store.ReadManyAsync(new MultiGetRequest(["x", "none", "y"], new ReadOptions(IsStrong: true)))).Read.Outcome);
+            (await nodes.Store.ReadManyAsync(new MultiGetRequest(["x", "none", "y"], new ReadOptions(IsStrong: true))))
+                .Read
+                .Outcome
+        );
     }
 
     [Fact]
@@ -165,11 +183,14 @@ public sealed class ClusterDiststoreTests
     [Fact]
     public async Task Reads_without_a_named_node_are_retried_at_another_one()
     {
-        foreach (Exception failure in new Exception[] { new NodeNotFoundException("gone"), new TimeoutException("slow") })
+        foreach (
+            Exception failure in new Exception[] { new NodeNotFoundException("gone"), new TimeoutException("slow") }
+        )
         {
             var nodes = new FakeNodes("a", "b");
             nodes["a"].Answer = (_, _) => failure;
-            nodes["b"].Answer = static (method, _) => method == "GetKeysAsync" ? new KeysResult(KeysOutcome.Page, ["key"], null, "b") : Found("key");
+            nodes["b"].Answer = static (method, _) =>
+                method == "GetKeysAsync" ? new KeysResult(KeysOutcome.Page, ["key"], null, "b") : Found("key");
             for (int i = 0; i < 4; i++)
             {
                 Assert.Equal("b", (await nodes.Store.GetLocalAsync(null, "key")).Node);
@@ -230,7 +251,10 @@ public sealed class ClusterDiststoreTests
         int calls = nodes.Calls.Count();
         Task<ReadResult> refused = nodes.Store.GetAsync("one more").AsTask();
         Assert.True(refused.IsCompleted);
-        Assert.Equal((ReadOutcome.Busy, "too many reads wait already"), ((await refused).Outcome, (await refused).Detail));
+        Assert.Equal(
+            (ReadOutcome.Busy, "too many reads wait already"),
+            ((await refused).Outcome, (await refused).Detail)
+        );
         Assert.Equal(calls, nodes.Calls.Count());
         Assert.DoesNotContain("a.GetAsync", nodes.Calls);
         Assert.All(reads, static read => Assert.False(read.IsCompleted));
@@ -245,20 +269,30 @@ public sealed class ClusterDiststoreTests
             var nodes = new FakeNodes("a");
             var answers = new TaskCompletionSource<ReadResult>(TaskCreationOptions.RunContinuationsAsynchronously);
             nodes["a"].Answer = (_, _) => answers.Task;
-            Task<ReadResult> ReadAsync() => isLocal
-                ? nodes.Store.GetLocalAsync("a", "key").AsTask()
-                : nodes.Store.GetAsync("key", new ReadOptions { IsStrong = true }).AsTask();
+            Task<ReadResult> ReadAsync() =>
+                isLocal
+                    ? nodes.Store.GetLocalAsync("a", "key").AsTask()
+                    : nodes.Store.GetAsync("key", new ReadOptions { IsStrong = true }).AsTask();
             Task<ReadResult>[] reads =
-                [.. Enumerable.Range(0, ClusterDiststore.MaxSingleReads + ClusterDiststore.MaxWaitingReads).Select(_ => ReadAsync())];
+            [
+                .. Enumerable
+                    .Range(0, ClusterDiststore.MaxSingleReads + ClusterDiststore.MaxWaitingReads)
+                    .Select(_ => ReadAsync()),
+            ];
             Assert.Equal(ClusterDiststore.MaxSingleReads, nodes.Calls.Count());
 
             Task<ReadResult> refused = ReadAsync();
             Assert.True(refused.IsCompleted);
-            Assert.Equal((ReadOutcome.Busy, "too many reads wait already"), ((await refused).Outcome, (await refused).Detail));
+            Assert.Equal(
+                (ReadOutcome.Busy, "too many reads wait already"),
+                ((await refused).Outcome, (await refused).Detail)
+            );
             Assert.Equal(ClusterDiststore.MaxSingleReads, nodes.Calls.Count(call => call == method));
 
             answers.SetResult(Found("key"));
-            Assert.All(await Task.WhenAll(reads).WaitAsync(Deadline), static read => Assert.Equal(ReadOutcome.Found, read.Outcome));
+            Assert.All(await Task.WhenAll(reads).WaitAsync(Deadline), static read =>
+                Assert.Equal(ReadOutcome.Found, read.Outcome)
+            );
             Assert.Equal(reads.Length, nodes.Calls.Count());
         }
     }
@@ -296,7 +330,13 @@ public sealed class ClusterDiststoreTests
     {
         var nodes = new FakeNodes("a");
         var request = new OperatorRequest(OperatorAction.StepDown, "a", "ann");
-        foreach (Exception failure in new Exception[] { new OperatorRefusedException("unknown token"), new TimeoutException("slow") })
+        foreach (
+            Exception failure in new Exception[]
+            {
+                new OperatorRefusedException("unknown token"),
+                new TimeoutException("slow"),
+            }
+        )
         {
             nodes["a"].Answer = (_, _) => Task.FromException(failure);
             await nodes.Store.ReportAsync(request);

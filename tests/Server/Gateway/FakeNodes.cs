@@ -35,8 +35,19 @@ internal sealed class FakeNodes
     public IEnumerable<string> Calls => _nodes.Values.SelectMany(static node => node.Calls);
 
     /// <summary>Updates the live nodes. A name with an exclamation mark at its end is leaving.</summary>
-    public void Update(long version, params string[] names) => Pool.Update(new MemberList(
-        version, [.. names.Select(static name => new Member(name.TrimEnd('!'), "life of " + name.TrimEnd('!'), name.EndsWith('!')))]));
+    public void Update(long version, params string[] names) =>
+        Pool.Update(
+            new MemberList(
+                version,
+                [
+                    .. names.Select(static name => new Member(
+                        name.TrimEnd('!'),
+                        "life of " + name.TrimEnd('!'),
+                        name.EndsWith('!')
+                    )),
+                ]
+            )
+        );
 }
 
 /// <summary>A node whose replies come from the test.</summary>
@@ -67,16 +78,20 @@ internal sealed class FakeNode
         {
             Node.Calls.Enqueue($"{Node.Name}.{targetMethod!.Name}");
             object? answer = Node.Answer(targetMethod.Name, args!);
-            return answer is Task ? answer
-                : GetType().BaseType!.GetMethod(nameof(Task), BindingFlags.NonPublic | BindingFlags.Static)!
-                    .MakeGenericMethod(targetMethod.ReturnType.GetGenericArguments()[0]).Invoke(null, [answer]);
+            return answer is Task
+                ? answer
+                : GetType()
+                    .BaseType!.GetMethod(nameof(Task), BindingFlags.NonPublic | BindingFlags.Static)!
+                    .MakeGenericMethod(targetMethod.ReturnType.GetGenericArguments()[0])
+                    .Invoke(null, [answer]);
         }
 
-        private static Task<T> Task<T>(object? answer) => answer switch
-        {
-            null => new TaskCompletionSource<T>().Task,
-            Exception exception => System.Threading.Tasks.Task.FromException<T>(exception),
-            _ => System.Threading.Tasks.Task.FromResult((T)answer),
-        };
+        private static Task<T> Task<T>(object? answer) =>
+            answer switch
+            {
+                null => new TaskCompletionSource<T>().Task,
+                Exception exception => System.Threading.Tasks.Task.FromException<T>(exception),
+                _ => System.Threading.Tasks.Task.FromResult((T)answer),
+            };
     }
 }

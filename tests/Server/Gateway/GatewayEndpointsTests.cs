@@ -12,7 +12,10 @@ public sealed class GatewayEndpointsTests
     public async Task All_addresses_of_a_name_are_returned_IPv4_first()
     {
         GatewayEndpoints endpoints = Create("both:30000", "[::2]:30001");
-        Assert.Equal(["127.0.0.1:30000", "127.0.0.2:30000", "[::1]:30000", "[::2]:30001"], await ResolveAsync(endpoints));
+        Assert.Equal(
+            ["127.0.0.1:30000", "127.0.0.2:30000", "[::1]:30000", "[::2]:30001"],
+            await ResolveAsync(endpoints)
+        );
         Assert.Equal("both:30000 (127.0.0.1, 127.0.0.2, ::1), [::2]:30001", endpoints.Description);
     }
 
@@ -35,20 +38,26 @@ public sealed class GatewayEndpointsTests
     [Fact]
     public async Task The_number_of_addresses_per_name_is_limited()
     {
-        _names["many"] = [.. Enumerable.Range(1, 2 * GatewayEndpoints.MaxAddresses).Select(static number => $"127.0.0.{number}")];
+        _names["many"] =
+        [
+            .. Enumerable.Range(1, 2 * GatewayEndpoints.MaxAddresses).Select(static number => $"127.0.0.{number}"),
+        ];
         Assert.Equal(GatewayEndpoints.MaxAddresses, (await ResolveAsync(Create("many:1"))).Length);
     }
 
     private static async Task<string[]> ResolveAsync(GatewayEndpoints endpoints) =>
         [.. (await endpoints.GetGateways()).Select(static uri => $"{uri.Host}:{uri.Port}")];
 
-    private GatewayEndpoints Create(params string[] endpoints) => new(
-        [.. endpoints.Select(static text => GatewayEndpoint.TryParse(text)!)],
-        (name, _) => _names.TryGetValue(name, out string[]? addresses)
-            ? Task.FromResult(addresses.Select(IPAddress.Parse).ToArray())
-            : Task.FromException<IPAddress[]>(new NoSuchName()),
-        TimeSpan.FromSeconds(1),
-        TimeProvider.System);
+    private GatewayEndpoints Create(params string[] endpoints) =>
+        new(
+            [.. endpoints.Select(static text => GatewayEndpoint.TryParse(text)!)],
+            (name, _) =>
+                _names.TryGetValue(name, out string[]? addresses)
+                    ? Task.FromResult(addresses.Select(IPAddress.Parse).ToArray())
+                    : Task.FromException<IPAddress[]>(new NoSuchName()),
+            TimeSpan.FromSeconds(1),
+            TimeProvider.System
+        );
 
     private sealed class NoSuchName() : SocketException((int)SocketError.HostNotFound)
     {

@@ -12,19 +12,34 @@ public sealed class GatewaySettingsTests
     public void Settings_are_read()
     {
         GatewaySettings settings = Good(
-            "Node:Address=127.1.2.3", "Http:Port=81", "Cluster:Join=127.0.0.1:30000, localhost:30001,[::1]:30002",
-            "Cluster:Id=x", "Limits:MaxValueBytes=1 KiB", "Security:Tokens=a,b", "Security:Tokens:0=c");
+            "Node:Address=127.1.2.3",
+            "Http:Port=81",
+            "Cluster:Join=127.0.0.1:30000, localhost:30001,[::1]:30002",
+            "Cluster:Id=x",
+            "Limits:MaxValueBytes=1 KiB",
+            "Security:Tokens=a,b",
+            "Security:Tokens:0=c"
+        );
         Assert.Equal(IPAddress.Parse("127.1.2.3"), settings.Address);
         Assert.Equal(81, settings.Http.Port);
-        Assert.Equal(["127.0.0.1:30000", "localhost:30001", "[::1]:30002"], settings.Gateways.Select(endpoint => endpoint.ToString()));
+        Assert.Equal(
+            ["127.0.0.1:30000", "localhost:30001", "[::1]:30002"],
+            settings.Gateways.Select(endpoint => endpoint.ToString())
+        );
         Assert.Equal("x", settings.Cluster.Id);
         Assert.Equal(1024, settings.Limits.MaxValueBytes.Bytes);
         Assert.Equal(["a", "b", "c"], settings.Security.Tokens);
         GatewaySettings defaults = Good();
-        Assert.Equal((10_000, 256L << 20, 1000), (defaults.Limits.MaxConnections, defaults.Limits.MaxBytesInFlight.Bytes, defaults.Limits.MaxStreams));
+        Assert.Equal(
+            (10_000, 256L << 20, 1000),
+            (defaults.Limits.MaxConnections, defaults.Limits.MaxBytesInFlight.Bytes, defaults.Limits.MaxStreams)
+        );
         Assert.Null(defaults.Http.AllowedHosts);
         Assert.Equal(["a", "b"], Good("Http:AllowedHosts=a, b").Http.AllowedHosts);
-        Assert.Equal((8080, 4L << 20, "diststore"), (defaults.Http.Port, defaults.Limits.MaxValueBytes.Bytes, defaults.Cluster.Id));
+        Assert.Equal(
+            (8080, 4L << 20, "diststore"),
+            (defaults.Http.Port, defaults.Limits.MaxValueBytes.Bytes, defaults.Cluster.Id)
+        );
         Assert.Equal(["127.0.0.1:30000"], defaults.Gateways.Select(endpoint => endpoint.ToString()));
     }
 
@@ -71,7 +86,9 @@ public sealed class GatewaySettingsTests
     public void An_invalid_setting_is_named(string name, string value)
     {
         string[] rest = [];
-        string problem = Assert.Throws<ConfigurationException>(() => GatewaySettings.Read(Configuration([.. rest, $"{name}={value}"]))).Message;
+        string problem = Assert
+            .Throws<ConfigurationException>(() => GatewaySettings.Read(Configuration([.. rest, $"{name}={value}"])))
+            .Message;
         Assert.Contains($"Diststore:{name}", problem, StringComparison.Ordinal);
     }
 
@@ -87,7 +104,11 @@ public sealed class GatewaySettingsTests
     [InlineData("--urls=http://+:1", "Unknown argument")]
     [InlineData("x", "neither an option nor its value")]
     public void An_unknown_argument_is_refused(string argument, string words) =>
-        Assert.Contains(words, Assert.Throws<ConfigurationException>(() => Read([argument])).Message, StringComparison.Ordinal);
+        Assert.Contains(
+            words,
+            Assert.Throws<ConfigurationException>(() => Read([argument])).Message,
+            StringComparison.Ordinal
+        );
 
     [Fact]
     public void Settings_are_read_from_a_file()
@@ -96,8 +117,11 @@ public sealed class GatewaySettingsTests
         string file = folder["file"];
         File.WriteAllText(file, """{ "Diststore": { "Http": { "Port": 81 }, }, }""");
         Assert.Equal(81, Read(["--config", file]).Settings.Http.Port);
-        (GatewaySettings settings, _, string? warning) = Read(
-            [$"--config={file}", "--Diststore:Http:Port=82", "--Diststore:Security:Tokens=a"]);
+        (GatewaySettings settings, _, string? warning) = Read([
+            $"--config={file}",
+            "--Diststore:Http:Port=82",
+            "--Diststore:Security:Tokens=a",
+        ]);
         Assert.Equal(82, settings.Http.Port);
         Assert.StartsWith("Diststore:Security:Tokens on the command line", warning, StringComparison.Ordinal);
     }
@@ -110,7 +134,12 @@ public sealed class GatewaySettingsTests
 
     private static GatewaySettings Good(params string[] settings) => GatewaySettings.Read(Configuration(settings));
 
-    private static IConfiguration Configuration(params string[] settings) => new ConfigurationBuilder()
-        .AddInMemoryCollection(settings.Select(setting => setting.Split('=', 2)).Select(pair => KeyValuePair.Create($"Diststore:{pair[0]}", (string?)pair[1])))
-        .Build();
+    private static IConfiguration Configuration(params string[] settings) =>
+        new ConfigurationBuilder()
+            .AddInMemoryCollection(
+                settings
+                    .Select(setting => setting.Split('=', 2))
+                    .Select(pair => KeyValuePair.Create($"Diststore:{pair[0]}", (string?)pair[1]))
+            )
+            .Build();
 }

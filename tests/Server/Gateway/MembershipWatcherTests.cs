@@ -22,19 +22,31 @@ public sealed class MembershipWatcherTests
         foreach (string name in new[] { "a", "b", "c", "d" })
         {
             polled[name] = new TaskCompletionSource<MemberList>();
-            nodes[name].Answer = (method, args) => method != "WaitForMembersAsync" ? null
-                : (long)args[0]! == 1 ? polled[name].Task : new TaskCompletionSource<MemberList>().Task;
+            nodes[name].Answer = (method, args) =>
+                method != "WaitForMembersAsync" ? null
+                : (long)args[0]! == 1 ? polled[name].Task
+                : new TaskCompletionSource<MemberList>().Task;
         }
 
         using var stop = new CancellationTokenSource();
-        Task watching = new MembershipWatcher(nodes.Pool, () => "", nodes.Time, NullLogger<MembershipWatcher>.Instance)
-            .RunAsync(Silent(), stop.Token);
+        Task watching = new MembershipWatcher(
+            nodes.Pool,
+            () => "",
+            nodes.Time,
+            NullLogger<MembershipWatcher>.Instance
+        ).RunAsync(Silent(), stop.Token);
         string[] polls = [.. nodes.Calls];
         Assert.Equal(MembershipWatcher.MaxPolls, polls.Length);
         Assert.Equal(MembershipWatcher.MaxPolls, polls.Distinct().Count());
 
         Task<WriteResult> write = nodes.Store.PutLocalAsync("a", "key", [1], null).AsTask();
-        polled["b"].SetResult(new MemberList(2, [.. new[] { "b", "c", "d" }.Select(static name => new Member(name, "life of " + name, false))]));
+        polled["b"]
+            .SetResult(
+                new MemberList(
+                    2,
+                    [.. new[] { "b", "c", "d" }.Select(static name => new Member(name, "life of " + name, false))]
+                )
+            );
         Assert.Equal(WriteOutcome.Unknown, (await write.WaitAsync(Deadline)).Outcome);
         await stop.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => watching.WaitAsync(Deadline));
@@ -52,8 +64,12 @@ public sealed class MembershipWatcherTests
         nodes[name].Answer = static (_, _) => new TimeoutException();
         nodes.Pool.Eject(silent);
         using var stop = new CancellationTokenSource();
-        Task watching = new MembershipWatcher(nodes.Pool, () => "", nodes.Time, NullLogger<MembershipWatcher>.Instance)
-            .RunAsync(Silent(), stop.Token);
+        Task watching = new MembershipWatcher(
+            nodes.Pool,
+            () => "",
+            nodes.Time,
+            NullLogger<MembershipWatcher>.Instance
+        ).RunAsync(Silent(), stop.Token);
 
         Assert.True(silent.IsEjected(long.MaxValue), "the ejection ends without a reply");
 
@@ -72,9 +88,8 @@ public sealed class MembershipWatcherTests
         var reaches = new MemberList(1, [], Availability.Joined);
         var lost = new MemberList(1, [], Availability.Joined with { HasLostPrimary = true });
         nodes.Pool.Update(reaches);
-        nodes["b"].Answer = (method, _) => method == "WriteAsync"
-            ? new WriteResult(WriteOutcome.Unavailable, default, "b")
-            : null;
+        nodes["b"].Answer = (method, _) =>
+            method == "WriteAsync" ? new WriteResult(WriteOutcome.Unavailable, default, "b") : null;
         await nodes.Store.WriteAsync(Transaction.Of(new Write("key", [1])));
         Assert.All(Enumerable.Range(0, 4), _ => Assert.Equal("a", nodes.Pool.Next()!.Name));
 
@@ -91,6 +106,7 @@ public sealed class MembershipWatcherTests
     [SuppressMessage("Performance", "CA1852", Justification = "The generated proxy derives from it.")]
     internal class Silence : DispatchProxy
     {
-        protected override object? Invoke(MethodInfo? targetMethod, object?[]? args) => new TaskCompletionSource<MemberList>().Task;
+        protected override object? Invoke(MethodInfo? targetMethod, object?[]? args) =>
+            new TaskCompletionSource<MemberList>().Task;
     }
 }

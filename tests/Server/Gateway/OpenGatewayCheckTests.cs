@@ -19,22 +19,48 @@ public sealed class OpenGatewayCheckTests
     public async Task A_gateway_that_is_more_open_than_its_nodes_warns(bool hasTokens, bool nodesHaveTokens, bool warns)
     {
         var nodes = new FakeNodes("a");
-        nodes["a"].Answer = (method, _) => method != "GetStatusAsync" ? null : new ClusterStatus(
-            null, [new NodeStatus("a", NodeRole.Copies, true, 0, default, default, 0, RequiresToken: nodesHaveTokens)], "a", Availability.Joined);
+        nodes["a"].Answer = (method, _) =>
+            method != "GetStatusAsync"
+                ? null
+                : new ClusterStatus(
+                    null,
+                    [
+                        new NodeStatus(
+                            "a",
+                            NodeRole.Copies,
+                            true,
+                            0,
+                            default,
+                            default,
+                            0,
+                            RequiresToken: nodesHaveTokens
+                        ),
+                    ],
+                    "a",
+                    Availability.Joined
+                );
         var log = new Messages();
         var settings = new GatewaySettings { Security = { Tokens = hasTokens ? ["t"] : null } };
         using var check = new OpenGatewayCheck(settings, nodes.Store, nodes.Time, log);
         await check.StartAsync(CancellationToken.None);
         await check.ExecuteTask!.WaitAsync(Deadline);
-        Assert.Equal(warns, log.Written.Any(static message => message.Contains("these nodes do: a.", StringComparison.Ordinal)));
+        Assert.Equal(
+            warns,
+            log.Written.Any(static message => message.Contains("these nodes do: a.", StringComparison.Ordinal))
+        );
     }
 
     private sealed class Messages : ILogger<OpenGatewayCheck>
     {
         public ConcurrentQueue<string> Written { get; } = new();
 
-        public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
-            Written.Enqueue(formatter(state, exception));
+        public void Log<TState>(
+            LogLevel logLevel,
+            EventId eventId,
+            TState state,
+            Exception? exception,
+            Func<TState, Exception?, string> formatter
+        ) => Written.Enqueue(formatter(state, exception));
 
         public bool IsEnabled(LogLevel logLevel) => true;
 

@@ -26,14 +26,28 @@ public sealed class EntryCodecTests : IDisposable
         [
             new("k", [1, 2, 3], null, new LogPosition(1, 2)),
             new("", [], "", new LogPosition(0, 0)),
-            new("ä/\u20ac \U0001F600", new byte[100_000], "text/plain; charset=utf-8", new LogPosition(long.MaxValue, long.MaxValue), at),
+            new(
+                "ä/\u20ac \U0001F600",
+                new byte[100_000],
+                "text/plain; charset=utf-8",
+                new LogPosition(long.MaxValue, long.MaxValue),
+                at
+            ),
             new(new string('k', 1024), null, null, new LogPosition(3, 4)),
             new("k", [1, 2, 3], "text/plain", new LogPosition(1, 2), at),
         ];
-        entries = [.. entries, .. entries,
-            .. Enumerable.Range(0, 200).Select(i => new Entry($"key-{i}", BitConverter.GetBytes(i), null, new LogPosition(1, i)))];
+        entries =
+        [
+            .. entries,
+            .. entries,
+            .. Enumerable
+                .Range(0, 200)
+                .Select(i => new Entry($"key-{i}", BitConverter.GetBytes(i), null, new LogPosition(1, i))),
+        ];
 
-        KeyPage page = Serializer.Deserialize<KeyPage>(Serializer.SerializeToArray(new KeyPage(entries, true, new LogPosition(5, 6), 7)))!;
+        KeyPage page = Serializer.Deserialize<KeyPage>(
+            Serializer.SerializeToArray(new KeyPage(entries, true, new LogPosition(5, 6), 7))
+        )!;
 
         Assert.Equal(entries.Length, page.Entries.Length);
         foreach ((Entry sent, Entry received) in entries.Zip(page.Entries))
@@ -71,7 +85,14 @@ public sealed class EntryCodecTests : IDisposable
     [Fact]
     public void A_missing_entry_survives_a_round_trip()
     {
-        var sent = new FetchReply(FetchStatus.NotFound, null, null, null, new LogPosition(1, 2), TimeSpan.FromSeconds(3));
+        var sent = new FetchReply(
+            FetchStatus.NotFound,
+            null,
+            null,
+            null,
+            new LogPosition(1, 2),
+            TimeSpan.FromSeconds(3)
+        );
         Assert.Equal(sent, Serializer.Deserialize<FetchReply>(Serializer.SerializeToArray(sent)));
     }
 

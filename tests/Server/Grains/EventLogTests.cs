@@ -42,14 +42,27 @@ public sealed class EventLogTests
         var other = new EventLog("b", TimeProvider.System);
         foreach (EventLog log in new[] { _log, other })
         {
-            log.Record(new EventDraft("lost", EventLevel.Bad, "c is lost") { SharedId = "ended-c", IsSeenByAll = true, Node = "c" });
+            log.Record(
+                new EventDraft("lost", EventLevel.Bad, "c is lost")
+                {
+                    SharedId = "ended-c",
+                    IsSeenByAll = true,
+                    Node = "c",
+                }
+            );
         }
 
         _log.Add(other.Read(Guid.Empty, 0).Events);
         other.Add(_log.Read(Guid.Empty, 0).Events);
         Assert.Equal(Assert.Single(_log.Latest(10)), Assert.Single(other.Latest(10)));
         Assert.Empty(_log.Read(Guid.Empty, 0, onlyToSend: true).Events);
-        _log.Record(new EventDraft("out-of-sync", EventLevel.Warning, "c is no longer in sync") { SharedId = "out-of-sync-4", Node = "c" });
+        _log.Record(
+            new EventDraft("out-of-sync", EventLevel.Warning, "c is no longer in sync")
+            {
+                SharedId = "out-of-sync-4",
+                Node = "c",
+            }
+        );
         Assert.Single(_log.Read(Guid.Empty, 0, onlyToSend: true).Events);
     }
 
@@ -67,14 +80,26 @@ public sealed class EventLogTests
     [Fact]
     public void Long_texts_are_cut_and_refused()
     {
-        _log.Record(new EventDraft("disk", EventLevel.Bad, new string('x', 10_000), string.Concat(Enumerable.Repeat("\U0001F600", 5_000))));
+        _log.Record(
+            new EventDraft(
+                "disk",
+                EventLevel.Bad,
+                new string('x', 10_000),
+                string.Concat(Enumerable.Repeat("\U0001F600", 5_000))
+            )
+        );
         ClusterEvent cut = Assert.Single(_log.Latest(1));
         EventDraft.Check([cut]);
         Assert.Equal(EventDraft.MaxLength, cut.Text.Length);
         Assert.EndsWith("\U0001F600…", cut.Detail, StringComparison.Ordinal);
-        Assert.Throws<ArgumentException>(() => EventDraft.Check([cut with { Id = new string('x', EventDraft.MaxLength + 1) }]));
-        Assert.ThrowsAny<ArgumentException>(() => EventDraft.Check([.. Enumerable.Repeat(cut, IClusterEvents.MaxEvents + 1)]));
+        Assert.Throws<ArgumentException>(() =>
+            EventDraft.Check([cut with { Id = new string('x', EventDraft.MaxLength + 1) }])
+        );
+        Assert.ThrowsAny<ArgumentException>(() =>
+            EventDraft.Check([.. Enumerable.Repeat(cut, IClusterEvents.MaxEvents + 1)])
+        );
     }
 
-    private static ClusterEvent Event(string id, DateTimeOffset time, string kind) => new(id, time, "b", kind, EventLevel.Info, id);
+    private static ClusterEvent Event(string id, DateTimeOffset time, string kind) =>
+        new(id, time, "b", kind, EventLevel.Info, id);
 }

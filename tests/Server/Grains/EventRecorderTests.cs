@@ -43,8 +43,10 @@ public sealed class EventRecorderTests
         AssertLast("relay", "a does not reach the primary b", "it calls the primary through c");
         node.DroppingWrites(new LogPosition(4, 2), new LogPosition(4, 3), "b");
         AssertLast(
-            "lost-writes", "a drops writes from 4-2 to 4-3, which may have been acknowledged",
-            "the primary b lacks some or all; this is normal after a power loss, and a loss if its disk was restored");
+            "lost-writes",
+            "a drops writes from 4-2 to 4-3, which may have been acknowledged",
+            "the primary b lacks some or all; this is normal after a power loss, and a loss if its disk was restored"
+        );
         node.Repairing();
         AssertLast("disk", "a repairs its data with what the other nodes have", "no whole master is left");
         node.Repaired();
@@ -65,21 +67,60 @@ public sealed class EventRecorderTests
         AssertLast("out-of-sync", "b is no longer in sync", "the secondary is lost");
         registry.NewView(Both, Both with { Epoch = 5, IsContested = true }, "c has other data");
         AssertLast("contested", "Writes are refused because of two histories", "c has other data");
-        registry.NewView(Both, Both with { Epoch = 6, Primary = A with { IncarnationId = Guid.Empty } }, "the masters restarted");
+        registry.NewView(
+            Both,
+            Both with
+            {
+                Epoch = 6,
+                Primary = A with { IncarnationId = Guid.Empty },
+            },
+            "the masters restarted"
+        );
         AssertLast("elected", "a is the primary", "the masters restarted");
 
         int before = _log.Latest(int.MaxValue).Length;
-        registry.NewView(Both, Both with { Epoch = 7, Primary = B, Other = null, OtherInSync = false }, "the primary is lost");
+        registry.NewView(
+            Both,
+            Both with
+            {
+                Epoch = 7,
+                Primary = B,
+                Other = null,
+                OtherInSync = false,
+            },
+            "the primary is lost"
+        );
         registry.NewView(Both with { OtherInSync = false }, Both with { Epoch = 8 }, "the learner is in sync");
-        registry.NewView(Both, Both with { Epoch = 9, Other = null, OtherInSync = false }, EventRecorder.DroppedByPrimary);
+        registry.NewView(
+            Both,
+            Both with
+            {
+                Epoch = 9,
+                Other = null,
+                OtherInSync = false,
+            },
+            EventRecorder.DroppedByPrimary
+        );
         Assert.Equal(before, _log.Latest(int.MaxValue).Length);
     }
 
     [Fact]
     public void Requests_of_operators_name_the_token()
     {
-        AssertRequest("b is in maintenance for up to 10 min", "requested with the token ann", OperatorAction.Maintenance, "ann", TimeSpan.FromMinutes(10));
-        AssertRequest("The maintenance of b has ended", "requested without a token", OperatorAction.Maintenance, null, TimeSpan.Zero);
+        AssertRequest(
+            "b is in maintenance for up to 10 min",
+            "requested with the token ann",
+            OperatorAction.Maintenance,
+            "ann",
+            TimeSpan.FromMinutes(10)
+        );
+        AssertRequest(
+            "The maintenance of b has ended",
+            "requested without a token",
+            OperatorAction.Maintenance,
+            null,
+            TimeSpan.Zero
+        );
         AssertRequest("b stepped down", "requested with the token ann", OperatorAction.StepDown, "ann", TimeSpan.Zero);
         AssertRequest("b sent a backup", "requested with the token ann", OperatorAction.Backup, "ann", TimeSpan.Zero);
     }

@@ -30,7 +30,9 @@ public sealed class MessageTextTests : IDisposable
     [MemberData(nameof(Characters))]
     public void A_long_text_can_begin_anywhere_in_a_buffer_segment(string character)
     {
-        string text = string.Concat(Enumerable.Repeat(character, 1024 / System.Text.Encoding.UTF8.GetByteCount(character)));
+        string text = string.Concat(
+            Enumerable.Repeat(character, 1024 / System.Text.Encoding.UTF8.GetByteCount(character))
+        );
         foreach (object message in Messages(text))
         {
             for (int before = 0; before < 2 * 16; before++)
@@ -43,21 +45,32 @@ public sealed class MessageTextTests : IDisposable
     }
 
     private static object[] Messages(string text) =>
-    [
-        new Write(text, [1, 2], text, TimeSpan.FromSeconds(3), new Condition(new VersionMatch(true, []), null)),
-        new ListQuery(text, text, 5, IsStrong: true),
-        new ListedKey(text, new LogPosition(1, 2), 3, text, DateTimeOffset.UnixEpoch, [1]),
-        new ListResult(true, [new ListedKey(text, new LogPosition(1, 2), 3, null)], text, new LogPosition(1, 2), "node", "why", IsBusy: true),
-        new KeysResult(KeysOutcome.Page, [text, "k", text], text, "node"),
-        new RoleResult(RoleOutcome.Refused, "node", text),
-        new OperatorReply(RoleOutcome.Refused, text, View),
-        new SyncPageRequest(View, Id, text, 7),
-        new FetchRequest(text, TimeSpan.FromSeconds(1), IsStrong: true, MinSequence: 5, IncludesLocalHolders: true),
-        new ChangedKey(text, new LogPosition(1, 2)),
-        new WriteRequest(4, Transaction.Of(new Write(text, null))),
-        new Transaction([new Write(text, null, Kind: WriteKind.Add, Increment: 3)],
-            [new KeyCondition(text, Condition.Absent)], IdempotencyToken: new IdempotencyToken(text, [1])),
-    ];
+        [
+            new Write(text, [1, 2], text, TimeSpan.FromSeconds(3), new Condition(new VersionMatch(true, []), null)),
+            new ListQuery(text, text, 5, IsStrong: true),
+            new ListedKey(text, new LogPosition(1, 2), 3, text, DateTimeOffset.UnixEpoch, [1]),
+            new ListResult(
+                true,
+                [new ListedKey(text, new LogPosition(1, 2), 3, null)],
+                text,
+                new LogPosition(1, 2),
+                "node",
+                "why",
+                IsBusy: true
+            ),
+            new KeysResult(KeysOutcome.Page, [text, "k", text], text, "node"),
+            new RoleResult(RoleOutcome.Refused, "node", text),
+            new OperatorReply(RoleOutcome.Refused, text, View),
+            new SyncPageRequest(View, Id, text, 7),
+            new FetchRequest(text, TimeSpan.FromSeconds(1), IsStrong: true, MinSequence: 5, IncludesLocalHolders: true),
+            new ChangedKey(text, new LogPosition(1, 2)),
+            new WriteRequest(4, Transaction.Of(new Write(text, null))),
+            new Transaction(
+                [new Write(text, null, Kind: WriteKind.Add, Increment: 3)],
+                [new KeyCondition(text, Condition.Absent)],
+                IdempotencyToken: new IdempotencyToken(text, [1])
+            ),
+        ];
 
     private byte[] Serialized(object[] sent)
     {
@@ -67,17 +80,22 @@ public sealed class MessageTextTests : IDisposable
     }
 
     // Compares members, because arrays and conditions have reference equality.
-    private static bool Same(object? one, object? other) => (one, other) switch
-    {
-        (null, null) => true,
-        (null, _) or (_, null) => false,
-        (string, _) or (ValueType and not ChangedKey, _) => one.Equals(other),
-        (IEnumerable left, IEnumerable right) => left.Cast<object>().Zip(right.Cast<object>(), Same).All(static same => same)
-            && left.Cast<object>().Count() == right.Cast<object>().Count(),
-        _ => one.GetType() == other.GetType()
-            && one.GetType().GetProperties().Where(static member => member.GetIndexParameters().Length == 0 && member.CanWrite)
-                .All(member => Same(member.GetValue(one), member.GetValue(other))),
-    };
+    private static bool Same(object? one, object? other) =>
+        (one, other) switch
+        {
+            (null, null) => true,
+            (null, _) or (_, null) => false,
+            (string, _) or (ValueType and not ChangedKey, _) => one.Equals(other),
+            (IEnumerable left, IEnumerable right) => left.Cast<object>()
+                .Zip(right.Cast<object>(), Same)
+                .All(static same => same)
+                && left.Cast<object>().Count() == right.Cast<object>().Count(),
+            _ => one.GetType() == other.GetType()
+                && one.GetType()
+                    .GetProperties()
+                    .Where(static member => member.GetIndexParameters().Length == 0 && member.CanWrite)
+                    .All(member => Same(member.GetValue(one), member.GetValue(other))),
+        };
 
     // The smallest segments, so that texts begin at every distance from a segment's end.
     private sealed class SmallSegments : IBufferWriter<byte>

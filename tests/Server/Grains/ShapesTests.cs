@@ -25,6 +25,7 @@ public sealed class ShapesTests
         string[] gone = File.Exists(published) ? [.. File.ReadLines(published).Except(current)] : [];
         Assert.True(
             gone.Length == 0,
-            $"Nodes of the last release could not run beside this build. Put back what is gone, and add new ids, types or calls:\n{string.Join('\n', gone)}");
+            $"Nodes of the last release could not run beside this build. Put back what is gone, and add new ids, types or calls:\n{string.Join('\n', gone)}"
+        );
     }
 }

@@ -21,8 +21,9 @@ public sealed class ConsoleLogTests : IDisposable
     [InlineData("systemd", @"^<4>Some\.Category\[7\] a b System\.IO\.IOException: one two$")]
     public void An_entry_is_one_line_with_level_category_and_message(string formatter, string expected)
     {
-        string[] lines = Capture(
-            new() { [FormatterName] = formatter }, static log => Write(log, "Some.Category", LogLevel.Warning));
+        string[] lines = Capture(new() { [FormatterName] = formatter }, static log =>
+            Write(log, "Some.Category", LogLevel.Warning)
+        );
 
         Assert.Matches(expected, Assert.Single(lines));
     }
@@ -37,7 +38,10 @@ public sealed class ConsoleLogTests : IDisposable
         });
 
         JsonElement[] entries = [.. lines.Select(static line => JsonDocument.Parse(line).RootElement)];
-        Assert.Equal(["a\nb", "Ready.\nTry:"], entries.Select(static entry => entry.GetProperty("Message").GetString()));
+        Assert.Equal(
+            ["a\nb", "Ready.\nTry:"],
+            entries.Select(static entry => entry.GetProperty("Message").GetString())
+        );
         Assert.Equal("Some.Category", entries[0].GetProperty("Category").GetString());
         Assert.EndsWith("+00:00", entries[0].GetProperty("Timestamp").GetString(), StringComparison.Ordinal);
     }
@@ -62,7 +66,8 @@ public sealed class ConsoleLogTests : IDisposable
 
         Assert.Equal(
             ["warn: Orleans.Some[7]", "info: Diststore.Audit[7]", "info: Other[7]"],
-            lines.Select(static line => string.Join(' ', line.Split(' ')[2..4])));
+            lines.Select(static line => string.Join(' ', line.Split(' ')[2..4]))
+        );
     }
 
     [Theory]

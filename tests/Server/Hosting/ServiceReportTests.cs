@@ -38,8 +38,10 @@ public sealed class ServiceReportTests
             return new ServiceState(true, "Ready");
         }
 
-        Task report = new ServiceReport(notifier, Look, IsAlive, TimeProvider.System)
-            .RunAsync(TimeSpan.FromMilliseconds(2), stop.Token);
+        Task report = new ServiceReport(notifier, Look, IsAlive, TimeProvider.System).RunAsync(
+            TimeSpan.FromMilliseconds(2),
+            stop.Token
+        );
         await Task.WhenAll(looked.Task, askedAgain.Task).WaitAsync(Deadline);
         await stop.CancelAsync();
         await report.WaitAsync(Deadline);
@@ -64,8 +66,12 @@ public sealed class ServiceReportTests
         }
 
         // The next regular signal would come after an hour.
-        Task report = new ServiceReport(notifier, static () => new(true, "Ready"), IsAlive, TimeProvider.System)
-            .RunAsync(TimeSpan.FromHours(2), stop.Token);
+        Task report = new ServiceReport(
+            notifier,
+            static () => new(true, "Ready"),
+            IsAlive,
+            TimeProvider.System
+        ).RunAsync(TimeSpan.FromHours(2), stop.Token);
         await Eventually.TrueAsync(() => notifier.Received.Contains("WATCHDOG=1"));
         await stop.CancelAsync();
         await report.WaitAsync(Deadline);

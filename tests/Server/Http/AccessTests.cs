@@ -12,8 +12,10 @@ public sealed class AccessTests : IAsyncLifetime
 {
     private TestServer _server = null!;
 
-    public async Task InitializeAsync() => _server = await TestServer.StartAsync(
-        options => options.AllowedHosts = ServerOptions.HostsOf(IPAddress.Loopback, "Node-1"));
+    public async Task InitializeAsync() =>
+        _server = await TestServer.StartAsync(options =>
+            options.AllowedHosts = ServerOptions.HostsOf(IPAddress.Loopback, "Node-1")
+        );
 
     public async Task DisposeAsync() => await _server.DisposeAsync();
 
@@ -36,8 +38,17 @@ public sealed class AccessTests : IAsyncLifetime
     {
         foreach (string target in new[] { "/health/live", "/v1/kv/k", "/get/k", "/v1/cluster" })
         {
-            int status = (await _server.SendAsync($"GET {target} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n")).Status;
-            Assert.Equal(isServed ? target.EndsWith('k') ? 404 : 200 : 421, status);
+            int status = (
+                await _server.SendAsync($"GET {target} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n")
+            ).Status;
+            Assert.Equal(
+                isServed
+                    ? target.EndsWith('k')
+                        ? 404
+                        : 200
+                    : 421,
+                status
+            );
         }
     }
 
@@ -47,7 +58,10 @@ public sealed class AccessTests : IAsyncLifetime
     [InlineData("http://localhost/health/live", "localhost", 200)]
     [InlineData("http://127.0.0.1:9/health/live", "127.0.0.1:9", 200)]
     public async Task The_host_of_an_absolute_target_counts(string target, string host, int status) =>
-        Assert.Equal(status, (await _server.SendAsync($"GET {target} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n")).Status);
+        Assert.Equal(
+            status,
+            (await _server.SendAsync($"GET {target} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n")).Status
+        );
 
     [Fact]
     public async Task HTTP_1_0_requests_without_a_host_are_served() =>
@@ -56,7 +70,9 @@ public sealed class AccessTests : IAsyncLifetime
     [Fact]
     public async Task A_server_without_a_list_of_hosts_serves_any_host()
     {
-        await using TestServer any = await TestServer.StartAsync(options => options.AllowedHosts = ServerOptions.HostsOf(IPAddress.Any, "n"));
+        await using TestServer any = await TestServer.StartAsync(options =>
+            options.AllowedHosts = ServerOptions.HostsOf(IPAddress.Any, "n")
+        );
         Assert.Equal(200, (await any.SendAsync("GET /health/live HTTP/1.1\r\nHost: silo-1:8181\r\n\r\n")).Status);
     }
 
@@ -67,8 +83,9 @@ public sealed class AccessTests : IAsyncLifetime
     [InlineData("node-1", 421)]
     public async Task The_servers_own_address_is_always_allowed(string host, int status)
     {
-        await using TestServer named = await TestServer.StartAsync(
-            options => options.AllowedHosts = ServerOptions.HostsOf(IPAddress.Parse("10.0.0.11"), "node-1", ["db.example"]));
+        await using TestServer named = await TestServer.StartAsync(options =>
+            options.AllowedHosts = ServerOptions.HostsOf(IPAddress.Parse("10.0.0.11"), "node-1", ["db.example"])
+        );
         Assert.Equal(status, (await named.SendAsync($"GET /health/live HTTP/1.1\r\nHost: {host}\r\n\r\n")).Status);
     }
 
@@ -80,7 +97,8 @@ public sealed class AccessTests : IAsyncLifetime
     [InlineData("a:80", false)]
     [InlineData("http://a", false)]
     [InlineData("a b", false)]
-    public void A_list_of_hosts_is_checked(string text, bool isGood) => Assert.Equal(isGood, ServerOptions.TryParseHosts(text, out _));
+    public void A_list_of_hosts_is_checked(string text, bool isGood) =>
+        Assert.Equal(isGood, ServerOptions.TryParseHosts(text, out _));
 
     [Theory]
     [InlineData("Sec-Fetch-Site: cross-site", 403)]
@@ -102,12 +120,18 @@ public sealed class AccessTests : IAsyncLifetime
         {
             // A rejected request must respond without its body.
             string body = status == 403 ? "" : "v";
-            string request = $"POST {target} HTTP/1.1\r\nHost: localhost:8181\r\nContent-Length: 1\r\nConnection: close\r\n{headers}\r\n\r\n{body}";
+            string request =
+                $"POST {target} HTTP/1.1\r\nHost: localhost:8181\r\nContent-Length: 1\r\nConnection: close\r\n{headers}\r\n\r\n{body}";
             Assert.Equal(status, (await _server.SendAsync(request)).Status);
         }
 
-        Assert.Equal(status == 200, _server.Store.RoleWishes.Count > 0 && !_server.Store.Replicated.IsEmpty && !_server.Store.LocalOnly.IsEmpty);
-        Answer read = await _server.SendAsync($"GET /get/none HTTP/1.1\r\nHost: localhost:8181\r\nConnection: close\r\n{headers}\r\n\r\n");
+        Assert.Equal(
+            status == 200,
+            _server.Store.RoleWishes.Count > 0 && !_server.Store.Replicated.IsEmpty && !_server.Store.LocalOnly.IsEmpty
+        );
+        Answer read = await _server.SendAsync(
+            $"GET /get/none HTTP/1.1\r\nHost: localhost:8181\r\nConnection: close\r\n{headers}\r\n\r\n"
+        );
         Assert.Equal(status == 200 ? 404 : 403, read.Status);
     }
 
@@ -119,17 +143,36 @@ public sealed class AccessTests : IAsyncLifetime
     [InlineData("GET", "empty", 403)]
     public async Task Only_links_work_from_a_page_of_another_origin(string method, string destination, int status)
     {
-        string request = $"{method} /get/none HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\nConnection: close\r\n";
-        Assert.Equal(status, (await _server.SendAsync($"{request}Sec-Fetch-Site: cross-site\r\nSec-Fetch-Dest: {destination}\r\n\r\n")).Status);
+        string request =
+            $"{method} /get/none HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\nConnection: close\r\n";
+        Assert.Equal(
+            status,
+            (
+                await _server.SendAsync($"{request}Sec-Fetch-Site: cross-site\r\nSec-Fetch-Dest: {destination}\r\n\r\n")
+            ).Status
+        );
     }
 
     [Fact]
     public async Task An_origin_without_a_port_has_the_schemes_default_port()
     {
-        foreach ((string origin, string host) in new[] { ("http://localhost", "localhost:80"), ("https://localhost", "localhost"), ("http://[::1]", "[::1]") })
+        foreach (
+            (string origin, string host) in new[]
+            {
+                ("http://localhost", "localhost:80"),
+                ("https://localhost", "localhost"),
+                ("http://[::1]", "[::1]"),
+            }
+        )
         {
-            Assert.Equal(200, (await _server.SendAsync(
-                $"POST /k HTTP/1.1\r\nHost: {host}\r\nContent-Length: 1\r\nConnection: close\r\nOrigin: {origin}\r\n\r\nv")).Status);
+            Assert.Equal(
+                200,
+                (
+                    await _server.SendAsync(
+                        $"POST /k HTTP/1.1\r\nHost: {host}\r\nContent-Length: 1\r\nConnection: close\r\nOrigin: {origin}\r\n\r\nv"
+                    )
+                ).Status
+            );
         }
     }
 
@@ -147,7 +190,16 @@ public sealed class AccessTests : IAsyncLifetime
     public async Task Stored_values_are_sandboxed()
     {
         _server.Store.Change(new Entry("k", "<script>"u8.ToArray(), "text/html", new LogPosition(1, 1)));
-        foreach (string target in new[] { "GET /get/k", "GET /getlocal/k", "GET /v1/kv/k", "HEAD /v1/kv/k", "GET /v1/changes?live=false" })
+        foreach (
+            string target in new[]
+            {
+                "GET /get/k",
+                "GET /getlocal/k",
+                "GET /v1/kv/k",
+                "HEAD /v1/kv/k",
+                "GET /v1/changes?live=false",
+            }
+        )
         {
             Answer answer = await SendHeadAsync(target);
             Assert.Equal("sandbox; default-src 'none'", answer.Header("Content-Security-Policy"));
@@ -165,7 +217,9 @@ public sealed class AccessTests : IAsyncLifetime
     {
         foreach (string target in new[] { "PUT /v1/kv/k", "POST /k", "POST /local/k" })
         {
-            Answer answer = await _server.SendAsync($"{target} HTTP/1.1\r\nHost: localhost\r\n{header}\r\n\r\n1\r\nx\r\n0\r\n\r\n");
+            Answer answer = await _server.SendAsync(
+                $"{target} HTTP/1.1\r\nHost: localhost\r\n{header}\r\n\r\n1\r\nx\r\n0\r\n\r\n"
+            );
             Assert.Equal(501, answer.Status);
             Assert.Contains("chunked", answer.Body, StringComparison.Ordinal);
         }
@@ -183,13 +237,20 @@ public sealed class AccessTests : IAsyncLifetime
     [InlineData("1\r\nxy\r\n0\r\n\r\n")]
     public async Task A_malformed_chunk_is_a_client_error(string body)
     {
-        foreach (string head in new[]
+        foreach (
+            string head in new[]
+            {
+                "PUT /v1/kv/k HTTP/1.1",
+                "POST /k HTTP/1.1",
+                "POST / HTTP/1.1\r\nContent-Type: application/x-www-form-urlencoded",
+                "POST / HTTP/1.1\r\nContent-Type: multipart/form-data; boundary=b",
+                "POST /v1/nothing HTTP/1.1",
+            }
+        )
         {
-            "PUT /v1/kv/k HTTP/1.1", "POST /k HTTP/1.1", "POST / HTTP/1.1\r\nContent-Type: application/x-www-form-urlencoded",
-            "POST / HTTP/1.1\r\nContent-Type: multipart/form-data; boundary=b", "POST /v1/nothing HTTP/1.1",
-        })
-        {
-            Answer answer = await _server.SendAsync($"{head}\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n{body}");
+            Answer answer = await _server.SendAsync(
+                $"{head}\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n{body}"
+            );
             Assert.True(answer.Status is 400 or 404 or 413, $"{head} {answer.Status} {answer.Body}");
         }
 
@@ -202,10 +263,16 @@ public sealed class AccessTests : IAsyncLifetime
         using var client = new TcpClient();
         await client.ConnectAsync(IPAddress.Loopback, _server.Port);
         NetworkStream stream = client.GetStream();
-        await stream.WriteAsync(Encoding.ASCII.GetBytes($"{request} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"));
+        await stream.WriteAsync(
+            Encoding.ASCII.GetBytes($"{request} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
+        );
         var text = new MemoryStream();
         await stream.CopyToAsync(text);
         string all = Encoding.UTF8.GetString(text.ToArray());
-        return new Answer(int.Parse(all.AsSpan(9, 3), provider: null), all[..all.IndexOf("\r\n\r\n", StringComparison.Ordinal)], "");
+        return new Answer(
+            int.Parse(all.AsSpan(9, 3), provider: null),
+            all[..all.IndexOf("\r\n\r\n", StringComparison.Ordinal)],
+            ""
+        );
     }
 }

@@ -24,9 +24,7 @@ internal sealed partial class AnswerReader(Stream stream, bool mayBeHead)
     {
         try
         {
-            while (await HasAsync(1, deadline) && !await ReadAsync(deadline))
-            {
-            }
+            while (await HasAsync(1, deadline) && !await ReadAsync(deadline)) { }
 
             Assert.True(_at == _read.Length, $"after the last answer there came {Rest()}");
         }
@@ -50,8 +48,9 @@ internal sealed partial class AnswerReader(Stream stream, bool mayBeHead)
             _statuses.Add(status);
         }
 
-        ILookup<string, string> headers = head[1..].Select(Header).ToLookup(
-            static header => header.Name, static header => header.Value, StringComparer.OrdinalIgnoreCase);
+        ILookup<string, string> headers = head[1..]
+            .Select(Header)
+            .ToLookup(static header => header.Name, static header => header.Value, StringComparer.OrdinalIgnoreCase);
         bool closes = headers["Connection"].Contains("close");
         Assert.True(status != 405 || headers["Allow"].Any(), "405 without Allow");
         bool isChunked = headers["Transfer-Encoding"].Any();
@@ -67,13 +66,14 @@ internal sealed partial class AnswerReader(Stream stream, bool mayBeHead)
         }
         else if (headers["Content-Length"].Any())
         {
-            await BodyAsync(int.Parse(Assert.Single(headers["Content-Length"]), NumberStyles.None, CultureInfo.InvariantCulture), deadline);
+            await BodyAsync(
+                int.Parse(Assert.Single(headers["Content-Length"]), NumberStyles.None, CultureInfo.InvariantCulture),
+                deadline
+            );
         }
         else if (closes)
         {
-            while (await HasAsync((int)_read.Length - _at + 1, deadline))
-            {
-            }
+            while (await HasAsync((int)_read.Length - _at + 1, deadline)) { }
 
             _at = (int)_read.Length;
         }
@@ -110,7 +110,13 @@ internal sealed partial class AnswerReader(Stream stream, bool mayBeHead)
     private async Task BodyAsync(int length, CancellationToken deadline)
     {
         // An answer to HEAD has a length and no body; what follows is the next answer, or the end.
-        if (mayBeHead && (!await HasAsync(1, deadline) || (await HasAsync(StatusLineStart.Length, deadline) && Unread().StartsWith(StatusLineStart))))
+        if (
+            mayBeHead
+            && (
+                !await HasAsync(1, deadline)
+                || (await HasAsync(StatusLineStart.Length, deadline) && Unread().StartsWith(StatusLineStart))
+            )
+        )
         {
             return;
         }
@@ -130,13 +136,16 @@ internal sealed partial class AnswerReader(Stream stream, bool mayBeHead)
                 await NeedAsync((int)_read.Length - _at + 1, "a chunk's size", deadline);
             }
 
-            size = int.Parse(Encoding.ASCII.GetString(Unread()[..end]), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture);
+            size = int.Parse(
+                Encoding.ASCII.GetString(Unread()[..end]),
+                NumberStyles.AllowHexSpecifier,
+                CultureInfo.InvariantCulture
+            );
             _at += end + 2;
             await NeedAsync(size + 2, $"a chunk of {size} bytes", deadline);
             Assert.True(Unread()[size..].StartsWith("\r\n"u8), $"a chunk of {size} bytes is longer than it says");
             _at += size + 2;
-        }
-        while (size > 0);
+        } while (size > 0);
     }
 
     private static ReadOnlySpan<byte> StatusLineStart => "HTTP/1.1 "u8;
@@ -165,7 +174,8 @@ internal sealed partial class AnswerReader(Stream stream, bool mayBeHead)
                 _read.Write(buffer, 0, length);
                 _isEnd = length == 0;
             }
-            catch (IOException e) when (e.InnerException is SocketException { SocketErrorCode: SocketError.ConnectionReset })
+            catch (IOException e)
+                when (e.InnerException is SocketException { SocketErrorCode: SocketError.ConnectionReset })
             {
                 _isEnd = _isReset = true;
             }

@@ -19,7 +19,9 @@ public sealed class AuditTests : IDisposable
 
     private readonly TestTime _time = new();
     private readonly TokenFileFolder _folder = new(
-        TokenFileFolder.Line("ann", "admin", "token-one"), TokenFileFolder.Line("bob", "write", "token-two") + " b/");
+        TokenFileFolder.Line("ann", "admin", "token-one"),
+        TokenFileFolder.Line("bob", "write", "token-two") + " b/"
+    );
 
     public void Dispose() => _folder.Dispose();
 
@@ -35,18 +37,37 @@ public sealed class AuditTests : IDisposable
                 "token=ann address=127.0.0.1 method=POST route=/v1/cluster/backup key=- outcome=200",
                 "token=ann address=127.0.0.1 method=POST route=/v1/cluster/force-election?node=n1&accept-data-loss=yes key=- outcome=200",
             ],
-            await LinesAsync(server, Served, 2));
+            await LinesAsync(server, Served, 2)
+        );
     }
 
     [Fact]
     public async Task Each_written_key_has_a_line_without_its_value()
     {
         await using TestServer server = await StartAsync(auditsWrites: true);
-        await SendAsync(server, "PUT", "/v1/kv/b/%0D%0A2026-01-01%20info:%20Diststore.Audit%5B1020%5D%E2%80%A8", "token-two", "the-value");
-        await SendAsync(server, "POST", "/", "token-two", "key=b/form&value=the-value", "Content-Type: application/x-www-form-urlencoded\r\n");
         await SendAsync(
-            server, "POST", "/v1/transaction", "token-two",
-            """{"conditions":[{"key":"b/form","exists":true}],"operations":[{"put":"b/1","value":"dGhlLXZhbHVl"},{"delete":"b/*"}]}""", Json);
+            server,
+            "PUT",
+            "/v1/kv/b/%0D%0A2026-01-01%20info:%20Diststore.Audit%5B1020%5D%E2%80%A8",
+            "token-two",
+            "the-value"
+        );
+        await SendAsync(
+            server,
+            "POST",
+            "/",
+            "token-two",
+            "key=b/form&value=the-value",
+            "Content-Type: application/x-www-form-urlencoded\r\n"
+        );
+        await SendAsync(
+            server,
+            "POST",
+            "/v1/transaction",
+            "token-two",
+            """{"conditions":[{"key":"b/form","exists":true}],"operations":[{"put":"b/1","value":"dGhlLXZhbHVl"},{"delete":"b/*"}]}""",
+            Json
+        );
         await SendAsync(server, "DELETE", "/v1/kv?prefix=b/", "token-two");
         await SendAsync(server, "PUT", "/v1/kv/b/1?ttl=no", "token-two", "the-value");
         await SendAsync(server, "GET", "/v1/kv/b/1", "token-two");
@@ -62,7 +83,8 @@ public sealed class AuditTests : IDisposable
                 "PUT route=/v1/kv/{key} key=b/%0D%0A2026-01-01%20info%3A%20Diststore.Audit%5B1020%5D%E2%80%A8 outcome=201",
                 "PUT route=/v1/kv/{key} key=b/1 outcome=400/bad-request",
             ],
-            lines.Select(static line => line["token=bob address=127.0.0.1 method=".Length..]));
+            lines.Select(static line => line["token=bob address=127.0.0.1 method=".Length..])
+        );
     }
 
     [Fact]
@@ -72,11 +94,17 @@ public sealed class AuditTests : IDisposable
         using (var client = new TcpClient())
         {
             await client.ConnectAsync(IPAddress.Loopback, server.Port);
-            await client.GetStream().WriteAsync(
-                "PUT /v1/kv/b/1 HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer token-two\r\nContent-Length: 9\r\n\r\nthe"u8.ToArray());
+            await client
+                .GetStream()
+                .WriteAsync(
+                    "PUT /v1/kv/b/1 HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer token-two\r\nContent-Length: 9\r\n\r\nthe"u8.ToArray()
+                );
         }
 
-        Assert.Equal("token=bob address=127.0.0.1 method=PUT route=/v1/kv/{key} key=b/1 outcome=499", Assert.Single(await LinesAsync(server, Served, 1)));
+        Assert.Equal(
+            "token=bob address=127.0.0.1 method=PUT route=/v1/kv/{key} key=b/1 outcome=499",
+            Assert.Single(await LinesAsync(server, Served, 1))
+        );
     }
 
     [Fact]
@@ -93,7 +121,8 @@ public sealed class AuditTests : IDisposable
         }
 
         // The line of a later second can be one of the requests above, because it is written after the response.
-        const string Foreign = "token=bob address=127.0.0.1 method=POST route=/v1/read key=a/secret outcome=403/forbidden suppressed=";
+        const string Foreign =
+            "token=bob address=127.0.0.1 method=POST route=/v1/read key=a/secret outcome=403/forbidden suppressed=";
         string[] lines = [];
         for (int seconds = 1; !lines.Any(static line => line.StartsWith(Foreign, StringComparison.Ordinal)); seconds++)
         {
@@ -104,7 +133,10 @@ public sealed class AuditTests : IDisposable
             Assert.InRange(lines.Length, 2, 1 + seconds);
         }
 
-        Assert.Contains("token=- address=127.0.0.1 method=PUT route=/v1/kv/{key} key=a outcome=401/unauthorized suppressed=0", lines);
+        Assert.Contains(
+            "token=- address=127.0.0.1 method=PUT route=/v1/kv/{key} key=a outcome=401/unauthorized suppressed=0",
+            lines
+        );
         Assert.Empty(server.Log.AllOf(Served));
     }
 
@@ -118,22 +150,28 @@ public sealed class AuditTests : IDisposable
         }
 
         // A refusal is counted after its response was sent, so one of them can be in a later second.
-        int Counted(int eventId) => server.Log.AllOf(eventId).Sum(static line => int.Parse(line.Split("suppressed=")[1], null));
+        int Counted(int eventId) =>
+            server.Log.AllOf(eventId).Sum(static line => int.Parse(line.Split("suppressed=")[1], null));
         await Eventually.TrueAsync(
             () =>
             {
                 _time.AdvanceSeconds(1);
                 return server.Log.AllOf(Refused).Length + Counted(Refused) + Counted(Suppressed) >= 4;
             },
-            () => string.Join('\n', server.Log.AllOf(Suppressed)));
-        Assert.All(server.Log.AllOf(Suppressed), static line => Assert.StartsWith("address=127.0.0.1 ", line, StringComparison.Ordinal));
+            () => string.Join('\n', server.Log.AllOf(Suppressed))
+        );
+        Assert.All(server.Log.AllOf(Suppressed), static line =>
+            Assert.StartsWith("address=127.0.0.1 ", line, StringComparison.Ordinal)
+        );
     }
 
     [Fact]
     public void Many_addresses_share_a_line()
     {
         var limit = new RefusalLimit(_time, TimeSpan.FromSeconds(1));
-        int admitted = Enumerable.Range(0, 3 * RefusalLimit.MaxAddresses).Count(i => limit.TryAdmit(new IPAddress(i + 1), out _));
+        int admitted = Enumerable
+            .Range(0, 3 * RefusalLimit.MaxAddresses)
+            .Count(i => limit.TryAdmit(new IPAddress(i + 1), out _));
         Assert.Equal(RefusalLimit.MaxAddresses + 1, admitted);
         Assert.False(limit.TryAdmit(new IPAddress(1), out _));
         _time.AdvanceSeconds(1);
@@ -142,13 +180,22 @@ public sealed class AuditTests : IDisposable
         Assert.True(limit.TryAdmit(IPAddress.Loopback, out _));
     }
 
-    private static Task<Answer> SendAsync(TestServer server, string method, string target, string token, string body = "", string headers = "") =>
-        server.SendAsync(method, target, $"Authorization: Bearer {token}\r\n{headers}", body);
+    private static Task<Answer> SendAsync(
+        TestServer server,
+        string method,
+        string target,
+        string token,
+        string body = "",
+        string headers = ""
+    ) => server.SendAsync(method, target, $"Authorization: Bearer {token}\r\n{headers}", body);
 
     // A line is written after the response was sent.
     private static async Task<string[]> LinesAsync(TestServer server, int eventId, int count)
     {
-        await Eventually.TrueAsync(() => server.Log.AllOf(eventId).Length >= count, () => string.Join('\n', server.Log.AllOf(eventId)));
+        await Eventually.TrueAsync(
+            () => server.Log.AllOf(eventId).Length >= count,
+            () => string.Join('\n', server.Log.AllOf(eventId))
+        );
 
         // The lines of different connections can change places.
         string[] lines = [.. server.Log.AllOf(eventId).Order(StringComparer.Ordinal)];
@@ -160,6 +207,9 @@ public sealed class AuditTests : IDisposable
     private Task<TestServer> StartAsync(bool auditsWrites = false)
     {
         TokensFile file = TokensFile.Open(_folder.File);
-        return TestServer.StartAsync(options => (options.TokensFile, options.AuditsWrites) = (file, auditsWrites), _time);
+        return TestServer.StartAsync(
+            options => (options.TokensFile, options.AuditsWrites) = (file, auditsWrites),
+            _time
+        );
     }
 }

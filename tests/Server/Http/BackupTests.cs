@@ -11,7 +11,10 @@ public sealed class BackupTests
     {
         await using var server = await TestServer.StartAsync();
         server.Store.BackupParts = new Queue<byte[]>(["one "u8.ToArray(), "two"u8.ToArray()]);
-        using HttpResponseMessage answer = await server.Client.PostAsync(new Uri("/v1/cluster/backup", UriKind.Relative), null);
+        using HttpResponseMessage answer = await server.Client.PostAsync(
+            new Uri("/v1/cluster/backup", UriKind.Relative),
+            null
+        );
         Assert.Equal("one two", await answer.Content.ReadAsStringAsync());
         await server.Store.BackupEnded.Task.WaitAsync(TimeSpan.FromSeconds(60));
     }

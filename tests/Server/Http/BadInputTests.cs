@@ -15,7 +15,8 @@ public sealed class BadInputTests : IAsyncLifetime
 
     private TestServer _server = null!;
 
-    public async Task InitializeAsync() => _server = await TestServer.StartAsync(options => options.MaxValueBytes = Limit);
+    public async Task InitializeAsync() =>
+        _server = await TestServer.StartAsync(options => options.MaxValueBytes = Limit);
 
     public async Task DisposeAsync()
     {
@@ -27,17 +28,31 @@ public sealed class BadInputTests : IAsyncLifetime
     public static TheoryData<string, string, int, string> BadTargets()
     {
         var data = new TheoryData<string, string, int, string>();
-        foreach ((string suffix, string word) in new[]
-        {
-            ("", "empty"), ("%zz", "percent-encoding"), ("%4", "percent-encoding"), ("%ff", "UTF-8"),
-            (new string('x', 1025), "1024 bytes"), (string.Concat(Enumerable.Repeat("%61", 1025)), "1024 bytes"), ("a#b", "%23"),
-            ("k?nonsense=1", "nonsense"),
-        })
-        {
-            foreach ((string method, string route) in new[]
+        foreach (
+            (string suffix, string word) in new[]
             {
-                ("GET", "/get/"), ("GET", "/getlocal/"), ("POST", "/local/"), ("GET", "/v1/kv/"), ("PUT", "/v1/kv/"), ("DELETE", "/v1/kv/"),
-            })
+                ("", "empty"),
+                ("%zz", "percent-encoding"),
+                ("%4", "percent-encoding"),
+                ("%ff", "UTF-8"),
+                (new string('x', 1025), "1024 bytes"),
+                (string.Concat(Enumerable.Repeat("%61", 1025)), "1024 bytes"),
+                ("a#b", "%23"),
+                ("k?nonsense=1", "nonsense"),
+            }
+        )
+        {
+            foreach (
+                (string method, string route) in new[]
+                {
+                    ("GET", "/get/"),
+                    ("GET", "/getlocal/"),
+                    ("POST", "/local/"),
+                    ("GET", "/v1/kv/"),
+                    ("PUT", "/v1/kv/"),
+                    ("DELETE", "/v1/kv/"),
+                }
+            )
             {
                 data.Add(method, route + suffix, 400, word);
             }
@@ -49,7 +64,21 @@ public sealed class BadInputTests : IAsyncLifetime
         }
 
         data.Add("GET", "/v1/kv/k?ttl=5", 400, "ttl");
-        foreach (string ttl in new[] { "", "0", "-1", "+1", "x", "1e3", "1,5", "0.00000001", "3153600001", "99999999999999999999999999999999" })
+        foreach (
+            string ttl in new[]
+            {
+                "",
+                "0",
+                "-1",
+                "+1",
+                "x",
+                "1e3",
+                "1,5",
+                "0.00000001",
+                "3153600001",
+                "99999999999999999999999999999999",
+            }
+        )
         {
             data.Add("PUT", "/v1/kv/k?ttl=" + Uri.EscapeDataString(ttl), 400, "ttl");
         }
@@ -63,13 +92,25 @@ public sealed class BadInputTests : IAsyncLifetime
             data.Add("GET", "/v1/changes?since=" + id, 400, "since");
         }
 
-        foreach ((string query, string word) in new[]
-        {
-            ("prefix=a&key=a", "prefix and key"), ("prefix=&key=a", "prefix and key"), ("key=", "key is empty"), ("key", "key is empty"),
-            ("key=a%00b", "key contains NUL"), ("key=%ff", "UTF-8"), ("key=" + new string('x', 1025), "1024 bytes"), ("key=a&key=b", "twice"),
-            ("prefix=%00", "prefix contains NUL"), ("prefix=%ff", "UTF-8"), ("prefix=%zz", "percent-encoding"),
-            ("prefix=" + new string('x', 1025), "1024 bytes"), ("values=maybe", "values takes true or false"), ("values=", "values takes true or false"),
-        })
+        foreach (
+            (string query, string word) in new[]
+            {
+                ("prefix=a&key=a", "prefix and key"),
+                ("prefix=&key=a", "prefix and key"),
+                ("key=", "key is empty"),
+                ("key", "key is empty"),
+                ("key=a%00b", "key contains NUL"),
+                ("key=%ff", "UTF-8"),
+                ("key=" + new string('x', 1025), "1024 bytes"),
+                ("key=a&key=b", "twice"),
+                ("prefix=%00", "prefix contains NUL"),
+                ("prefix=%ff", "UTF-8"),
+                ("prefix=%zz", "percent-encoding"),
+                ("prefix=" + new string('x', 1025), "1024 bytes"),
+                ("values=maybe", "values takes true or false"),
+                ("values=", "values takes true or false"),
+            }
+        )
         {
             data.Add("GET", "/v1/changes?" + query, 400, word);
         }
@@ -98,7 +139,10 @@ public sealed class BadInputTests : IAsyncLifetime
         Answer answer = await _server.SendAsync(method, target);
         Assert.Equal(status, answer.Status);
         Assert.Contains(word, answer.Body, StringComparison.Ordinal);
-        string type = status == 400 ? "bad-request" : word == "nobody" ? "no-such-node" : "no-such-route";
+        string type =
+            status == 400 ? "bad-request"
+            : word == "nobody" ? "no-such-node"
+            : "no-such-route";
         if (target.StartsWith("/v1/", StringComparison.Ordinal))
         {
             Assert.Contains("application/problem+json", answer.Headers, StringComparison.Ordinal);
@@ -172,7 +216,12 @@ public sealed class BadInputTests : IAsyncLifetime
     {
         foreach (string target in new[] { "/", "/local" })
         {
-            Answer answer = await _server.SendAsync("POST", target, "Content-Type: application/x-www-form-urlencoded\r\n", form);
+            Answer answer = await _server.SendAsync(
+                "POST",
+                target,
+                "Content-Type: application/x-www-form-urlencoded\r\n",
+                form
+            );
             Assert.Equal(400, answer.Status);
             Assert.Contains(word, answer.Body, StringComparison.Ordinal);
         }
@@ -185,10 +234,23 @@ public sealed class BadInputTests : IAsyncLifetime
         using HttpResponseMessage answer = await _server.Client.PostAsync(new Uri("/", UriKind.Relative), noValue);
         Assert.Equal(HttpStatusCode.BadRequest, answer.StatusCode);
         Assert.Contains("no field value", await answer.Content.ReadAsStringAsync(), StringComparison.Ordinal);
-        using var misspelt = new MultipartFormDataContent { { new StringContent("k"), "key" }, { new StringContent("v"), "val" } };
+        using var misspelt = new MultipartFormDataContent
+        {
+            { new StringContent("k"), "key" },
+            { new StringContent("v"), "val" },
+        };
         using HttpResponseMessage unknown = await _server.Client.PostAsync(new Uri("/", UriKind.Relative), misspelt);
-        Assert.Contains("the field val is not known here", await unknown.Content.ReadAsStringAsync(), StringComparison.Ordinal);
-        Answer cut = await _server.SendAsync("POST", "/", "Content-Type: multipart/form-data; boundary=b\r\n", "--b\r\nContent-Disp");
+        Assert.Contains(
+            "the field val is not known here",
+            await unknown.Content.ReadAsStringAsync(),
+            StringComparison.Ordinal
+        );
+        Answer cut = await _server.SendAsync(
+            "POST",
+            "/",
+            "Content-Type: multipart/form-data; boundary=b\r\n",
+            "--b\r\nContent-Disp"
+        );
         Assert.Equal(400, cut.Status);
         Answer none = await _server.SendAsync("POST", "/", "Content-Type: multipart/form-data\r\n", "x");
         Assert.Equal(400, none.Status);
@@ -227,10 +289,16 @@ public sealed class BadInputTests : IAsyncLifetime
     [InlineData("POST", "/k", "application/octet-stream", Limit + 1)]
     [InlineData("POST", "/local/k", "application/octet-stream", Limit + 1)]
     [InlineData("POST", "/", "application/x-www-form-urlencoded", 100_000_000)]
-    public async Task A_Content_Length_over_the_limit_is_refused_before_the_body_is_sent(string method, string target, string type, int length)
+    public async Task A_Content_Length_over_the_limit_is_refused_before_the_body_is_sent(
+        string method,
+        string target,
+        string type,
+        int length
+    )
     {
         Answer answer = await _server.SendAsync(
-            $"{method} {target} HTTP/1.1\r\nHost: x\r\nContent-Type: {type}\r\nContent-Length: {length}\r\n\r\n");
+            $"{method} {target} HTTP/1.1\r\nHost: x\r\nContent-Type: {type}\r\nContent-Length: {length}\r\n\r\n"
+        );
         Assert.Equal(413, answer.Status);
         Assert.Contains($"{Limit} bytes", answer.Body, StringComparison.Ordinal);
     }
@@ -244,7 +312,9 @@ public sealed class BadInputTests : IAsyncLifetime
         using var client = new TcpClient();
         await client.ConnectAsync(IPAddress.Loopback, _server.Port);
         NetworkStream stream = client.GetStream();
-        await stream.WriteAsync(Encoding.ASCII.GetBytes($"{method} {target} HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"));
+        await stream.WriteAsync(
+            Encoding.ASCII.GetBytes($"{method} {target} HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n")
+        );
         byte[] chunk = [.. "1000\r\n"u8, .. new byte[0x1000], .. "\r\n"u8];
         for (int sent = 0; sent <= Limit; sent += 0x1000)
         {
@@ -289,7 +359,10 @@ public sealed class BadInputTests : IAsyncLifetime
 
         // The server may respond or reset the connection. DisposeAsync checks that nothing was stored.
         byte[] buffer = new byte[1024];
-        int read = await stream.ReadAsync(buffer).AsTask().ContinueWith(task => task.IsCompletedSuccessfully ? task.Result : 0, TaskScheduler.Default);
+        int read = await stream
+            .ReadAsync(buffer)
+            .AsTask()
+            .ContinueWith(task => task.IsCompletedSuccessfully ? task.Result : 0, TaskScheduler.Default);
         Assert.DoesNotContain("HTTP/1.1 2", Encoding.ASCII.GetString(buffer, 0, read), StringComparison.Ordinal);
     }
 
@@ -298,7 +371,10 @@ public sealed class BadInputTests : IAsyncLifetime
     [InlineData("PUT", "If-Match")]
     public async Task Too_many_entity_tags_are_refused(string method, string name)
     {
-        string tags = string.Join(", ", Enumerable.Range(1, VersionMatch.MaxVersions + 1).Select(static number => $"\"1-{number}\""));
+        string tags = string.Join(
+            ", ",
+            Enumerable.Range(1, VersionMatch.MaxVersions + 1).Select(static number => $"\"1-{number}\"")
+        );
         Answer answer = await _server.SendAsync(method, "/v1/kv/k", $"{name}: {tags}\r\n");
         Assert.Equal(400, answer.Status);
         Assert.Contains($"more than {VersionMatch.MaxVersions}", answer.Body, StringComparison.Ordinal);
@@ -307,7 +383,12 @@ public sealed class BadInputTests : IAsyncLifetime
     [Fact]
     public async Task A_form_for_one_node_accepts_no_ttl()
     {
-        Answer answer = await _server.SendAsync("POST", "/local", "Content-Type: application/x-www-form-urlencoded\r\n", "key=k&value=1&ttl=5");
+        Answer answer = await _server.SendAsync(
+            "POST",
+            "/local",
+            "Content-Type: application/x-www-form-urlencoded\r\n",
+            "key=k&value=1&ttl=5"
+        );
         Assert.Equal(400, answer.Status);
         Assert.Contains("ttl", answer.Body, StringComparison.Ordinal);
     }
@@ -329,7 +410,10 @@ public sealed class BadInputTests : IAsyncLifetime
         var answer = new MemoryStream();
         await stream.CopyToAsync(answer);
         // GOAWAY with HTTP_1_1_REQUIRED (RFC 9113, sections 6.8 and 7).
-        Assert.Equal("000008" + "07" + "00" + "00000000" + "00000000" + "0000000D", Convert.ToHexString(answer.ToArray()));
+        Assert.Equal(
+            "000008" + "07" + "00" + "00000000" + "00000000" + "0000000D",
+            Convert.ToHexString(answer.ToArray())
+        );
         Assert.Equal(505, (await _server.SendAsync("GET /get/k HTTP/2.0\r\nHost: x\r\n\r\n")).Status);
     }
 

@@ -54,23 +54,33 @@ public sealed class BudgetedBufferTests : IDisposable
 
     [Fact]
     public void The_reservation_is_limited_for_all_segment_sizes() =>
-        Gen.Select(Gen.Int[0, 100_000].Array[0, 6], Gen.Int[0, 2]).Sample((pieces, kind) =>
-        {
-            int length = pieces.Sum();
-            long? expected = kind == 0 ? null : kind == 1 ? length : length + 1000;
-            byte[] all = new byte[length];
-            new Random(length).NextBytes(all);
-            using MemoryLease lease = _memory.OpenForBody(expected);
-            using var buffer = new BudgetedBuffer(lease, Max, expected);
-            int at = 0;
-            foreach (int piece in pieces)
-            {
-                Assert.Equal(BufferResult.Done, buffer.Append(all.AsSpan(at, piece)));
-                at += piece;
-                Assert.InRange(lease.Held, at, Math.Min(Math.Max(2 * at, BudgetedBuffer.FirstBytes), at + MemoryLimiter.StepBytes));
-            }
+        Gen.Select(Gen.Int[0, 100_000].Array[0, 6], Gen.Int[0, 2])
+            .Sample(
+                (pieces, kind) =>
+                {
+                    int length = pieces.Sum();
+                    long? expected =
+                        kind == 0 ? null
+                        : kind == 1 ? length
+                        : length + 1000;
+                    byte[] all = new byte[length];
+                    new Random(length).NextBytes(all);
+                    using MemoryLease lease = _memory.OpenForBody(expected);
+                    using var buffer = new BudgetedBuffer(lease, Max, expected);
+                    int at = 0;
+                    foreach (int piece in pieces)
+                    {
+                        Assert.Equal(BufferResult.Done, buffer.Append(all.AsSpan(at, piece)));
+                        at += piece;
+                        Assert.InRange(
+                            lease.Held,
+                            at,
+                            Math.Min(Math.Max(2 * at, BudgetedBuffer.FirstBytes), at + MemoryLimiter.StepBytes)
+                        );
+                    }
 
-            Assert.Equal(all, buffer.ToArray());
-            Assert.Equal(length, lease.Held);
-        });
+                    Assert.Equal(all, buffer.ToArray());
+                    Assert.Equal(length, lease.Held);
+                }
+            );
 }

@@ -36,8 +36,7 @@ public sealed class CertificateFilesTests : IDisposable
     }
 
     [Fact]
-    public async Task A_client_with_a_certificate_of_the_CA_is_accepted() =>
-        Assert.Null(await ShakeHandsAsync());
+    public async Task A_client_with_a_certificate_of_the_CA_is_accepted() => Assert.Null(await ShakeHandsAsync());
 
     [Fact]
     public async Task A_certificate_of_a_second_CA_is_accepted_if_both_are_in_the_file()
@@ -64,12 +63,18 @@ public sealed class CertificateFilesTests : IDisposable
         (Stream server, Stream client) = await ConnectAsync();
         using var serving = new SslStream(server);
         using var calling = new SslStream(client);
-        Task accepted = serving.AuthenticateAsServerAsync(_server.Open(true).ForServer(problem => refused = problem)).WaitAsync(Deadline);
-        Task called = calling.AuthenticateAsClientAsync(new SslClientAuthenticationOptions
-        {
-            TargetHost = "localhost",
-            RemoteCertificateValidationCallback = static (_, certificate, _, _) => certificate is not null,
-        }).WaitAsync(Deadline);
+        Task accepted = serving
+            .AuthenticateAsServerAsync(_server.Open(true).ForServer(problem => refused = problem))
+            .WaitAsync(Deadline);
+        Task called = calling
+            .AuthenticateAsClientAsync(
+                new SslClientAuthenticationOptions
+                {
+                    TargetHost = "localhost",
+                    RemoteCertificateValidationCallback = static (_, certificate, _, _) => certificate is not null,
+                }
+            )
+            .WaitAsync(Deadline);
         await Assert.ThrowsAsync<AuthenticationException>(() => accepted);
         await Record.ExceptionAsync(() => called);
         Assert.Equal("it sent no certificate", refused);
@@ -91,7 +96,10 @@ public sealed class CertificateFilesTests : IDisposable
     {
         using var server = new TcpListener(IPAddress.Loopback, 0);
         server.Start();
-        IssuedCertificate issued = Issue(_stranger, new X509AuthorityInformationAccessExtension(null, [$"http://{server.LocalEndpoint}/ca.cer"]));
+        IssuedCertificate issued = Issue(
+            _stranger,
+            new X509AuthorityInformationAccessExtension(null, [$"http://{server.LocalEndpoint}/ca.cer"])
+        );
         _client.Replace(issued);
         Assert.NotNull(await ShakeHandsAsync());
         Assert.False(server.Pending());
@@ -109,7 +117,9 @@ public sealed class CertificateFilesTests : IDisposable
     [Fact]
     public async Task A_certificate_for_servers_is_not_one_for_clients()
     {
-        _client.Replace(Issue(_authority, new X509EnhancedKeyUsageExtension([new Oid("1.3.6.1.5.5.7.3.1")], critical: false)));
+        _client.Replace(
+            Issue(_authority, new X509EnhancedKeyUsageExtension([new Oid("1.3.6.1.5.5.7.3.1")], critical: false))
+        );
         Assert.Contains("NotValidForUsage", await ShakeHandsAsync(), StringComparison.Ordinal);
     }
 
@@ -206,18 +216,32 @@ public sealed class CertificateFilesTests : IDisposable
         CertificateFiles files = _server.Open(time: _time);
         Assert.Empty(files.Warnings);
         _time.JumpWall(TimeSpan.FromDays(7));
-        Assert.StartsWith("the certificate of Https:CertificateFile expires on 20", Assert.Single(files.Warnings), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "the certificate of Https:CertificateFile expires on 20",
+            Assert.Single(files.Warnings),
+            StringComparison.Ordinal
+        );
         _time.JumpWall(TimeSpan.FromDays(14));
-        Assert.StartsWith("the certificate of Https:CertificateFile expired on 20", Assert.Single(files.Warnings), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "the certificate of Https:CertificateFile expired on 20",
+            Assert.Single(files.Warnings),
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
     public void Invalid_files_are_named()
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        string passphrase = key.ExportEncryptedPkcs8PrivateKeyPem("sesame", new PbeParameters(PbeEncryptionAlgorithm.Aes256Cbc, HashAlgorithmName.SHA256, 1));
+        string passphrase = key.ExportEncryptedPkcs8PrivateKeyPem(
+            "sesame",
+            new PbeParameters(PbeEncryptionAlgorithm.Aes256Cbc, HashAlgorithmName.SHA256, 1)
+        );
         File.WriteAllText(_server.Key.Path, passphrase);
-        Assert.Equal($"Https:KeyFile names {_server.Key.Path}, which has a passphrase; remove it and protect the file instead", Problem());
+        Assert.Equal(
+            $"Https:KeyFile names {_server.Key.Path}, which has a passphrase; remove it and protect the file instead",
+            Problem()
+        );
         File.WriteAllText(_server.Key.Path, key.ExportPkcs8PrivateKeyPem());
         Assert.Contains("that fits the first certificate of", Problem(), StringComparison.Ordinal);
         File.WriteAllBytes(_server.Key.Path, new byte[600_000]);
@@ -226,9 +250,15 @@ public sealed class CertificateFilesTests : IDisposable
         IssuedCertificate issued = CertificateFolder.Issue(_authority);
         _server.Replace(issued);
         File.WriteAllText(_server.Authorities.Path, issued.Certificate);
-        Assert.Equal($"Https:ClientCaFile names {_server.Authorities.Path}, which has no self-signed CA certificate", Problem());
+        Assert.Equal(
+            $"Https:ClientCaFile names {_server.Authorities.Path}, which has no self-signed CA certificate",
+            Problem()
+        );
         File.WriteAllText(_server.Authorities.Path, issued.Certificate.Replace("MII", "AAA", StringComparison.Ordinal));
-        Assert.Equal($"Https:ClientCaFile names {_server.Authorities.Path}, which has a damaged certificate", Problem());
+        Assert.Equal(
+            $"Https:ClientCaFile names {_server.Authorities.Path}, which has a damaged certificate",
+            Problem()
+        );
 
         string Problem() => Assert.Throws<InvalidDataException>(() => _server.Open(true)).Message;
     }
@@ -247,7 +277,8 @@ public sealed class CertificateFilesTests : IDisposable
         (Stream accepted, Stream connected) = await ConnectAsync();
         await Task.WhenAll(
             RunAsync(new SslStream(accepted), stream => stream.AuthenticateAsServerAsync(server)),
-            RunAsync(new SslStream(connected), stream => stream.AuthenticateAsClientAsync(client)));
+            RunAsync(new SslStream(connected), stream => stream.AuthenticateAsClientAsync(client))
+        );
         return refused;
 
         async Task RunAsync(SslStream stream, Func<SslStream, Task> authenticate)
@@ -275,9 +306,17 @@ public sealed class CertificateFilesTests : IDisposable
     private static IssuedCertificate Issue(TrialAuthority authority, X509Extension extension)
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        var request = new CertificateRequest("CN=peer", key, HashAlgorithmName.SHA256) { CertificateExtensions = { extension } };
+        var request = new CertificateRequest("CN=peer", key, HashAlgorithmName.SHA256)
+        {
+            CertificateExtensions = { extension },
+        };
         using X509Certificate2 issuer = CertificateFolder.WithKey(authority.Own);
-        using X509Certificate2 issued = request.Create(issuer, DateTimeOffset.UtcNow.AddDays(-1), DateTimeOffset.UtcNow.AddDays(1), [1, 2, 3]);
+        using X509Certificate2 issued = request.Create(
+            issuer,
+            DateTimeOffset.UtcNow.AddDays(-1),
+            DateTimeOffset.UtcNow.AddDays(1),
+            [1, 2, 3]
+        );
         return new IssuedCertificate(issued.ExportCertificatePem(), key.ExportPkcs8PrivateKeyPem());
     }
 
@@ -288,8 +327,15 @@ public sealed class CertificateFilesTests : IDisposable
         var request = new CertificateRequest("CN=intermediate", key, HashAlgorithmName.SHA256);
         request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, false, 0, true));
         request.CertificateExtensions.Add(new X509SubjectKeyIdentifierExtension(request.PublicKey, false));
-        using X509Certificate2 issued = request.Create(root, DateTimeOffset.UtcNow.AddYears(-1), DateTimeOffset.UtcNow.AddYears(1), [9]);
-        return TrialAuthority.Open(new IssuedCertificate(issued.ExportCertificatePem(), key.ExportPkcs8PrivateKeyPem()));
+        using X509Certificate2 issued = request.Create(
+            root,
+            DateTimeOffset.UtcNow.AddYears(-1),
+            DateTimeOffset.UtcNow.AddYears(1),
+            [9]
+        );
+        return TrialAuthority.Open(
+            new IssuedCertificate(issued.ExportCertificatePem(), key.ExportPkcs8PrivateKeyPem())
+        );
     }
 
     // One check of the follower, a second after the last.

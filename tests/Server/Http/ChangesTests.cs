@@ -15,12 +15,13 @@ public sealed class ChangesTests : IAsyncLifetime
 
     private TestServer _server = null!;
 
-    public async Task InitializeAsync() => _server = await TestServer.StartAsync(options =>
-    {
-        options.MaxChangeStreams = 2;
-        options.ChangeHeartbeat = TimeSpan.FromMilliseconds(200);
-        options.ChangeSourceTimeout = TimeSpan.FromSeconds(2);
-    });
+    public async Task InitializeAsync() =>
+        _server = await TestServer.StartAsync(options =>
+        {
+            options.MaxChangeStreams = 2;
+            options.ChangeHeartbeat = TimeSpan.FromMilliseconds(200);
+            options.ChangeSourceTimeout = TimeSpan.FromSeconds(2);
+        });
 
     public async Task DisposeAsync() => await _server.DisposeAsync();
 
@@ -44,7 +45,12 @@ public sealed class ChangesTests : IAsyncLifetime
         Assert.Equal("1970-01-01T00:00:00.000Z", lines[1].GetProperty("expiresAt").GetString());
         Assert.False(lines[2].TryGetProperty("value", out _));
 
-        Assert.Equal(["1-2", "2-3"], (await LinesAsync("/v1/changes?live=false&since=1-1")).Select(static line => line.GetProperty("id").GetString()));
+        Assert.Equal(
+            ["1-2", "2-3"],
+            (await LinesAsync("/v1/changes?live=false&since=1-1")).Select(static line =>
+                line.GetProperty("id").GetString()
+            )
+        );
         Assert.Empty(await LinesAsync("/v1/changes?live=false&since=2-3"));
     }
 
@@ -56,7 +62,12 @@ public sealed class ChangesTests : IAsyncLifetime
     public async Task Several_tokens_mean_the_beginning(string since)
     {
         Put("a", [], new LogPosition(1, 1));
-        Assert.Equal(["1-1"], (await LinesAsync("/v1/changes?live=false" + since)).Select(static line => line.GetProperty("id").GetString()));
+        Assert.Equal(
+            ["1-1"],
+            (await LinesAsync("/v1/changes?live=false" + since)).Select(static line =>
+                line.GetProperty("id").GetString()
+            )
+        );
     }
 
     [Fact]
@@ -65,7 +76,8 @@ public sealed class ChangesTests : IAsyncLifetime
         await using TestServer server = await TestServer.StartAsync(static options => options.MaxConnections = 3);
         using var client = new HttpClient(new SocketsHttpHandler { UseProxy = false, MaxResponseDrainSize = 0 });
         client.BaseAddress = new Uri($"http://127.0.0.1:{server.Port}");
-        using HttpResponseMessage first = await WatchAsync(), second = await WatchAsync();
+        using HttpResponseMessage first = await WatchAsync(),
+            second = await WatchAsync();
         Assert.Equal((HttpStatusCode.OK, HttpStatusCode.ServiceUnavailable), (first.StatusCode, second.StatusCode));
 
         first.Dispose();
@@ -101,7 +113,12 @@ public sealed class ChangesTests : IAsyncLifetime
         Assert.Equal(["1-1.1-3", "1-3"], lines.Select(static line => line.GetProperty("id").GetString()));
         Assert.Equal(["1-1", "1-3"], lines.Select(static line => line.GetProperty("version").GetString()));
 
-        Assert.Equal(["1-3"], (await LinesAsync("/v1/changes?live=false&since=1-1.1-3")).Select(static line => line.GetProperty("id").GetString()));
+        Assert.Equal(
+            ["1-3"],
+            (await LinesAsync("/v1/changes?live=false&since=1-1.1-3")).Select(static line =>
+                line.GetProperty("id").GetString()
+            )
+        );
         Assert.Contains("1-1.1-3", asked);
 
         // The page was scanned further than its last change.
@@ -147,7 +164,11 @@ public sealed class ChangesTests : IAsyncLifetime
     {
         Put("a", [1], new LogPosition(1, 1));
         Put("b", [2], new LogPosition(1, 2));
-        using HttpResponseMessage answer = await OpenAsync("/v1/changes?since=0-0", ("Accept", "text/event-stream"), ("Last-Event-ID", "1-1"));
+        using HttpResponseMessage answer = await OpenAsync(
+            "/v1/changes?since=0-0",
+            ("Accept", "text/event-stream"),
+            ("Last-Event-ID", "1-1")
+        );
         Assert.Equal("text/event-stream", answer.Content.Headers.ContentType?.MediaType);
         Assert.Equal("no-store", answer.Headers.CacheControl?.ToString());
         using var reader = new StreamReader(await answer.Content.ReadAsStreamAsync());
@@ -211,7 +232,11 @@ public sealed class ChangesTests : IAsyncLifetime
         using HttpResponseMessage lines = await OpenAsync("/v1/changes");
         Assert.EndsWith("\n{\"gone\":true}\n", await lines.Content.ReadAsStringAsync(), StringComparison.Ordinal);
         using HttpResponseMessage events = await OpenAsync("/v1/changes", ("Accept", "text/event-stream"));
-        Assert.EndsWith("\n\nevent: gone\ndata: {\"gone\":true}\n\n", await events.Content.ReadAsStringAsync(), StringComparison.Ordinal);
+        Assert.EndsWith(
+            "\n\nevent: gone\ndata: {\"gone\":true}\n\n",
+            await events.Content.ReadAsStringAsync(),
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -225,7 +250,8 @@ public sealed class ChangesTests : IAsyncLifetime
 
         Put("a", [1], new LogPosition(1, 1));
         int asked = 0;
-        _server.Store.Changes = query => query.Since == LogPosition.Zero || (query.Since.Position.Sequence == 1 && ++asked > 2) ? null : unavailable;
+        _server.Store.Changes = query =>
+            query.Since == LogPosition.Zero || (query.Since.Position.Sequence == 1 && ++asked > 2) ? null : unavailable;
         using HttpResponseMessage answer = await OpenAsync("/v1/changes", ("Accept", "text/event-stream"));
         using var reader = new StreamReader(await answer.Content.ReadAsStreamAsync());
         Assert.Equal(("1-1", "put", "a"), await Feed.EventAsync(reader));
@@ -237,8 +263,10 @@ public sealed class ChangesTests : IAsyncLifetime
 
         // An incomplete response must not end cleanly.
         _server.Store.ListedUpTo = new LogPosition(2, 2);
-        _server.Store.Changes = query => query.Since == LogPosition.Zero
-            ? new ChangesResult(ChangesOutcome.Page, [_server.Store.Replicated["a"]], "n1") : unavailable;
+        _server.Store.Changes = query =>
+            query.Since == LogPosition.Zero
+                ? new ChangesResult(ChangesOutcome.Page, [_server.Store.Replicated["a"]], "n1")
+                : unavailable;
         await Assert.ThrowsAnyAsync<Exception>(async () => await LinesAsync("/v1/changes?live=false"));
     }
 
@@ -246,14 +274,18 @@ public sealed class ChangesTests : IAsyncLifetime
     public async Task Changes_out_of_order_are_skipped()
     {
         Entry At(long sequence) => new("k" + sequence, [1], null, new LogPosition(1, sequence));
-        _server.Store.Changes = query => query.Since.Position.Sequence switch
-        {
-            0 => new ChangesResult(ChangesOutcome.Page, [At(1), At(3), At(3), At(2)], "n1"),
-            3 => new ChangesResult(ChangesOutcome.Page, [At(2), At(3), At(4)], "n1"),
-            _ => new ChangesResult(ChangesOutcome.Page, [], "n1"),
-        };
+        _server.Store.Changes = query =>
+            query.Since.Position.Sequence switch
+            {
+                0 => new ChangesResult(ChangesOutcome.Page, [At(1), At(3), At(3), At(2)], "n1"),
+                3 => new ChangesResult(ChangesOutcome.Page, [At(2), At(3), At(4)], "n1"),
+                _ => new ChangesResult(ChangesOutcome.Page, [], "n1"),
+            };
         _server.Store.ListedUpTo = new LogPosition(1, 4);
-        Assert.Equal(["1-1", "1-3", "1-4"], (await LinesAsync("/v1/changes?live=false")).Select(static line => line.GetProperty("id").GetString()));
+        Assert.Equal(
+            ["1-1", "1-3", "1-4"],
+            (await LinesAsync("/v1/changes?live=false")).Select(static line => line.GetProperty("id").GetString())
+        );
     }
 
     [Fact]
@@ -273,21 +305,33 @@ public sealed class ChangesTests : IAsyncLifetime
     [Fact]
     public async Task A_client_that_does_not_read_is_disconnected()
     {
-        await using TestServer server = await TestServer.StartAsync(static options => options.ChangeReadTimeout = TimeSpan.FromMilliseconds(500));
+        await using TestServer server = await TestServer.StartAsync(static options =>
+            options.ChangeReadTimeout = TimeSpan.FromMilliseconds(500)
+        );
         byte[] value = new byte[1 << 20];
         int asked = 0;
         server.Store.Changes = query =>
         {
             Interlocked.Increment(ref asked);
-            return new ChangesResult(ChangesOutcome.Page, [new Entry("k", value, null, new LogPosition(1, query.Since.Position.Sequence + 1))], "n1");
+            return new ChangesResult(
+                ChangesOutcome.Page,
+                [new Entry("k", value, null, new LogPosition(1, query.Since.Position.Sequence + 1))],
+                "n1"
+            );
         };
         using var client = new TcpClient { ReceiveBufferSize = 4096 };
         await client.ConnectAsync(IPAddress.Loopback, server.Port);
         await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes("GET /v1/changes HTTP/1.1\r\nHost: x\r\n\r\n"));
-        Assert.Contains("read nothing", await server.Log.FirstAsync(1001).WaitAsync(Deadline), StringComparison.Ordinal);
+        Assert.Contains(
+            "read nothing",
+            await server.Log.FirstAsync(1001).WaitAsync(Deadline),
+            StringComparison.Ordinal
+        );
         Assert.InRange(asked, 1, 50);
         int sent = asked;
-        await Assert.ThrowsAnyAsync<IOException>(async () => await client.GetStream().CopyToAsync(Stream.Null).WaitAsync(Deadline));
+        await Assert.ThrowsAnyAsync<IOException>(async () =>
+            await client.GetStream().CopyToAsync(Stream.Null).WaitAsync(Deadline)
+        );
         Assert.Equal(sent, asked);
     }
 
@@ -308,8 +352,20 @@ public sealed class ChangesTests : IAsyncLifetime
         _server.Store.Changes = query =>
         {
             asked.Add(query.Since.ToString());
-            Entry[] after = [.. _server.Store.Replicated.Values.Where(entry => entry.Version > query.Since.Position).OrderBy(static entry => entry.Version)];
-            return new ChangesResult(ChangesOutcome.Page, after, FakeStore.Name, Through: through, SnapshotThrough: passUpto, ReadAt: readAt);
+            Entry[] after =
+            [
+                .. _server
+                    .Store.Replicated.Values.Where(entry => entry.Version > query.Since.Position)
+                    .OrderBy(static entry => entry.Version),
+            ];
+            return new ChangesResult(
+                ChangesOutcome.Page,
+                after,
+                FakeStore.Name,
+                Through: through,
+                SnapshotThrough: passUpto,
+                ReadAt: readAt
+            );
         };
         return asked;
     }
@@ -317,7 +373,8 @@ public sealed class ChangesTests : IAsyncLifetime
     private void Put(string key, byte[] value, LogPosition version, DateTimeOffset? expiresAt = null) =>
         _server.Store.Change(new Entry(key, value, "text/x", version, expiresAt));
 
-    private Task<HttpResponseMessage> OpenAsync(string target, params (string Name, string Value)[] headers) => Feed.OpenAsync(_server, target, headers);
+    private Task<HttpResponseMessage> OpenAsync(string target, params (string Name, string Value)[] headers) =>
+        Feed.OpenAsync(_server, target, headers);
 
     private Task<JsonElement[]> LinesAsync(string target) => Feed.LinesAsync(_server, target);
 }

@@ -14,7 +14,13 @@ public sealed class CollectionTests
     [InlineData("hash", Hash, "application/json", "hash+json", "{\"a\":\"\\u003C\\u0022\"}")]
     [InlineData("list", Hash, "application/json", "list+json", "[\"a\",\"\\u003C\\u0022\"]")]
     [InlineData("hash", "\0\0\0\u0009a", "application/json", "hash", "\0\0\0\u0009a")]
-    public async Task The_bytes_are_returned_unless_JSON_is_accepted_and_possible(string kind, string value, string accept, string type, string body)
+    public async Task The_bytes_are_returned_unless_JSON_is_accepted_and_possible(
+        string kind,
+        string value,
+        string accept,
+        string type,
+        string body
+    )
     {
         await using TestServer server = await TestServer.StartAsync();
         await server.SendAsync("PUT", "/v1/kv/k", $"Content-Type: application/vnd.diststore.{kind}\r\n", value);
@@ -22,11 +28,18 @@ public sealed class CollectionTests
         Answer answer = await server.SendAsync("GET", "/v1/kv/k", $"Accept: {accept}\r\n");
 
         Assert.Equal((200, body), (answer.Status, answer.Body));
-        Assert.Contains($"\r\nContent-Type: application/vnd.diststore.{type}\r\n", answer.Headers, StringComparison.Ordinal);
+        Assert.Contains(
+            $"\r\nContent-Type: application/vnd.diststore.{type}\r\n",
+            answer.Headers,
+            StringComparison.Ordinal
+        );
         Assert.Contains("\r\nVary: Accept", answer.Headers, StringComparison.Ordinal);
     }
 
     [Fact]
     public void An_item_that_is_no_text_is_Base64_in_JSON() =>
-        Assert.Equal("{\"a\":{\"base64\":\"/w==\"}}"u8.ToArray(), CollectionValues.ToJson(ValueKind.Hash, [0, 0, 0, 1, (byte)'a', 0, 0, 0, 1, 0xff]));
+        Assert.Equal(
+            "{\"a\":{\"base64\":\"/w==\"}}"u8.ToArray(),
+            CollectionValues.ToJson(ValueKind.Hash, [0, 0, 0, 1, (byte)'a', 0, 0, 0, 1, 0xff])
+        );
 }

@@ -26,7 +26,17 @@ public sealed class ConditionTests : IAsyncLifetime
     {
         Assert.Equal(204, (await _server.SendAsync("PUT", $"/v1/kv/k?ttl={ttl}", body: "w")).Status);
         Assert.Equal(TimeSpan.FromSeconds(seconds), _server.Store.Asked!.TimeToLive);
-        Assert.Equal(200, (await _server.SendAsync("POST", "/", "Content-Type: application/x-www-form-urlencoded\r\n", $"key=f&value=w&ttl={ttl}")).Status);
+        Assert.Equal(
+            200,
+            (
+                await _server.SendAsync(
+                    "POST",
+                    "/",
+                    "Content-Type: application/x-www-form-urlencoded\r\n",
+                    $"key=f&value=w&ttl={ttl}"
+                )
+            ).Status
+        );
         Assert.Equal(TimeSpan.FromSeconds(seconds), _server.Store.Asked!.TimeToLive);
         Assert.Equal(204, (await _server.SendAsync("PUT", "/v1/kv/k", body: "w")).Status);
         Assert.Null(_server.Store.Asked!.TimeToLive);
@@ -66,9 +76,17 @@ public sealed class ConditionTests : IAsyncLifetime
     [InlineData("DELETE", "k", "If-None-Match: \"1-1\"", 412)]
     public async Task Conditions_are_evaluated(string method, string key, string headers, int status)
     {
-        Answer answer = await _server.SendAsync(method, "/v1/kv/" + key, headers + "\r\n", method == "PUT" ? "new" : "");
+        Answer answer = await _server.SendAsync(
+            method,
+            "/v1/kv/" + key,
+            headers + "\r\n",
+            method == "PUT" ? "new" : ""
+        );
         Assert.Equal(status, answer.Status);
-        Assert.Equal(status is 201 || (key == "k" && !(method == "DELETE" && status == 204)), _server.Store.Replicated.ContainsKey(key));
+        Assert.Equal(
+            status is 201 || (key == "k" && !(method == "DELETE" && status == 204)),
+            _server.Store.Replicated.ContainsKey(key)
+        );
         if (status is 304)
         {
             Assert.Contains("\r\nETag: \"1-1\"", answer.Headers, StringComparison.Ordinal);
@@ -90,14 +108,22 @@ public sealed class ConditionTests : IAsyncLifetime
     [Fact]
     public async Task The_maximum_number_of_entity_tags_is_accepted()
     {
-        string tags = string.Join(',', Enumerable.Range(1, VersionMatch.MaxVersions).Select(static number => $"\"1-{number}\""));
+        string tags = string.Join(
+            ',',
+            Enumerable.Range(1, VersionMatch.MaxVersions).Select(static number => $"\"1-{number}\"")
+        );
         Assert.Equal(304, (await _server.SendAsync("GET", "/v1/kv/k", $"If-None-Match: {tags}\r\n")).Status);
     }
 
     [Fact]
     public async Task A_full_store_returns_507()
     {
-        _server.Store.Write = new WriteResult(WriteOutcome.OverQuota, default, "n1", "the masters hold as much as Data:MaxBytes allows");
+        _server.Store.Write = new WriteResult(
+            WriteOutcome.OverQuota,
+            default,
+            "n1",
+            "the masters hold as much as Data:MaxBytes allows"
+        );
         Answer put = await _server.SendAsync("PUT", "/v1/kv/k", body: "w");
         Assert.Equal(507, put.Status);
         Assert.Contains("application/problem+json", put.Headers, StringComparison.Ordinal);

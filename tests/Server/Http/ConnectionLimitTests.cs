@@ -147,7 +147,9 @@ public sealed class ConnectionLimitTests
     public async Task Connections_without_a_valid_token_are_replaced_first()
     {
         using var limit = new ConnectionLimit(3, _time, NullLogger.Instance);
-        await using Connection idle = new(), busy = new(), unknown = new();
+        await using Connection idle = new(),
+            busy = new(),
+            unknown = new();
         Task[] served =
         [
             .. new[] { idle, busy, unknown }.Select(one =>
@@ -163,7 +165,10 @@ public sealed class ConnectionLimitTests
             }),
         ];
         Assert.True(await TryEnterAsync(limit));
-        Assert.Equal([false, false, true], new[] { idle, busy, unknown }.Select(static one => one.ConnectionClosed.IsCancellationRequested));
+        Assert.Equal(
+            [false, false, true],
+            new[] { idle, busy, unknown }.Select(static one => one.ConnectionClosed.IsCancellationRequested)
+        );
         Assert.True(await TryEnterAsync(limit));
         foreach (Connection one in new[] { idle, busy, unknown })
         {
@@ -193,12 +198,14 @@ public sealed class ConnectionLimitTests
     {
         bool isServed = false;
         await using var connection = new Connection();
-        await limit.ServeAsync(connection, connection =>
-        {
-            isServed = true;
-            connection.Abort(new ConnectionAbortedException());
-            return Task.CompletedTask;
-        }).WaitAsync(Deadline);
+        await limit
+            .ServeAsync(connection, connection =>
+            {
+                isServed = true;
+                connection.Abort(new ConnectionAbortedException());
+                return Task.CompletedTask;
+            })
+            .WaitAsync(Deadline);
         return isServed;
     }
 
@@ -209,9 +216,11 @@ public sealed class ConnectionLimitTests
 
         private readonly CancellationTokenSource _closed = new();
 
-        public Connection() => (Transport, ConnectionClosed) = (new Pipes(new Pipe().Reader, _output.Writer), _closed.Token);
+        public Connection() =>
+            (Transport, ConnectionClosed) = (new Pipes(new Pipe().Reader, _output.Writer), _closed.Token);
 
-        public TaskCompletionSource<FlushResult> Flush { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        public TaskCompletionSource<FlushResult> Flush { get; } =
+            new(TaskCreationOptions.RunContinuationsAsynchronously);
 
         public bool HasCompletedOutput => _output.Reader.TryRead(out ReadResult read) && read.IsCompleted;
 

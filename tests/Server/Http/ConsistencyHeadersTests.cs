@@ -6,7 +6,15 @@ namespace Diststore.Server.Tests.Http;
 /// <summary>Parsing of the required freshness.</summary>
 public sealed class ConsistencyHeadersTests : IAsyncLifetime
 {
-    private static readonly string[] Reads = ["GET /v1/kv/k", "HEAD /v1/kv/k", "GET /v1/kv/none", "GET /get/k", "HEAD /get/k", "GET /get/none"];
+    private static readonly string[] Reads =
+    [
+        "GET /v1/kv/k",
+        "HEAD /v1/kv/k",
+        "GET /v1/kv/none",
+        "GET /get/k",
+        "HEAD /get/k",
+        "GET /get/none",
+    ];
 
     private TestServer _server = null!;
 
@@ -40,10 +48,16 @@ public sealed class ConsistencyHeadersTests : IAsyncLifetime
     [InlineData("Cache-Control: only-if-cached", "here")]
     [InlineData("Cache-Control: only-if-cached, max-stale", "stale+any here")]
     [InlineData("Cache-Control: no-store", "no-copy")]
-    [InlineData("Cache-Control: no-store\r\nCache-Control: ,max-age=3 ,\r\nCache-Control: no-cache", "strong age<=3 no-copy")]
+    [InlineData(
+        "Cache-Control: no-store\r\nCache-Control: ,max-age=3 ,\r\nCache-Control: no-cache",
+        "strong age<=3 no-copy"
+    )]
     [InlineData("Cache-Control: only-if-cached=1, no-store=\"a,b\"", "here no-copy")]
     // Unknown directives, and those without effect.
-    [InlineData("Cache-Control: min-fresh=5, no-transform, s-maxage=1, foo, bar=\"no-cache, max-age=0\", private=\"max-stale\"", "")]
+    [InlineData(
+        "Cache-Control: min-fresh=5, no-transform, s-maxage=1, foo, bar=\"no-cache, max-age=0\", private=\"max-stale\"",
+        ""
+    )]
     [InlineData("Cache-Control: x-max-age=1, max-agee=1, nocache", "")]
     // An invalid number counts as 0. A malformed header means a strong read.
     [InlineData("Cache-Control: max-age", "age<=0")]
@@ -167,7 +181,12 @@ public sealed class ConsistencyHeadersTests : IAsyncLifetime
         Answer answer = await _server.SendAsync(parts[0], parts[1], Lines(headers));
         Assert.True(answer.Status is 200 or 304 or 404 or 504, $"{read}: {answer}");
         ReadOptions asked = Assert.NotNull(_server.Store.AskedRead);
-        Assert.Equal(parts[1].StartsWith("/get/", StringComparison.Ordinal) ? ReadScope.IncludingLocalOnly : ReadScope.Replicated, asked.Scope);
+        Assert.Equal(
+            parts[1].StartsWith("/get/", StringComparison.Ordinal)
+                ? ReadScope.IncludingLocalOnly
+                : ReadScope.Replicated,
+            asked.Scope
+        );
         return string.Join(' ', Describe(asked));
     }
 
@@ -204,7 +223,8 @@ public sealed class ConsistencyHeadersTests : IAsyncLifetime
         }
     }
 
-    private static string Seconds(TimeSpan time) => time == TimeSpan.MaxValue ? "any" : time.TotalSeconds.ToString(provider: null);
+    private static string Seconds(TimeSpan time) =>
+        time == TimeSpan.MaxValue ? "any" : time.TotalSeconds.ToString(provider: null);
 
     private static string Lines(string headers) => headers.Length == 0 ? "" : headers + "\r\n";
 }

@@ -8,7 +8,8 @@ public sealed class DashboardTests : IAsyncLifetime
 {
     private TestServer _server = null!;
 
-    public async Task InitializeAsync() => _server = await TestServer.StartAsync(static options => options.Tokens = ["secret"]);
+    public async Task InitializeAsync() =>
+        _server = await TestServer.StartAsync(static options => options.Tokens = ["secret"]);
 
     public async Task DisposeAsync() => await _server.DisposeAsync();
 
@@ -33,13 +34,19 @@ public sealed class DashboardTests : IAsyncLifetime
         Assert.StartsWith("default-src 'none'; script-src 'self'; style-src 'self';", policy, StringComparison.Ordinal);
         Assert.DoesNotContain("unsafe", policy, StringComparison.Ordinal);
 
-        string[] files = [.. page.Body.Split('"').Where(static text => Path.GetExtension(text) is ".js" or ".css" or ".svg")];
+        string[] files =
+        [
+            .. page.Body.Split('"').Where(static text => Path.GetExtension(text) is ".js" or ".css" or ".svg"),
+        ];
         Assert.Contains("app.js", files);
         foreach (string file in files)
         {
             Answer answer = await _server.SendAsync("GET", $"/ui/{file}");
             Assert.Equal((200, "nosniff"), (answer.Status, answer.Header("X-Content-Type-Options")));
-            Assert.Equal(304, (await _server.SendAsync("GET", $"/ui/{file}", $"If-None-Match: {answer.Header("ETag")}\r\n")).Status);
+            Assert.Equal(
+                304,
+                (await _server.SendAsync("GET", $"/ui/{file}", $"If-None-Match: {answer.Header("ETag")}\r\n")).Status
+            );
         }
     }
 
@@ -64,7 +71,8 @@ public sealed class DashboardTests : IAsyncLifetime
         await GetAsync("Cache-Control: max-age=1\r\n");
         Assert.Equal(3, reads);
 
-        async Task GetAsync(string headers) => Assert.Equal(200, (await server.SendAsync("GET", "/v1/cluster", headers)).Status);
+        async Task GetAsync(string headers) =>
+            Assert.Equal(200, (await server.SendAsync("GET", "/v1/cluster", headers)).Status);
     }
 
     [Fact]

@@ -35,7 +35,10 @@ internal sealed class Description
             return null;
         }
 
-        JsonNode? response = _root["paths"]![path]?[method.ToLowerInvariant()]?["responses"]?[answer.Status.ToString(provider: null)];
+        JsonNode? response = _root["paths"]![path]
+            ?[method.ToLowerInvariant()]
+            ?["responses"]
+            ?[answer.Status.ToString(provider: null)];
         if (response is null)
         {
             return $"{method} {path} has no {answer.Status} in the description";
@@ -47,9 +50,13 @@ internal sealed class Description
             return null;
         }
 
-        response = response["$ref"] is { } reference ? _root["components"]!["responses"]![reference.ToString().Split('/')[^1]]! : response;
+        response = response["$ref"] is { } reference
+            ? _root["components"]!["responses"]![reference.ToString().Split('/')[^1]]!
+            : response;
         return response["content"]?[type]?["schema"] is { } schema
-            ? Documents(type, answer.Body).Select(text => ProblemWith(schema, text)).FirstOrDefault(static problem => problem is not null)
+            ? Documents(type, answer.Body)
+                .Select(text => ProblemWith(schema, text))
+                .FirstOrDefault(static problem => problem is not null)
             : $"{method} {path} {answer.Status} has no {type} in the description";
     }
 
@@ -60,9 +67,15 @@ internal sealed class Description
     private string PathOf(string path) =>
         _root["paths"]![path] is not null
             ? path
-            : _root["paths"]!.AsObject().Select(static described => described.Key)
-                .Where(described => described.EndsWith("{key}", StringComparison.Ordinal) && path.StartsWith(described[..^5], StringComparison.Ordinal))
-                .MaxBy(static described => described.Length) ?? path;
+            : _root["paths"]!
+                .AsObject()
+                .Select(static described => described.Key)
+                .Where(described =>
+                    described.EndsWith("{key}", StringComparison.Ordinal)
+                    && path.StartsWith(described[..^5], StringComparison.Ordinal)
+                )
+                .MaxBy(static described => described.Length)
+                ?? path;
 
     private string? ProblemWith(JsonNode described, string body)
     {
@@ -73,7 +86,10 @@ internal sealed class Description
         }
 
         using JsonDocument document = JsonDocument.Parse(body);
-        EvaluationResults results = schema.Evaluate(document.RootElement, new EvaluationOptions { OutputFormat = OutputFormat.List });
+        EvaluationResults results = schema.Evaluate(
+            document.RootElement,
+            new EvaluationOptions { OutputFormat = OutputFormat.List }
+        );
         return results.IsValid ? null : $"{body} is not as described: {JsonSerializer.Serialize(results)}";
     }
 

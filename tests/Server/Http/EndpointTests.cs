@@ -14,7 +14,14 @@ namespace Diststore.Server.Tests.Http;
 /// <summary>Checks all endpoints that the server has, so that a new one cannot be forgotten.</summary>
 public sealed class EndpointTests : IAsyncLifetime
 {
-    private static readonly string[] OpenPaths = ["/", "/health/live", "/health/ready", "/openapi/v1.json", "/ui/{key}"];
+    private static readonly string[] OpenPaths =
+    [
+        "/",
+        "/health/live",
+        "/health/ready",
+        "/openapi/v1.json",
+        "/ui/{key}",
+    ];
 
     private readonly TokenFileFolder _folder = new(AccessMatrix.FileLines);
     private TestServer _server = null!;
@@ -23,7 +30,11 @@ public sealed class EndpointTests : IAsyncLifetime
         from endpoint in _server.Services.GetRequiredService<EndpointDataSource>().Endpoints.Cast<RouteEndpoint>()
         where endpoint.Order != int.MaxValue // the fallback
         from method in endpoint.Metadata.GetRequiredMetadata<IHttpMethodMetadata>().HttpMethods
-        select new Operation(method, endpoint.RoutePattern.RawText!.Replace("**", "", StringComparison.Ordinal), endpoint);
+        select new Operation(
+            method,
+            endpoint.RoutePattern.RawText!.Replace("**", "", StringComparison.Ordinal),
+            endpoint
+        );
 
     public async Task InitializeAsync() => _server = await TestServer.StartAsync(UseTokens);
 
@@ -48,7 +59,9 @@ public sealed class EndpointTests : IAsyncLifetime
     [Fact]
     public async Task The_description_has_exactly_the_endpoints()
     {
-        JsonObject paths = JsonNode.Parse((await _server.SendAsync("GET", "/openapi/v1.json")).Body)!["paths"]!.AsObject();
+        JsonObject paths = JsonNode.Parse((await _server.SendAsync("GET", "/openapi/v1.json")).Body)![
+            "paths"
+        ]!.AsObject();
         IEnumerable<string> described =
             from path in paths
             from operation in path.Value!.AsObject()
@@ -63,13 +76,17 @@ public sealed class EndpointTests : IAsyncLifetime
         IEnumerable<string> mapped = Operations
             .Where(static one => one.Method != "HEAD")
             .Select(static one => $"{one.Method} {one.Path} {RolePolicies.Of(one.Endpoint)}");
-        Assert.Equal(AccessMatrix.Cases.Select(static row => $"{row.Route} {row.Role}").Distinct().Order(), mapped.Order());
+        Assert.Equal(
+            AccessMatrix.Cases.Select(static row => $"{row.Route} {row.Role}").Distinct().Order(),
+            mapped.Order()
+        );
     }
 
     [Fact]
-    public void Only_writes_take_an_idempotency_key() => Assert.All(
-        Operations.Where(static one => one.Endpoint.TakesIdempotencyKey()),
-        static one => Assert.Equal(RoleNames.Write, RolePolicies.Of(one.Endpoint)));
+    public void Only_writes_take_an_idempotency_key() =>
+        Assert.All(Operations.Where(static one => one.Endpoint.TakesIdempotencyKey()), static one =>
+            Assert.Equal(RoleNames.Write, RolePolicies.Of(one.Endpoint))
+        );
 
     [Theory]
     [InlineData("/new/without-policy", "admin", 403)]

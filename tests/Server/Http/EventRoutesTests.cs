@@ -12,7 +12,8 @@ public sealed class EventRoutesTests : IAsyncLifetime
     private readonly TokenFileFolder _folder = new(TokenFileFolder.Line("ann", "admin", "token-one"));
     private TestServer _server = null!;
 
-    public async Task InitializeAsync() => _server = await TestServer.StartAsync(options => options.TokensFile = TokensFile.Open(_folder.File));
+    public async Task InitializeAsync() =>
+        _server = await TestServer.StartAsync(options => options.TokensFile = TokensFile.Open(_folder.File));
 
     public async Task DisposeAsync()
     {
@@ -23,9 +24,16 @@ public sealed class EventRoutesTests : IAsyncLifetime
     [Fact]
     public async Task Events_are_shown_as_described()
     {
-        _server.Store.Events.AddRange(
-        [
-            new ClusterEvent("b-1", At, "b", "took-over", EventLevel.Warning, "b took over from a", "a stopped answering"),
+        _server.Store.Events.AddRange([
+            new ClusterEvent(
+                "b-1",
+                At,
+                "b",
+                "took-over",
+                EventLevel.Warning,
+                "b took over from a",
+                "a stopped answering"
+            ),
             new ClusterEvent("a-1", At, "a", "joined", EventLevel.Good, "a joined the cluster"),
         ]);
         Answer all = await SendAsync("GET", "/v1/events");
@@ -35,8 +43,11 @@ public sealed class EventRoutesTests : IAsyncLifetime
             "detail":"a stopped answering"},{"id":"a-1","time":"2026-12-21T10:32:04.120Z","node":"a","kind":"joined","level":"good",
             "text":"a joined the cluster","detail":null}]}
             """.ReplaceLineEndings(""),
-            all.Body);
-        Assert.Null(new Description((await SendAsync("GET", "/openapi/v1.json")).Body).ProblemWith("GET", "/v1/events", all));
+            all.Body
+        );
+        Assert.Null(
+            new Description((await SendAsync("GET", "/openapi/v1.json")).Body).ProblemWith("GET", "/v1/events", all)
+        );
         Assert.DoesNotContain("a-1", (await SendAsync("GET", "/v1/events?limit=1")).Body, StringComparison.Ordinal);
     }
 
@@ -54,7 +65,8 @@ public sealed class EventRoutesTests : IAsyncLifetime
     [InlineData("?limit=")]
     [InlineData("?limit=all")]
     [InlineData("?since=1")]
-    public async Task Invalid_parameters_are_refused(string query) => Assert.Equal(400, (await SendAsync("GET", $"/v1/events{query}")).Status);
+    public async Task Invalid_parameters_are_refused(string query) =>
+        Assert.Equal(400, (await SendAsync("GET", $"/v1/events{query}")).Status);
 
     [Fact]
     public async Task Requests_of_operators_are_reported_with_the_name_of_the_token()
@@ -70,8 +82,10 @@ public sealed class EventRoutesTests : IAsyncLifetime
                 new OperatorRequest(OperatorAction.Maintenance, "n1", "ann", TimeSpan.FromMinutes(1)),
                 new OperatorRequest(OperatorAction.ForceElection, "n1", "ann"),
             ],
-            _server.Store.Reported);
+            _server.Store.Reported
+        );
     }
 
-    private Task<Answer> SendAsync(string method, string target) => _server.SendAsync(method, target, "Authorization: Bearer token-one\r\n");
+    private Task<Answer> SendAsync(string method, string target) =>
+        _server.SendAsync(method, target, "Authorization: Bearer token-one\r\n");
 }

@@ -9,7 +9,11 @@ internal static class Feed
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(20);
 
-    public static async Task<HttpResponseMessage> OpenAsync(TestServer server, string target, params (string Name, string Value)[] headers)
+    public static async Task<HttpResponseMessage> OpenAsync(
+        TestServer server,
+        string target,
+        params (string Name, string Value)[] headers
+    )
     {
         using var request = new HttpRequestMessage(HttpMethod.Get, target);
         foreach ((string name, string value) in headers)
@@ -17,7 +21,9 @@ internal static class Feed
             request.Headers.Add(name, value);
         }
 
-        HttpResponseMessage answer = await server.Client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead).WaitAsync(Deadline);
+        HttpResponseMessage answer = await server
+            .Client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead)
+            .WaitAsync(Deadline);
         Assert.Equal(HttpStatusCode.OK, answer.StatusCode);
         return answer;
     }
@@ -27,18 +33,22 @@ internal static class Feed
     {
         using HttpResponseMessage answer = await OpenAsync(server, target);
         string text = await answer.Content.ReadAsStringAsync().WaitAsync(Deadline);
-        return [.. text.Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(static line => JsonDocument.Parse(line).RootElement)];
+        return
+        [
+            .. text.Split('\n', StringSplitOptions.RemoveEmptyEntries)
+                .Select(static line => JsonDocument.Parse(line).RootElement),
+        ];
     }
 
     public static async Task<(string? Id, string? Type, string? Key)> EventAsync(StreamReader reader)
     {
-        string? id, type;
+        string? id,
+            type;
         do
         {
             id = await LineAsync(reader, static line => line.StartsWith("id: ", StringComparison.Ordinal));
             type = await LineAsync(reader, static _ => true);
-        }
-        while (type?.Length == 0); // a heartbeat has only an id
+        } while (type?.Length == 0); // a heartbeat has only an id
 
         string? data = await LineAsync(reader, static _ => true);
         Assert.Equal("", await LineAsync(reader, static _ => true));

@@ -15,7 +15,9 @@ public sealed class FilteredChangesTests : IAsyncLifetime
     private TestServer _server = null!;
 
     public async Task InitializeAsync() =>
-        _server = await TestServer.StartAsync(static options => options.ChangeHeartbeat = TimeSpan.FromMilliseconds(200));
+        _server = await TestServer.StartAsync(static options =>
+            options.ChangeHeartbeat = TimeSpan.FromMilliseconds(200)
+        );
 
     public async Task DisposeAsync() => await _server.DisposeAsync();
 
@@ -60,7 +62,10 @@ public sealed class FilteredChangesTests : IAsyncLifetime
         Assert.False(lines[2].TryGetProperty("size", out _));
         Assert.Equal("1-1", lines[0].GetProperty("version").GetString());
 
-        using HttpResponseMessage answer = await OpenAsync("/v1/changes?values=false&since=1-1", ("Accept", "text/event-stream"));
+        using HttpResponseMessage answer = await OpenAsync(
+            "/v1/changes?values=false&since=1-1",
+            ("Accept", "text/event-stream")
+        );
         using var reader = new StreamReader(await answer.Content.ReadAsStreamAsync());
         Assert.Equal(("put", "empty"), await TypeAndKeyAsync(reader));
         Assert.Equal(("delete", "gone"), await TypeAndKeyAsync(reader));
@@ -87,15 +92,25 @@ public sealed class FilteredChangesTests : IAsyncLifetime
         Assert.Equal("id", Assert.Single(heartbeat.EnumerateObject()).Name);
         lines.Dispose();
 
-        using HttpResponseMessage events = await OpenAsync($"/v1/changes?since=1-1&{query}", ("Accept", "text/event-stream"));
+        using HttpResponseMessage events = await OpenAsync(
+            $"/v1/changes?since=1-1&{query}",
+            ("Accept", "text/event-stream")
+        );
         using var eventReader = new StreamReader(await events.Content.ReadAsStreamAsync());
-        Assert.Equal("id: 1-2", await Feed.LineAsync(eventReader, static line => line.Contains("1-2", StringComparison.Ordinal)));
+        Assert.Equal(
+            "id: 1-2",
+            await Feed.LineAsync(eventReader, static line => line.Contains("1-2", StringComparison.Ordinal))
+        );
         Assert.Equal("", await Feed.LineAsync(eventReader, static _ => true));
         events.Dispose();
 
         asked.Clear();
         string id = heartbeat.GetProperty("id").GetString()!;
-        using HttpResponseMessage resumed = await OpenAsync($"/v1/changes?{query}", ("Accept", "text/event-stream"), ("Last-Event-ID", id));
+        using HttpResponseMessage resumed = await OpenAsync(
+            $"/v1/changes?{query}",
+            ("Accept", "text/event-stream"),
+            ("Last-Event-ID", id)
+        );
         using var resumedReader = new StreamReader(await resumed.Content.ReadAsStreamAsync());
         Put("c", [1], 3);
         Put("a/3", [1], 4);
@@ -115,7 +130,13 @@ public sealed class FilteredChangesTests : IAsyncLifetime
         {
             var through = new LogPosition(1, Math.Min(query.Since.Position.Sequence + 1, Pages));
             Interlocked.Increment(ref asked);
-            return new ChangesResult(ChangesOutcome.Page, [], FakeStore.Name, Through: through, ReadAt: new LogPosition(1, Pages));
+            return new ChangesResult(
+                ChangesOutcome.Page,
+                [],
+                FakeStore.Name,
+                Through: through,
+                ReadAt: new LogPosition(1, Pages)
+            );
         };
 
         Assert.Empty(await LinesAsync("/v1/changes?live=false&prefix=a"));
@@ -126,14 +147,23 @@ public sealed class FilteredChangesTests : IAsyncLifetime
     public async Task A_long_scan_has_no_pauses_and_sends_heartbeats()
     {
         const int Pages = 3000;
-        _server.Store.Changes = query => query.Since.Position.Sequence >= Pages ? null
-            : new ChangesResult(
-                ChangesOutcome.Page, [], FakeStore.Name, Through: new LogPosition(1, query.Since.Position.Sequence + 1), ReadAt: new LogPosition(1, Pages));
+        _server.Store.Changes = query =>
+            query.Since.Position.Sequence >= Pages
+                ? null
+                : new ChangesResult(
+                    ChangesOutcome.Page,
+                    [],
+                    FakeStore.Name,
+                    Through: new LogPosition(1, query.Since.Position.Sequence + 1),
+                    ReadAt: new LogPosition(1, Pages)
+                );
         using HttpResponseMessage answer = await OpenAsync("/v1/changes?prefix=a");
         using var reader = new StreamReader(await answer.Content.ReadAsStreamAsync());
 
         // With a pause of 100 ms after each page this would take five minutes.
-        string? line = await Feed.LineAsync(reader, static line => line.Contains($"\"1-{Pages}\"", StringComparison.Ordinal));
+        string? line = await Feed.LineAsync(reader, static line =>
+            line.Contains($"\"1-{Pages}\"", StringComparison.Ordinal)
+        );
 
         Assert.Equal($"{{\"id\":\"1-{Pages}\"}}", line);
     }
@@ -141,9 +171,17 @@ public sealed class FilteredChangesTests : IAsyncLifetime
     [Fact]
     public async Task During_the_first_scan_heartbeats_contain_the_end_of_the_snapshot()
     {
-        _server.Store.Changes = query => query.Since.Position.Sequence >= 2 ? new ChangesResult(ChangesOutcome.Page, [], FakeStore.Name)
-            : new ChangesResult(
-                ChangesOutcome.Page, [], FakeStore.Name, Through: new LogPosition(1, 2), SnapshotThrough: new LogPosition(2, 9), ReadAt: new LogPosition(2, 9));
+        _server.Store.Changes = query =>
+            query.Since.Position.Sequence >= 2
+                ? new ChangesResult(ChangesOutcome.Page, [], FakeStore.Name)
+                : new ChangesResult(
+                    ChangesOutcome.Page,
+                    [],
+                    FakeStore.Name,
+                    Through: new LogPosition(1, 2),
+                    SnapshotThrough: new LogPosition(2, 9),
+                    ReadAt: new LogPosition(2, 9)
+                );
         using HttpResponseMessage answer = await OpenAsync("/v1/changes?prefix=a");
         using var reader = new StreamReader(await answer.Content.ReadAsStreamAsync());
         Assert.Equal("{\"id\":\"1-2.2-9\"}", await Feed.LineAsync(reader, static line => line.Length > 0));
@@ -174,7 +212,12 @@ public sealed class FilteredChangesTests : IAsyncLifetime
         async Task<string[]> KeysAsync(ChangeFilter filter)
         {
             FeedPage? page = await feed.ReadAsync(
-                new ChangeWatcher(ends, filter), ResumeToken.Start, TimeSpan.Zero, Timeout.InfiniteTimeSpan, CancellationToken.None);
+                new ChangeWatcher(ends, filter),
+                ResumeToken.Start,
+                TimeSpan.Zero,
+                Timeout.InfiniteTimeSpan,
+                CancellationToken.None
+            );
             return [.. page!.Result.Entries.Select(static entry => entry.Key)];
         }
     }
@@ -198,7 +241,13 @@ public sealed class FilteredChangesTests : IAsyncLifetime
 
         store.Change(new Entry("b4", [1], null, new LogPosition(1, 4)));
         var wide = new ChangeWatcher(ends);
-        FeedPage? all = await feed.ReadAsync(wide, ResumeToken.Start, TimeSpan.Zero, Timeout.InfiniteTimeSpan, ends.Token);
+        FeedPage? all = await feed.ReadAsync(
+            wide,
+            ResumeToken.Start,
+            TimeSpan.Zero,
+            Timeout.InfiniteTimeSpan,
+            ends.Token
+        );
         Assert.Equal(4, all!.Result.Count);
         feed.Release(wide);
         long held = feed.Bytes;
@@ -206,7 +255,13 @@ public sealed class FilteredChangesTests : IAsyncLifetime
         store.Changes = query =>
         {
             asked.Enqueue((query.Since.Position.Sequence, query.Wait, feed.Bytes));
-            return new ChangesResult(ChangesOutcome.Page, [], FakeStore.Name, Through: new LogPosition(1, 4), ReadAt: new LogPosition(1, 4));
+            return new ChangesResult(
+                ChangesOutcome.Page,
+                [],
+                FakeStore.Name,
+                Through: new LogPosition(1, 4),
+                ReadAt: new LogPosition(1, 4)
+            );
         };
 
         await source.ReadAsync(ChangesQuery.MaxWait, Timeout.InfiniteTimeSpan);
@@ -233,12 +288,17 @@ public sealed class FilteredChangesTests : IAsyncLifetime
 
     private static async Task<(string? Type, string? Key)> TypeAndKeyAsync(StreamReader reader)
     {
-        string? type = await Feed.LineAsync(reader, static line => line.StartsWith("event: ", StringComparison.Ordinal)).WaitAsync(Deadline);
+        string? type = await Feed.LineAsync(reader, static line => line.StartsWith("event: ", StringComparison.Ordinal))
+            .WaitAsync(Deadline);
         string? data = await Feed.LineAsync(reader, static _ => true);
-        return (type?["event: ".Length..], JsonDocument.Parse(data!["data: ".Length..]).RootElement.GetProperty("key").GetString());
+        return (
+            type?["event: ".Length..],
+            JsonDocument.Parse(data!["data: ".Length..]).RootElement.GetProperty("key").GetString()
+        );
     }
 
-    private Task<HttpResponseMessage> OpenAsync(string target, params (string Name, string Value)[] headers) => Feed.OpenAsync(_server, target, headers);
+    private Task<HttpResponseMessage> OpenAsync(string target, params (string Name, string Value)[] headers) =>
+        Feed.OpenAsync(_server, target, headers);
 
     private Task<JsonElement[]> LinesAsync(string target) => Feed.LinesAsync(_server, target);
 }

@@ -12,13 +12,23 @@ public sealed class FormTests
     private const int MaxValueBytes = 5000;
 
     [Fact]
-    public void All_bytes_can_be_percent_encoded() => Gen.Byte.Array[0, MaxValueBytes].Sample(static bytes =>
-    {
-        string text = Convert.ToBase64String(bytes);
-        string encoded = string.Concat(Encoding.ASCII.GetBytes(text).Select(static one => "%" + one.ToString("x2", CultureInfo.InvariantCulture)));
-        string? value = text.Length > MaxValueBytes ? null : text;
-        Assert.Equal(value, Parse($"value={encoded}&key=k").Form is { } form ? Encoding.UTF8.GetString(form.Value) : null);
-    });
+    public void All_bytes_can_be_percent_encoded() =>
+        Gen
+            .Byte.Array[0, MaxValueBytes]
+            .Sample(static bytes =>
+            {
+                string text = Convert.ToBase64String(bytes);
+                string encoded = string.Concat(
+                    Encoding
+                        .ASCII.GetBytes(text)
+                        .Select(static one => "%" + one.ToString("x2", CultureInfo.InvariantCulture))
+                );
+                string? value = text.Length > MaxValueBytes ? null : text;
+                Assert.Equal(
+                    value,
+                    Parse($"value={encoded}&key=k").Form is { } form ? Encoding.UTF8.GetString(form.Value) : null
+                );
+            });
 
     [Theory]
     [InlineData("key=a+b&value=%C3%A4%3d=", "a b", "\u00e4==")]
@@ -34,7 +44,8 @@ public sealed class FormTests
     [InlineData("key=k&value=", MaxValueBytes + 1, 413)]
     [InlineData("value=v&key=", 1025, 400)]
     [InlineData("key=k&value=v&ttl=", 65, 400)]
-    public void Each_field_has_a_limit(string start, int length, int status) => Assert.Equal(status, Parse(start + new string('1', length)).Error!.Status);
+    public void Each_field_has_a_limit(string start, int length, int status) =>
+        Assert.Equal(status, Parse(start + new string('1', length)).Error!.Status);
 
     [Theory]
     [InlineData("key=k&value=%")]
@@ -52,7 +63,11 @@ public sealed class FormTests
     [Fact]
     public void An_unknown_field_is_refused_by_name()
     {
-        Assert.StartsWith("the field tll is not known here", Parse("key=k&value=v&tll=5").Error!.Detail, StringComparison.Ordinal);
+        Assert.StartsWith(
+            "the field tll is not known here",
+            Parse("key=k&value=v&tll=5").Error!.Detail,
+            StringComparison.Ordinal
+        );
         Assert.InRange(Parse($"value=v&key{new string('j', 1_000_000)}=k").Error!.Detail.Length, 40, 200);
     }
 

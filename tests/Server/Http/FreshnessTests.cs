@@ -34,14 +34,23 @@ public sealed class FreshnessTests : IAsyncLifetime
     [InlineData(2.2, Forwarding.Stale, false, "2", "n1; fwd=stale")]
     [InlineData(0.0, Forwarding.Request, true, "0", "n1; fwd=request; stored")]
     [InlineData(0.0, Forwarding.Request, false, "0", "n1; fwd=request")]
-    public async Task An_answer_says_how_old_it_is_and_where_it_came_from(double seconds, Forwarding why, bool isKept, string? age, string status)
+    public async Task An_answer_says_how_old_it_is_and_where_it_came_from(
+        double seconds,
+        Forwarding why,
+        bool isKept,
+        string? age,
+        string status
+    )
     {
         TimeSpan howOld = seconds < 0 ? TimeSpan.MaxValue : TimeSpan.FromSeconds(seconds);
         _server.Store.Shown = result => result with { Age = howOld, Forwarding = why, IsStored = isKept };
         Answer[] answers =
         [
-            .. await Task.WhenAll(new[] { "GET", "HEAD" }.SelectMany(method => new[] { "/v1/kv/k", "/get/k" }.Select(
-                target => _server.SendAsync(method, target)))),
+            .. await Task.WhenAll(
+                new[] { "GET", "HEAD" }.SelectMany(method =>
+                    new[] { "/v1/kv/k", "/get/k" }.Select(target => _server.SendAsync(method, target))
+                )
+            ),
             await _server.SendAsync("GET", "/v1/kv/k", "If-None-Match: \"1-1\"\r\n"),
             await _server.SendAsync("GET", "/v1/kv/k", "If-Match: \"9-9\"\r\n"),
             await _server.SendAsync("GET", "/getlocal/k"),
@@ -64,11 +73,18 @@ public sealed class FreshnessTests : IAsyncLifetime
     [InlineData(-0.5, "0")] // it ended while the answer was made
     public async Task An_answer_says_what_remains_of_a_value_that_expires(double? seconds, string? left)
     {
-        _server.Store.Shown = result => result with { RemainingTimeToLive = seconds is { } timeToLive ? TimeSpan.FromSeconds(timeToLive) : null };
+        _server.Store.Shown = result =>
+            result with
+            {
+                RemainingTimeToLive = seconds is { } timeToLive ? TimeSpan.FromSeconds(timeToLive) : null,
+            };
         Answer[] answers =
         [
-            .. await Task.WhenAll(new[] { "GET", "HEAD" }.SelectMany(method => new[] { "/v1/kv/k", "/get/k", "/getlocal/k" }.Select(
-                target => _server.SendAsync(method, target)))),
+            .. await Task.WhenAll(
+                new[] { "GET", "HEAD" }.SelectMany(method =>
+                    new[] { "/v1/kv/k", "/get/k", "/getlocal/k" }.Select(target => _server.SendAsync(method, target))
+                )
+            ),
             await _server.SendAsync("GET", "/v1/kv/k", "Range: bytes=0-0\r\n"),
             await _server.SendAsync("GET", "/v1/kv/k", "If-None-Match: \"1-1\"\r\n"),
         ];
@@ -82,7 +98,12 @@ public sealed class FreshnessTests : IAsyncLifetime
     [InlineData("GET", "/get/none")]
     public async Task So_does_one_that_there_is_no_such_key(string method, string target)
     {
-        _server.Store.Shown = static result => result with { Age = TimeSpan.FromSeconds(1.5), Forwarding = Forwarding.Miss };
+        _server.Store.Shown = static result =>
+            result with
+            {
+                Age = TimeSpan.FromSeconds(1.5),
+                Forwarding = Forwarding.Miss,
+            };
         Answer answer = await _server.SendAsync(method, target);
         Assert.Equal(404, answer.Status);
         AssertSays(answer, "1", "n1; fwd=uri-miss");
@@ -127,7 +148,12 @@ public sealed class FreshnessTests : IAsyncLifetime
     {
         Assert.Equal("2", (await _server.SendAsync("PUT", "/v1/kv/k", body: "w")).Header("Diststore-Sequence"));
         Assert.Equal("3", (await _server.SendAsync("POST", "/k", body: "w")).Header("Diststore-Sequence"));
-        Answer form = await _server.SendAsync("POST", "/", "Content-Type: application/x-www-form-urlencoded\r\n", "key=l&value=w");
+        Answer form = await _server.SendAsync(
+            "POST",
+            "/",
+            "Content-Type: application/x-www-form-urlencoded\r\n",
+            "key=l&value=w"
+        );
         Assert.Equal("4", form.Header("Diststore-Sequence"));
         Answer deleted = await _server.SendAsync("DELETE", "/v1/kv/k");
         Assert.Equal("5", deleted.Header("Diststore-Sequence"));
@@ -136,12 +162,17 @@ public sealed class FreshnessTests : IAsyncLifetime
 
         // Nothing was written, nothing went through the log, or nobody knows.
         Assert.Null((await _server.SendAsync("DELETE", "/v1/kv/k")).Header("Diststore-Sequence"));
-        Assert.Null((await _server.SendAsync("PUT", "/v1/kv/l", "If-Match: \"9-9\"\r\n", "w")).Header("Diststore-Sequence"));
+        Assert.Null(
+            (await _server.SendAsync("PUT", "/v1/kv/l", "If-Match: \"9-9\"\r\n", "w")).Header("Diststore-Sequence")
+        );
         Assert.Null((await _server.SendAsync("POST", "/local/k", body: "w")).Header("Diststore-Sequence"));
         _server.Store.Write = new WriteResult(WriteOutcome.Unknown, new LogPosition(1, 9), "n1");
         Assert.Null((await _server.SendAsync("PUT", "/v1/kv/l", body: "w")).Header("Diststore-Sequence"));
         _server.Store.Write = new WriteResult(WriteOutcome.Created, new LogPosition(7, long.MaxValue), "n1");
-        Assert.Equal("9223372036854775807", (await _server.SendAsync("PUT", "/v1/kv/l", body: "w")).Header("Diststore-Sequence"));
+        Assert.Equal(
+            "9223372036854775807",
+            (await _server.SendAsync("PUT", "/v1/kv/l", body: "w")).Header("Diststore-Sequence")
+        );
     }
 
     [Theory]
@@ -170,7 +201,12 @@ public sealed class FreshnessTests : IAsyncLifetime
     {
         var request = new HeaderDictionary { ["Host"] = "x" };
         var answer = new HeaderDictionary();
-        var read = new ReadResult(ReadOutcome.Found, new Entry("k", [], null, new LogPosition(1, 1)), "n1", Age: TimeSpan.FromSeconds(1));
+        var read = new ReadResult(
+            ReadOutcome.Found,
+            new Entry("k", [], null, new LogPosition(1, 1)),
+            "n1",
+            Age: TimeSpan.FromSeconds(1)
+        );
         Assert.True(RequestTarget.TryParse("/v1/kv/k", out RequestTarget target, out _));
         bool all = Pass();
         long least = long.MaxValue;
@@ -191,7 +227,8 @@ public sealed class FreshnessTests : IAsyncLifetime
         bool Pass()
         {
             NodeHeaders.Set(answer, read);
-            return ConsistencyHeaders.TryRead(request, target, ReadScope.Replicated, out ReadOptions asked, out _) && asked.AcceptsAnyCopy;
+            return ConsistencyHeaders.TryRead(request, target, ReadScope.Replicated, out ReadOptions asked, out _)
+                && asked.AcceptsAnyCopy;
         }
     }
 
@@ -227,8 +264,16 @@ public sealed class FreshnessTests : IAsyncLifetime
     {
         string key = status is 201 or 404 or 504 ? "none" : "k";
         TimeSpan? timeToLive = status == 404 ? null : TimeSpan.FromSeconds(1);
-        _server.Store.Shown = result => result with { Forwarding = status == 404 ? Forwarding.Miss : Forwarding.None, RemainingTimeToLive = timeToLive };
-        string body = method is not ("PUT" or "POST") ? "" : path == "/" ? "key=k&value=v" : "v";
+        _server.Store.Shown = result =>
+            result with
+            {
+                Forwarding = status == 404 ? Forwarding.Miss : Forwarding.None,
+                RemainingTimeToLive = timeToLive,
+            };
+        string body =
+            method is not ("PUT" or "POST") ? ""
+            : path == "/" ? "key=k&value=v"
+            : "v";
         string target = path.Replace("{key}", key, StringComparison.Ordinal);
         headers = headers.Length == 0 ? "" : headers + "\r\n";
         if (method is not ("GET" or "HEAD") && path is not ("/local" or "/local/{key}"))
@@ -244,16 +289,34 @@ public sealed class FreshnessTests : IAsyncLifetime
 
         string[] sent =
         [
-            .. new[] { "Age", "Cache-Status", "Diststore-Expires-In", "Diststore-Sequence", "ETag", "Idempotency-Position", "Idempotency-Replayed" }
-                .Where(name => answer.Header(name) is not null),
+            .. new[]
+            {
+                "Age",
+                "Cache-Status",
+                "Diststore-Expires-In",
+                "Diststore-Sequence",
+                "ETag",
+                "Idempotency-Position",
+                "Idempotency-Replayed",
+            }.Where(name => answer.Header(name) is not null),
         ];
-        JsonElement description = JsonDocument.Parse((await _server.SendAsync("GET", "/openapi/v1.json")).Body).RootElement;
-        JsonElement response = description.GetProperty("paths").GetProperty(path).EnumerateObject()
-            .Single(operation => operation.Name.Equals(method, StringComparison.OrdinalIgnoreCase)).Value
-            .GetProperty("responses").GetProperty(status.ToString(provider: null));
-        string[] described = response.TryGetProperty("headers", out JsonElement all) ? [.. all.EnumerateObject().Select(static header => header.Name)] : [];
+        JsonElement description = JsonDocument
+            .Parse((await _server.SendAsync("GET", "/openapi/v1.json")).Body)
+            .RootElement;
+        JsonElement response = description
+            .GetProperty("paths")
+            .GetProperty(path)
+            .EnumerateObject()
+            .Single(operation => operation.Name.Equals(method, StringComparison.OrdinalIgnoreCase))
+            .Value.GetProperty("responses")
+            .GetProperty(status.ToString(provider: null));
+        string[] described = response.TryGetProperty("headers", out JsonElement all)
+            ? [.. all.EnumerateObject().Select(static header => header.Name)]
+            : [];
         Assert.Equal(sent, described.Order(StringComparer.Ordinal));
-        Assert.All(described, name => Assert.True(description.GetProperty("components").GetProperty("headers").TryGetProperty(name, out _)));
+        Assert.All(described, name =>
+            Assert.True(description.GetProperty("components").GetProperty("headers").TryGetProperty(name, out _))
+        );
     }
 
     private static void AssertSays(Answer answer, string? age, string? status)

@@ -28,8 +28,12 @@ internal sealed class Http2Connection(SslStream stream) : IDisposable
         await stream.WriteAsync((byte[])[.. "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"u8, .. Frame(Settings, 0, 0, settings)]);
         (byte type, int _, byte[] payload) = await ReadAsync();
         Assert.Equal(Settings, type);
-        return payload.Chunk(6).ToDictionary(
-            static setting => (int)BinaryPrimitives.ReadUInt16BigEndian(setting), static setting => BinaryPrimitives.ReadUInt32BigEndian(setting.AsSpan(2)));
+        return payload
+            .Chunk(6)
+            .ToDictionary(
+                static setting => (int)BinaryPrimitives.ReadUInt16BigEndian(setting),
+                static setting => BinaryPrimitives.ReadUInt32BigEndian(setting.AsSpan(2))
+            );
     }
 
     /// <summary>Sends a GET with these header fields. Returns those of the response, encoded.</summary>
@@ -58,7 +62,18 @@ internal sealed class Http2Connection(SslStream stream) : IDisposable
     public void Dispose() => stream.Dispose();
 
     private static byte[] Frame(byte type, byte flags, int id, byte[] payload) =>
-        [0, (byte)(payload.Length >> 8), (byte)payload.Length, type, flags, 0, 0, (byte)(id >> 8), (byte)id, .. payload];
+        [
+            0,
+            (byte)(payload.Length >> 8),
+            (byte)payload.Length,
+            type,
+            flags,
+            0,
+            0,
+            (byte)(id >> 8),
+            (byte)id,
+            .. payload,
+        ];
 
     // A literal field without indexing and without Huffman's code.
     private static byte[] Field(string name, string value) => [0, .. Text(name), .. Text(value)];

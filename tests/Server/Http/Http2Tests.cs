@@ -37,7 +37,8 @@ public sealed class Http2Tests : IAsyncLifetime
 
     private MemoryLimiter Memory => _server.Services.GetRequiredService<MemoryLimiter>();
 
-    public Task InitializeAsync() => StartAsync(static options => options.AllowedHosts = ServerOptions.HostsOf(IPAddress.Loopback, "n"));
+    public Task InitializeAsync() =>
+        StartAsync(static options => options.AllowedHosts = ServerOptions.HostsOf(IPAddress.Loopback, "n"));
 
     public async Task DisposeAsync()
     {
@@ -51,12 +52,16 @@ public sealed class Http2Tests : IAsyncLifetime
     [MemberData(nameof(Verbs))]
     public async Task A_verb_does_what_it_says_and_names_what_is_wrong(string verb) =>
         Assert.Null(await VerbScenarios.RunAsync(verb, async (step, key) =>
-        {
-            string[] request = step.Request.Replace("{k}", key, StringComparison.Ordinal).Split(' ', 2);
-            using HttpRequestMessage message = Request(
-                request[0], request[1], step.Headers?.Replace("{k}", key, StringComparison.Ordinal), step.Body?.Replace("{k}", key, StringComparison.Ordinal));
-            return await AskAsync(_client, message);
-        }));
+            {
+                string[] request = step.Request.Replace("{k}", key, StringComparison.Ordinal).Split(' ', 2);
+                using HttpRequestMessage message = Request(
+                    request[0],
+                    request[1],
+                    step.Headers?.Replace("{k}", key, StringComparison.Ordinal),
+                    step.Body?.Replace("{k}", key, StringComparison.Ordinal)
+                );
+                return await AskAsync(_client, message);
+            }));
 
     [Theory]
     [InlineData("/v1/kv/a%2Fb")]
@@ -92,7 +97,10 @@ public sealed class Http2Tests : IAsyncLifetime
                 // If the first write succeeds, it changes the result of the second one. The reads show that both name
                 // the same key.
                 int status = (await AskAsync(_client, second)).Status;
-                Assert.True(status == expected.Status || (expected.Status / 100 == 2 && status is 200 or 204 or 404), $"{expected.Status}, {status}");
+                Assert.True(
+                    status == expected.Status || (expected.Status / 100 == 2 && status is 200 or 204 or 404),
+                    $"{expected.Status}, {status}"
+                );
             }
             else
             {
@@ -117,7 +125,9 @@ public sealed class Http2Tests : IAsyncLifetime
         Assert.Equal(400, (await AskAsync(client, request)).Status);
 
         // Kestrel warns about headers that HTTP/2 does not have. Clients could fill the log with that.
-        Assert.DoesNotContain(_server.Log.AllOf(HeaderRemoved), static line => line.Contains("HTTP/2", StringComparison.Ordinal));
+        Assert.DoesNotContain(_server.Log.AllOf(HeaderRemoved), static line =>
+            line.Contains("HTTP/2", StringComparison.Ordinal)
+        );
         Assert.Equal([1], await client.GetByteArrayAsync("/v1/kv/k"));
     }
 
@@ -140,9 +150,20 @@ public sealed class Http2Tests : IAsyncLifetime
         using Http2Connection connection = await ConnectAsync();
         Dictionary<int, uint> settings = await connection.BeginAsync();
         Assert.Equal((100u, 16u * 1024), (settings[3], settings[6])); // MAX_CONCURRENT_STREAMS and MAX_HEADER_LIST_SIZE
-        (string, string)[] fields = [.. Enumerable.Range(0, 17).Select(static number => ($"x-{number}", new string('x', 1000)))];
-        Assert.Contains("431", await connection.GetAsync("/health/live", [(":authority", "localhost"), .. fields]), StringComparison.Ordinal);
-        Assert.DoesNotContain("431", await connection.GetAsync("/health/live", (":authority", "localhost"), fields[0]), StringComparison.Ordinal);
+        (string, string)[] fields =
+        [
+            .. Enumerable.Range(0, 17).Select(static number => ($"x-{number}", new string('x', 1000))),
+        ];
+        Assert.Contains(
+            "431",
+            await connection.GetAsync("/health/live", [(":authority", "localhost"), .. fields]),
+            StringComparison.Ordinal
+        );
+        Assert.DoesNotContain(
+            "431",
+            await connection.GetAsync("/health/live", (":authority", "localhost"), fields[0]),
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -150,16 +171,30 @@ public sealed class Http2Tests : IAsyncLifetime
     {
         var end = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         Task<HttpResponseMessage>[] unfinished =
-            [.. Enumerable.Range(0, 50).Select(number => _client.PutAsync($"/v1/kv/slow-{number}", new SlowContent(end.Task)))];
-        await Eventually.TrueAsync(() => Memory.ReservedBytes == 50 * SlowContent.Length, () => $"{Memory.ReservedBytes} bytes are reserved");
-        await Task.WhenAll(Enumerable.Range(0, 500).Select(async number =>
-        {
-            byte[] value = new byte[number * 100];
-            new Random(number).NextBytes(value);
-            using HttpResponseMessage written = await _client.PutAsync($"/v1/kv/{number}", new ByteArrayContent(value));
-            Assert.Equal(HttpStatusCode.Created, written.StatusCode);
-            Assert.Equal(value, await _client.GetByteArrayAsync($"/v1/kv/{number}"));
-        }));
+        [
+            .. Enumerable
+                .Range(0, 50)
+                .Select(number => _client.PutAsync($"/v1/kv/slow-{number}", new SlowContent(end.Task))),
+        ];
+        await Eventually.TrueAsync(
+            () => Memory.ReservedBytes == 50 * SlowContent.Length,
+            () => $"{Memory.ReservedBytes} bytes are reserved"
+        );
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, 500)
+                .Select(async number =>
+                {
+                    byte[] value = new byte[number * 100];
+                    new Random(number).NextBytes(value);
+                    using HttpResponseMessage written = await _client.PutAsync(
+                        $"/v1/kv/{number}",
+                        new ByteArrayContent(value)
+                    );
+                    Assert.Equal(HttpStatusCode.Created, written.StatusCode);
+                    Assert.Equal(value, await _client.GetByteArrayAsync($"/v1/kv/{number}"));
+                })
+        );
         Assert.Equal((1, 1), (Connections.Count, Connections.BusyCount));
         end.SetResult();
         foreach (HttpResponseMessage response in await Task.WhenAll(unfinished))
@@ -170,13 +205,19 @@ public sealed class Http2Tests : IAsyncLifetime
             }
         }
 
-        await Eventually.TrueAsync(() => Connections.BusyCount == 0 && Memory.ReservedBytes == 0, () => $"busy, {Memory.ReservedBytes} bytes are reserved");
+        await Eventually.TrueAsync(
+            () => Connections.BusyCount == 0 && Memory.ReservedBytes == 0,
+            () => $"busy, {Memory.ReservedBytes} bytes are reserved"
+        );
     }
 
     [Fact]
     public async Task Watchers_share_a_connection_with_other_requests()
     {
-        using HttpResponseMessage watch = await _client.GetAsync("/v1/changes", HttpCompletionOption.ResponseHeadersRead);
+        using HttpResponseMessage watch = await _client.GetAsync(
+            "/v1/changes",
+            HttpCompletionOption.ResponseHeadersRead
+        );
         using var reader = new StreamReader(await watch.Content.ReadAsStreamAsync());
         for (int number = 1; number <= 3; number++)
         {
@@ -202,7 +243,10 @@ public sealed class Http2Tests : IAsyncLifetime
     {
         _server.Store.Change(new Entry("long", new byte[Long], null, new LogPosition(1, 1)));
         _server.Store.Change(new Entry("short", [1], null, new LogPosition(1, 2)));
-        using HttpResponseMessage unread = await _client.GetAsync("/v1/kv/long", HttpCompletionOption.ResponseHeadersRead);
+        using HttpResponseMessage unread = await _client.GetAsync(
+            "/v1/kv/long",
+            HttpCompletionOption.ResponseHeadersRead
+        );
         await Eventually.TrueAsync(() => Memory.ReservedBytes > 0, () => "nothing waits for the client");
         Assert.Equal([1], await _client.GetByteArrayAsync("/v1/kv/short"));
         await Eventually.TrueAsync(
@@ -211,7 +255,8 @@ public sealed class Http2Tests : IAsyncLifetime
                 _time.AdvanceSeconds(1);
                 return Memory.ReservedBytes == 0;
             },
-            () => $"{Memory.ReservedBytes} bytes are still reserved");
+            () => $"{Memory.ReservedBytes} bytes are still reserved"
+        );
         await Assert.ThrowsAnyAsync<Exception>(() => unread.Content.ReadAsByteArrayAsync());
         Assert.Equal([1], await _client.GetByteArrayAsync("/v1/kv/short"));
         Assert.Equal(1, Connections.Count);
@@ -230,7 +275,8 @@ public sealed class Http2Tests : IAsyncLifetime
                 _time.AdvanceSeconds(1);
                 return Connections.BusyCount == 0;
             },
-            () => "the request still runs");
+            () => "the request still runs"
+        );
         await connection.GetAsync("/health/live", (":authority", "localhost"));
         Assert.Equal(1, Connections.Count);
     }
@@ -240,8 +286,14 @@ public sealed class Http2Tests : IAsyncLifetime
     {
         await StartAsync(static options => options.MaxConnections = 1);
         var end = new TaskCompletionSource();
-        Task<HttpResponseMessage>[] stalled = [.. Enumerable.Range(0, 3).Select(number => _client.PutAsync($"/v1/kv/{number}", new SlowContent(end.Task)))];
-        await Eventually.TrueAsync(() => Memory.ReservedBytes == 3 * SlowContent.Length, () => $"{Memory.ReservedBytes} bytes are reserved");
+        Task<HttpResponseMessage>[] stalled =
+        [
+            .. Enumerable.Range(0, 3).Select(number => _client.PutAsync($"/v1/kv/{number}", new SlowContent(end.Task))),
+        ];
+        await Eventually.TrueAsync(
+            () => Memory.ReservedBytes == 3 * SlowContent.Length,
+            () => $"{Memory.ReservedBytes} bytes are reserved"
+        );
         using HttpClient other = _authority.Client(_server, HttpVersion.Version11);
         int refused = 0;
         for (; await TryAskAsync(other) != HttpStatusCode.OK; refused++)
@@ -266,8 +318,14 @@ public sealed class Http2Tests : IAsyncLifetime
         using SslStream second = await _authority.ConnectAsync(_server, null, both);
         using SslStream third = await _authority.ConnectAsync(_server, null, both);
         Assert.Equal(
-            [SslApplicationProtocol.Http11, SslApplicationProtocol.Http2, SslApplicationProtocol.Http2, SslApplicationProtocol.Http11],
-            new[] { old, first, second, third }.Select(static stream => stream.NegotiatedApplicationProtocol));
+            [
+                SslApplicationProtocol.Http11,
+                SslApplicationProtocol.Http2,
+                SslApplicationProtocol.Http2,
+                SslApplicationProtocol.Http11,
+            ],
+            new[] { old, first, second, third }.Select(static stream => stream.NegotiatedApplicationProtocol)
+        );
 
         first.Dispose();
         await Eventually.TrueAsync(() => Connections.Count == 3, () => $"{Connections.Count} connections are open");
@@ -290,17 +348,22 @@ public sealed class Http2Tests : IAsyncLifetime
                 configure(options);
             },
             _time,
-            _folder.Open());
+            _folder.Open()
+        );
         _client = _authority.Client(_server, HttpVersion.Version20);
     }
 
-    private async Task<Http2Connection> ConnectAsync() => new(await _authority.ConnectAsync(_server, null, SslApplicationProtocol.Http2));
+    private async Task<Http2Connection> ConnectAsync() =>
+        new(await _authority.ConnectAsync(_server, null, SslApplicationProtocol.Http2));
 
     private HttpRequestMessage Request(string method, string target, string? headers, string? body)
     {
         // Neither client changes the path.
         var raw = new UriCreationOptions { DangerousDisablePathAndQueryCanonicalization = true };
-        var request = new HttpRequestMessage(new HttpMethod(method), new Uri($"https://localhost:{_server.Port}{target}", raw))
+        var request = new HttpRequestMessage(
+            new HttpMethod(method),
+            new Uri($"https://localhost:{_server.Port}{target}", raw)
+        )
         {
             Content = body is null ? null : new ByteArrayContent(Encoding.UTF8.GetBytes(body)),
         };
@@ -316,16 +379,24 @@ public sealed class Http2Tests : IAsyncLifetime
     }
 
     // Returns the headers in order, without those that depend on the time.
-    private static async Task<(int Status, string Headers, string Body)> AskAsync(HttpClient client, HttpRequestMessage request)
+    private static async Task<(int Status, string Headers, string Body)> AskAsync(
+        HttpClient client,
+        HttpRequestMessage request
+    )
     {
         request.Version = client.DefaultRequestVersion;
         request.VersionPolicy = HttpVersionPolicy.RequestVersionExact;
         using HttpResponseMessage response = await client.SendAsync(request);
         Assert.Equal(client.DefaultRequestVersion, response.Version);
-        IEnumerable<string> headers = response.Headers.NonValidated.Concat(response.Content.Headers.NonValidated)
+        IEnumerable<string> headers = response
+            .Headers.NonValidated.Concat(response.Content.Headers.NonValidated)
             .Where(static header => header.Key is not ("Date" or "Connection"))
             .Select(static header => $"{header.Key}: {header.Value}");
-        return ((int)response.StatusCode, string.Join("\r\n", headers.Order(StringComparer.OrdinalIgnoreCase)), await response.Content.ReadAsStringAsync());
+        return (
+            (int)response.StatusCode,
+            string.Join("\r\n", headers.Order(StringComparer.OrdinalIgnoreCase)),
+            await response.Content.ReadAsStringAsync()
+        );
     }
 
     private static async Task<HttpStatusCode?> TryAskAsync(HttpClient client)

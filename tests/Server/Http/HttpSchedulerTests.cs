@@ -39,13 +39,13 @@ public sealed class HttpSchedulerTests
         int most = 0;
         using var end = new CountdownEvent(Pieces);
         Parallel.For(0, Pieces, _ => queue.Add(() =>
-        {
-            int now = Interlocked.Increment(ref atOnce);
-            InterlockedMax(ref most, now);
-            Thread.SpinWait(200);
-            Interlocked.Decrement(ref atOnce);
-            end.Signal();
-        }));
+            {
+                int now = Interlocked.Increment(ref atOnce);
+                InterlockedMax(ref most, now);
+                Thread.SpinWait(200);
+                Interlocked.Decrement(ref atOnce);
+                end.Signal();
+            }));
 
         await Task.Run(() => Assert.True(end.Wait(Deadline)));
         Assert.InRange(most, 1, 2);
@@ -87,31 +87,38 @@ public sealed class HttpSchedulerTests
         var queue = new HttpScheduler(maxWorkers: 1);
         using var held = new ManualResetEventSlim();
         var isBusy = new TaskCompletionSource();
-        Task worker = Task.Run(() => queue.Add(() =>
-        {
-            isBusy.SetResult();
-            held.Wait();
-        }));
+        Task worker = Task.Run(() =>
+            queue.Add(() =>
+            {
+                isBusy.SetResult();
+                held.Wait();
+            })
+        );
         await isBusy.Task.WaitAsync(Deadline);
 
         var sent = new Pipe(new PipeOptions(pauseWriterThreshold: 1 << 20));
-        await using var connection = new DefaultConnectionContext { Transport = new Transport(new Pipe().Reader, sent.Writer) };
-        await queue.ServeAsync(connection, async context =>
+        await using var connection = new DefaultConnectionContext
         {
-            PipeWriter output = context.Transport.Output;
-            Assert.True(output.WriteAsync(new byte[1000]).AsTask().IsCompleted);
-            output.Write(new byte[100_000]);
-            Task<FlushResult> flush = output.FlushAsync().AsTask();
-            Assert.False(flush.IsCompleted);
-            Assert.True(sent.Reader.TryRead(out ReadResult before));
-            Assert.Equal(1000, before.Buffer.Length);
-            sent.Reader.AdvanceTo(before.Buffer.End);
+            Transport = new Transport(new Pipe().Reader, sent.Writer),
+        };
+        await queue
+            .ServeAsync(connection, async context =>
+            {
+                PipeWriter output = context.Transport.Output;
+                Assert.True(output.WriteAsync(new byte[1000]).AsTask().IsCompleted);
+                output.Write(new byte[100_000]);
+                Task<FlushResult> flush = output.FlushAsync().AsTask();
+                Assert.False(flush.IsCompleted);
+                Assert.True(sent.Reader.TryRead(out ReadResult before));
+                Assert.Equal(1000, before.Buffer.Length);
+                sent.Reader.AdvanceTo(before.Buffer.End);
 
-            held.Set();
-            await flush.WaitAsync(Deadline);
-            ReadResult after = await sent.Reader.ReadAsync();
-            Assert.Equal(100_000, after.Buffer.Length);
-        }).WaitAsync(Deadline);
+                held.Set();
+                await flush.WaitAsync(Deadline);
+                ReadResult after = await sent.Reader.ReadAsync();
+                Assert.Equal(100_000, after.Buffer.Length);
+            })
+            .WaitAsync(Deadline);
         await worker.WaitAsync(Deadline);
     }
 
@@ -123,16 +130,19 @@ public sealed class HttpSchedulerTests
         bool isOver = false;
         var others = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         var isBusy = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        await using var connection = new DefaultConnectionContext { Transport = new Transport(new Endless(), new Pipe().Writer) };
-        Task served = Task.Run(() => queue.ServeAsync(connection, async context =>
+        await using var connection = new DefaultConnectionContext
         {
-            while (!Volatile.Read(ref isOver))
+            Transport = new Transport(new Endless(), new Pipe().Writer),
+        };
+        Task served = Task.Run(() => queue.ServeAsync(connection, async context =>
             {
-                ReadResult read = await context.Transport.Input.ReadAsync();
-                context.Transport.Input.AdvanceTo(read.Buffer.End);
-                isBusy.TrySetResult();
-            }
-        }));
+                while (!Volatile.Read(ref isOver))
+                {
+                    ReadResult read = await context.Transport.Input.ReadAsync();
+                    context.Transport.Input.AdvanceTo(read.Buffer.End);
+                    isBusy.TrySetResult();
+                }
+            }));
         await isBusy.Task.WaitAsync(Deadline);
         try
         {
@@ -160,21 +170,13 @@ public sealed class HttpSchedulerTests
         public override ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default) =>
             ValueTask.FromResult(new ReadResult(Bytes, isCanceled: false, isCompleted: false));
 
-        public override void AdvanceTo(SequencePosition consumed)
-        {
-        }
+        public override void AdvanceTo(SequencePosition consumed) { }
 
-        public override void AdvanceTo(SequencePosition consumed, SequencePosition examined)
-        {
-        }
+        public override void AdvanceTo(SequencePosition consumed, SequencePosition examined) { }
 
-        public override void CancelPendingRead()
-        {
-        }
+        public override void CancelPendingRead() { }
 
-        public override void Complete(Exception? exception = null)
-        {
-        }
+        public override void Complete(Exception? exception = null) { }
     }
 
     private sealed record Transport(PipeReader Input, PipeWriter Output) : IDuplexPipe;

@@ -54,7 +54,10 @@ public sealed class HttpsTests : IDisposable
     [Fact]
     public async Task A_renewed_certificate_serves_new_connections_and_old_ones_go_on()
     {
-        await using TestServer server = await TestServer.StartAsync(time: _time, certificates: _folder.Open(time: _time));
+        await using TestServer server = await TestServer.StartAsync(
+            time: _time,
+            certificates: _folder.Open(time: _time)
+        );
         using SslStream old = await _authority.ConnectAsync(server);
         Assert.Equal(404, await GetAsync(old));
         IssuedCertificate next = CertificateFolder.Issue(_authority);
@@ -65,27 +68,42 @@ public sealed class HttpsTests : IDisposable
         Assert.Equal(expected.SerialNumber, ((X509Certificate2)renewed.RemoteCertificate!).SerialNumber);
         Assert.NotEqual(expected.SerialNumber, ((X509Certificate2)old.RemoteCertificate!).SerialNumber);
         Assert.Equal((404, 404), (await GetAsync(old), await GetAsync(renewed)));
-        Assert.Contains("Https:CertificateFile has changed", await server.Log.FirstAsync(Reloaded).WaitAsync(Deadline), StringComparison.Ordinal);
+        Assert.Contains(
+            "Https:CertificateFile has changed",
+            await server.Log.FirstAsync(Reloaded).WaitAsync(Deadline),
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
     public async Task A_broken_file_keeps_the_certificate_and_shows_in_log_and_metrics()
     {
-        await using TestServer server = await TestServer.StartAsync(time: _time, certificates: _folder.Open(time: _time));
+        await using TestServer server = await TestServer.StartAsync(
+            time: _time,
+            certificates: _folder.Open(time: _time)
+        );
         using HttpClient client = _authority.Client(server, HttpVersion.Version11);
         Assert.Contains("diststore_certificate_outdated{", await MetricAsync("_outdated"), StringComparison.Ordinal);
         Assert.EndsWith(" 0", await MetricAsync("_outdated"), StringComparison.Ordinal);
-        Assert.Contains("setting=\"Https:CertificateFile\"", await MetricAsync("_remaining_seconds"), StringComparison.Ordinal);
+        Assert.Contains(
+            "setting=\"Https:CertificateFile\"",
+            await MetricAsync("_remaining_seconds"),
+            StringComparison.Ordinal
+        );
         File.WriteAllText(_folder.Key.Path, "broken");
         _time.AdvanceSeconds(2);
-        await Eventually.TrueAsync(async () => (await MetricAsync("_outdated")).EndsWith(" 1", StringComparison.Ordinal)); // responses are cached
+        await Eventually.TrueAsync(async () =>
+            (await MetricAsync("_outdated")).EndsWith(" 1", StringComparison.Ordinal)
+        ); // responses are cached
         string warning = await server.Log.FirstAsync(Warned).WaitAsync(Deadline);
         Assert.Contains($"Https:KeyFile names {_folder.Key.Path}, which has no key", warning, StringComparison.Ordinal);
         using SslStream stream = await _authority.ConnectAsync(server);
         Assert.Equal(404, await GetAsync(stream));
 
         async Task<string> MetricAsync(string name) =>
-            (await client.GetStringAsync("/metrics")).Split('\n').Single(line => line.StartsWith($"diststore_certificate{name}", StringComparison.Ordinal))
+            (await client.GetStringAsync("/metrics"))
+                .Split('\n')
+                .Single(line => line.StartsWith($"diststore_certificate{name}", StringComparison.Ordinal))
                 .Split(" 17")[0];
     }
 
@@ -98,7 +116,11 @@ public sealed class HttpsTests : IDisposable
         IssuedCertificate good = CertificateFolder.Issue(_authority);
         Assert.Equal(404, await TryAsync(good));
         Assert.Null(await TryAsync(null));
-        Assert.Contains("it sent no certificate", await server.Log.FirstAsync(Refused).WaitAsync(Deadline), StringComparison.Ordinal);
+        Assert.Contains(
+            "it sent no certificate",
+            await server.Log.FirstAsync(Refused).WaitAsync(Deadline),
+            StringComparison.Ordinal
+        );
         Assert.Null(await TryAsync(CertificateFolder.Issue(stranger)));
         Assert.Null(await TryAsync(CertificateFolder.Issue(_authority, -10, -1)));
 
@@ -127,7 +149,9 @@ public sealed class HttpsTests : IDisposable
     public async Task Handshakes_count_as_connections()
     {
         await using TestServer server = await TestServer.StartAsync(
-            static options => (options.MaxConnections, options.TlsHandshakeTimeout) = (2, TimeSpan.FromHours(1)), certificates: _folder.Open());
+            static options => (options.MaxConnections, options.TlsHandshakeTimeout) = (2, TimeSpan.FromHours(1)),
+            certificates: _folder.Open()
+        );
         using TcpClient silent = await TlsClients.OpenAsync(server);
         using TcpClient second = await TlsClients.OpenAsync(server);
         var limit = server.Services.GetRequiredService<ConnectionLimit>();
@@ -142,7 +166,9 @@ public sealed class HttpsTests : IDisposable
     public async Task A_handshake_has_a_limited_time()
     {
         await using TestServer server = await TestServer.StartAsync(
-            static options => options.TlsHandshakeTimeout = TimeSpan.FromMilliseconds(100), certificates: _folder.Open());
+            static options => options.TlsHandshakeTimeout = TimeSpan.FromMilliseconds(100),
+            certificates: _folder.Open()
+        );
         using TcpClient silent = await TlsClients.OpenAsync(server);
         Assert.True(await IsClosedAsync(silent));
         var limit = server.Services.GetRequiredService<ConnectionLimit>();
@@ -163,7 +189,9 @@ public sealed class HttpsTests : IDisposable
         await stream.WriteAsync(Encoding.ASCII.GetBytes("GET /v1/kv/none HTTP/1.1\r\nHost: localhost\r\n\r\n"));
         byte[] answer = new byte[64 * 1024];
         int length = await stream.ReadAsync(answer).AsTask().WaitAsync(Deadline);
-        return length == 0 ? throw new IOException("closed") : int.Parse(Encoding.ASCII.GetString(answer, 9, 3), provider: null);
+        return length == 0
+            ? throw new IOException("closed")
+            : int.Parse(Encoding.ASCII.GetString(answer, 9, 3), provider: null);
     }
 
     private static async Task<bool> IsClosedAsync(TcpClient client)

@@ -23,14 +23,20 @@ public sealed class InFlightTests : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        _server = await TestServer.StartAsync(options => (options.MaxValueBytes, options.MaxBytesInFlight) = (2 * Unit, 8 * Unit), _time);
+        _server = await TestServer.StartAsync(
+            options => (options.MaxValueBytes, options.MaxBytesInFlight) = (2 * Unit, 8 * Unit),
+            _time
+        );
         _memory = _server.Services.GetRequiredService<MemoryLimiter>();
     }
 
     public async Task DisposeAsync()
     {
         _clients.ForEach(client => client.Dispose());
-        await Eventually.TrueAsync(() => _memory.ReservedBytes == 0, () => $"{_memory.ReservedBytes} bytes were not given back");
+        await Eventually.TrueAsync(
+            () => _memory.ReservedBytes == 0,
+            () => $"{_memory.ReservedBytes} bytes were not given back"
+        );
         string errors = _server.Log.TakeErrors();
         Assert.True(errors.Length == 0, errors);
         await _server.DisposeAsync();
@@ -43,14 +49,26 @@ public sealed class InFlightTests : IAsyncLifetime
     public async Task Stalled_long_bodies_leave_memory_for_others_and_time_out(string request, string type)
     {
         // Each client sends half of its body and stops.
-        string begin = type.StartsWith("mul", StringComparison.Ordinal) ? "--b\r\nContent-Disposition: form-data; name=value\r\n\r\n" : "value=";
-        NetworkStream[] slow = await Task.WhenAll(Enumerable.Range(0, 12).Select(async _ => await SendAsync(
-            $"{request} HTTP/1.1\r\nHost: x\r\nContent-Type: {type}\r\nContent-Length: {2 * Unit}\r\n\r\n{begin}{new string('v', Unit)}")));
+        string begin = type.StartsWith("mul", StringComparison.Ordinal)
+            ? "--b\r\nContent-Disposition: form-data; name=value\r\n\r\n"
+            : "value=";
+        NetworkStream[] slow = await Task.WhenAll(
+            Enumerable
+                .Range(0, 12)
+                .Select(async _ =>
+                    await SendAsync(
+                        $"{request} HTTP/1.1\r\nHost: x\r\nContent-Type: {type}\r\nContent-Length: {2 * Unit}\r\n\r\n{begin}{new string('v', Unit)}"
+                    )
+                )
+        );
         await Eventually.TrueAsync(() => _memory.ReservedBytes > Unit, () => $"{_memory.ReservedBytes} taken");
         Assert.InRange(_memory.ReservedBytes, 0, 4 * Unit);
 
         // Memory suffices for at most four. The others get 503.
-        await Eventually.TrueAsync(() => slow.Count(static stream => stream.Socket.Available > 0) >= 8, static () => "too few were refused");
+        await Eventually.TrueAsync(
+            () => slow.Count(static stream => stream.Socket.Available > 0) >= 8,
+            static () => "too few were refused"
+        );
         Answer[] busy = [.. (await Task.WhenAll(slow.Select(stream => TryReadAsync(stream)))).OfType<Answer>()];
         Assert.InRange(busy.Length, 8, 11);
         Assert.All(busy, answer => Assert.Equal((503, "1"), (answer.Status, answer.Header("Retry-After"))));
@@ -63,14 +81,19 @@ public sealed class InFlightTests : IAsyncLifetime
         Assert.DoesNotContain("k", _server.Store.Replicated.Keys);
 
         await EndSlowAsync();
-        await Eventually.TrueAsync(() => _memory.ReservedBytes == 0, () => $"{_memory.ReservedBytes} of slow bodies are still held");
+        await Eventually.TrueAsync(
+            () => _memory.ReservedBytes == 0,
+            () => $"{_memory.ReservedBytes} of slow bodies are still held"
+        );
         Assert.Equal(201, (await _server.SendAsync("PUT", "/v1/kv/long", body: new string('l', 2 * Unit))).Status);
     }
 
     [Fact]
     public async Task A_slow_body_returns_408()
     {
-        NetworkStream slow = await SendAsync($"PUT /v1/kv/k HTTP/1.1\r\nHost: x\r\nContent-Length: {2 * Unit}\r\n\r\n{new string('v', Unit)}");
+        NetworkStream slow = await SendAsync(
+            $"PUT /v1/kv/k HTTP/1.1\r\nHost: x\r\nContent-Length: {2 * Unit}\r\n\r\n{new string('v', Unit)}"
+        );
         await Eventually.TrueAsync(() => _memory.ReservedBytes >= Unit, () => $"{_memory.ReservedBytes} taken");
         _time.AdvanceSeconds(600);
         using MemoryLease others = _memory.Open(MemoryUse.Response);
@@ -82,7 +105,8 @@ public sealed class InFlightTests : IAsyncLifetime
                 _time.AdvanceSeconds(1); // the period starts when the server begins to wait for more of the body
                 return ended.IsCompleted;
             },
-            () => "the slow body is still waited for");
+            () => "the slow body is still waited for"
+        );
         Answer answer = await ended;
         Assert.Equal(408, answer.Status);
         Assert.Contains("nothing was done", answer.Body, StringComparison.Ordinal);
@@ -94,7 +118,9 @@ public sealed class InFlightTests : IAsyncLifetime
     {
         _server.Store.Change(new Entry("long", new byte[(2 * Unit) - 200_000], null, new LogPosition(1, 1)));
         _server.Store.Change(new Entry("short", new byte[1000], null, new LogPosition(1, 2)));
-        NetworkStream[] slow = await Task.WhenAll(Enumerable.Range(0, 12).Select(async _ => await SendAsync("GET /get/long HTTP/1.1\r\nHost: x\r\n\r\n")));
+        NetworkStream[] slow = await Task.WhenAll(
+            Enumerable.Range(0, 12).Select(async _ => await SendAsync("GET /get/long HTTP/1.1\r\nHost: x\r\n\r\n"))
+        );
         Assert.All(slow, stream => Assert.True(stream.CanRead));
         // The memory for responses suffices for two. Each takes less than two units.
         await Eventually.TrueAsync(() => _memory.ReservedBytes > 2 * Unit, () => $"{_memory.ReservedBytes} taken");
@@ -107,12 +133,16 @@ public sealed class InFlightTests : IAsyncLifetime
                 _time.AdvanceSeconds(1); // a read waits up to a second for memory
                 return asked.IsCompleted;
             },
-            () => "it is neither answered nor refused");
+            () => "it is neither answered nor refused"
+        );
         Answer refused = await asked;
         Assert.Equal(503, refused.Status);
         Assert.Null(refused.Header("ETag"));
         await EndSlowAsync();
-        await Eventually.TrueAsync(() => _memory.ReservedBytes == 0, () => $"{_memory.ReservedBytes} of slow readers are still held");
+        await Eventually.TrueAsync(
+            () => _memory.ReservedBytes == 0,
+            () => $"{_memory.ReservedBytes} of slow readers are still held"
+        );
         Assert.Equal(200, (await _server.SendAsync("GET", "/get/long")).Status);
     }
 
@@ -134,7 +164,8 @@ public sealed class InFlightTests : IAsyncLifetime
                 _time.AdvanceSeconds(1);
                 return _memory.ReservedBytes == 4 * Unit;
             },
-            () => $"{_memory.ReservedBytes} taken");
+            () => $"{_memory.ReservedBytes} taken"
+        );
     }
 
     [Fact]
@@ -143,16 +174,29 @@ public sealed class InFlightTests : IAsyncLifetime
         _server.Store.Change(new Entry("long", new byte[2 * Unit], null, new LogPosition(1, 1)));
         for (int round = 0; round < 5; round++)
         {
-            await SendAsync($"PUT /v1/kv/k HTTP/1.1\r\nHost: x\r\nContent-Length: {2 * Unit}\r\n\r\n{new string('v', Unit / 2)}");
-            await SendAsync("PUT /v1/kv/k HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n20000\r\n" + new string('v', 0x10000));
-            await SendAsync($"POST / HTTP/1.1\r\nHost: x\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: {Unit}\r\n\r\nvalue=vvv");
+            await SendAsync(
+                $"PUT /v1/kv/k HTTP/1.1\r\nHost: x\r\nContent-Length: {2 * Unit}\r\n\r\n{new string('v', Unit / 2)}"
+            );
+            await SendAsync(
+                "PUT /v1/kv/k HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n20000\r\n"
+                    + new string('v', 0x10000)
+            );
+            await SendAsync(
+                $"POST / HTTP/1.1\r\nHost: x\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: {Unit}\r\n\r\nvalue=vvv"
+            );
             await SendAsync("GET /get/long HTTP/1.1\r\nHost: x\r\n\r\n");
-            await Eventually.TrueAsync(() => _memory.ReservedBytes > 5 * Unit / 2, () => $"{_memory.ReservedBytes} taken");
+            await Eventually.TrueAsync(
+                () => _memory.ReservedBytes > 5 * Unit / 2,
+                () => $"{_memory.ReservedBytes} taken"
+            );
             // Alternate between a reset and a clean close.
             _clients.ForEach(client => client.LingerState = new LingerOption(round % 2 == 0, 0));
             _clients.ForEach(client => client.Dispose());
             _clients.Clear();
-            await Eventually.TrueAsync(() => _memory.ReservedBytes == 0, () => $"{_memory.ReservedBytes} bytes were not given back");
+            await Eventually.TrueAsync(
+                () => _memory.ReservedBytes == 0,
+                () => $"{_memory.ReservedBytes} bytes were not given back"
+            );
         }
 
         Assert.Empty(_server.Store.Replicated.Keys.Except(["long"]));
@@ -199,8 +243,14 @@ public sealed class InFlightTests : IAsyncLifetime
     {
         var time = new TestTime();
         await using TestServer server = await TestServer.StartAsync(options => options.MaxConnections = 1, time);
-        NetworkStream slow = await SendAsync($"PUT /v1/kv/k HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\n{begin}", port: server.Port);
-        await Eventually.TrueAsync(() => server.Services.GetRequiredService<ConnectionLimit>().BusyCount == 1, () => "the request has not begun");
+        NetworkStream slow = await SendAsync(
+            $"PUT /v1/kv/k HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\n{begin}",
+            port: server.Port
+        );
+        await Eventually.TrueAsync(
+            () => server.Services.GetRequiredService<ConnectionLimit>().BusyCount == 1,
+            () => "the request has not begun"
+        );
         Assert.Equal(200, await AskUntilServedAsync(server.Port, () => time.AdvanceSeconds(1)));
         Assert.True(await IsClosedAsync(slow));
     }
@@ -219,7 +269,8 @@ public sealed class InFlightTests : IAsyncLifetime
                 time.AdvanceSeconds(1);
                 return limit.Count == 0;
             },
-            () => $"{limit.Count} connections are open");
+            () => $"{limit.Count} connections are open"
+        );
     }
 
     [Fact]
@@ -257,8 +308,12 @@ public sealed class InFlightTests : IAsyncLifetime
             await stream.WriteAsync("vv"u8.ToArray());
         }
 
-        Assert.Equal([201, 204, 204], (await Task.WhenAll(
-            new[] { idle[0], idle[2], fresh }.Select(static stream => ReadStatusAsync(stream)))).Order());
+        Assert.Equal(
+            [201, 204, 204],
+            (
+                await Task.WhenAll(new[] { idle[0], idle[2], fresh }.Select(static stream => ReadStatusAsync(stream)))
+            ).Order()
+        );
 
         // The connection becomes idle shortly after its response was read.
         async Task ReadToTheEndAsync(NetworkStream stream)
@@ -282,7 +337,11 @@ public sealed class InFlightTests : IAsyncLifetime
     // Sends requests and reads nothing until the server stops reading.
     private async Task FillAsync(TestServer server, TestTime time, string request)
     {
-        await SendAsync(string.Concat(Enumerable.Repeat($"{request} HTTP/1.1\r\nHost: x\r\n\r\n", 50_000)), waits: false, server.Port);
+        await SendAsync(
+            string.Concat(Enumerable.Repeat($"{request} HTTP/1.1\r\nHost: x\r\n\r\n", 50_000)),
+            waits: false,
+            server.Port
+        );
         await Eventually.TrueAsync(() => time.TimersSet > 0, () => "nothing is waited for");
     }
 
@@ -292,7 +351,9 @@ public sealed class InFlightTests : IAsyncLifetime
         {
             try
             {
-                return await ReadStatusAsync(await SendAsync("GET /health/live HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n", port: port));
+                return await ReadStatusAsync(
+                    await SendAsync("GET /health/live HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n", port: port)
+                );
             }
             catch (Exception exception) when (exception is SocketException or IOException)
             {
@@ -329,7 +390,9 @@ public sealed class InFlightTests : IAsyncLifetime
     {
         try
         {
-            return await IsClosedAsync(await SendAsync("GET /health/live HTTP/1.1\r\nHost: x\r\n\r\n", waits: false, port: port));
+            return await IsClosedAsync(
+                await SendAsync("GET /health/live HTTP/1.1\r\nHost: x\r\n\r\n", waits: false, port: port)
+            );
         }
         catch (SocketException)
         {

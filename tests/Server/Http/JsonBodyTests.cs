@@ -16,23 +16,71 @@ public sealed class JsonBodyTests
     private const int Inputs = 40_000;
 
     // Every accepted body is compared with what JsonDocument reads.
-    private static readonly JsonDocumentOptions Strict = new() { MaxDepth = JsonBody.MaxDepth, AllowDuplicateProperties = false };
+    private static readonly JsonDocumentOptions Strict = new()
+    {
+        MaxDepth = JsonBody.MaxDepth,
+        AllowDuplicateProperties = false,
+    };
 
-    private static Gen<string> Values { get; } = Gen.OneOf(
-        Gen.Byte.Array[0, MaxValueBytes].Select(static bytes => $"\"value\":\"{Convert.ToBase64String(bytes)}\""),
-        Gen.Long.Select(static number => $"\"number\":{number}"),
-        Gen.OneOf("\"none\"", "0.5", "1e3", "2.50", "1e999").Select(static seconds => $"\"ttl\":{seconds}"),
-        Gen.Bool.Select(static flag => $"\"flag\":{(flag ? "true" : "false")}"),
-        Gen.OneOf("k", "ü", "😀", "a/b", "", " ").Select(static key => $"\"key\":{JsonSerializer.Serialize(key)}"));
+    private static Gen<string> Values { get; } =
+        Gen.OneOf(
+            Gen.Byte.Array[0, MaxValueBytes].Select(static bytes => $"\"value\":\"{Convert.ToBase64String(bytes)}\""),
+            Gen.Long.Select(static number => $"\"number\":{number}"),
+            Gen.OneOf("\"none\"", "0.5", "1e3", "2.50", "1e999").Select(static seconds => $"\"ttl\":{seconds}"),
+            Gen.Bool.Select(static flag => $"\"flag\":{(flag ? "true" : "false")}"),
+            Gen.OneOf("k", "ü", "😀", "a/b", "", " ").Select(static key => $"\"key\":{JsonSerializer.Serialize(key)}")
+        );
 
-    private static Gen<byte[]> Right { get; } = Values.Array[0, 3].Array[0, MaxSteps].Select(
-        static steps => Encoding.UTF8.GetBytes($"{{\"steps\":[{string.Join(',', steps.Select(static step => $"{{{string.Join(", ", step)}}}"))}]}}"));
+    private static Gen<byte[]> Right { get; } =
+        Values
+            .Array[0, 3]
+            .Array[0, MaxSteps]
+            .Select(static steps =>
+                Encoding.UTF8.GetBytes(
+                    $"{{\"steps\":[{string.Join(',', steps.Select(static step => $"{{{string.Join(", ", step)}}}"))}]}}"
+                )
+            );
 
-    private static Gen<byte[]> Pieces { get; } = Gen.OneOf(
-        "{", "}", "[", "]", ":", ",", "\"", "\\", "\"steps\"", "\"key\"", "\"value\"", "\"number\"", "\"flag\"", "{\"steps\":[{", "}]}", "\"QQ==\"", "\"QR==\"",
-        "true", "false", "null", "0", "-1", "1e3", "1.0", "9223372036854775808",
-        "\\u0000", "\\ud800", "\\udc00", "\\u0061", "//", "/**/", " ", "\n", "\u00ff", "\0")
-        .Array[0, 20].Select(static pieces => Encoding.Latin1.GetBytes(string.Concat(pieces)));
+    private static Gen<byte[]> Pieces { get; } =
+        Gen.OneOf(
+                "{",
+                "}",
+                "[",
+                "]",
+                ":",
+                ",",
+                "\"",
+                "\\",
+                "\"steps\"",
+                "\"key\"",
+                "\"value\"",
+                "\"number\"",
+                "\"flag\"",
+                "{\"steps\":[{",
+                "}]}",
+                "\"QQ==\"",
+                "\"QR==\"",
+                "true",
+                "false",
+                "null",
+                "0",
+                "-1",
+                "1e3",
+                "1.0",
+                "9223372036854775808",
+                "\\u0000",
+                "\\ud800",
+                "\\udc00",
+                "\\u0061",
+                "//",
+                "/**/",
+                " ",
+                "\n",
+                "\u00ff",
+                "\0"
+            )
+            .Array[0, 20]
+            .Select(static pieces => Encoding.Latin1.GetBytes(string.Concat(pieces)));
 
     [Theory]
     [InlineData("", "line 1, byte 1")]
@@ -117,8 +165,13 @@ public sealed class JsonBodyTests
         string text = new('x', 1 << 20);
         Assert.Equal(
             "steps[0].key: the string is longer than 1024 bytes of UTF-8",
-            Read(Encoding.UTF8.GetBytes($"{{\"steps\":[{{\"key\":\"{text}\"}}]}}")).Error!.Detail);
-        Assert.StartsWith("the body: unknown member", Read(Encoding.UTF8.GetBytes($"{{\"{text}\":1}}")).Error!.Detail, StringComparison.Ordinal);
+            Read(Encoding.UTF8.GetBytes($"{{\"steps\":[{{\"key\":\"{text}\"}}]}}")).Error!.Detail
+        );
+        Assert.StartsWith(
+            "the body: unknown member",
+            Read(Encoding.UTF8.GetBytes($"{{\"{text}\":1}}")).Error!.Detail,
+            StringComparison.Ordinal
+        );
     }
 
     [Theory]
@@ -135,7 +188,8 @@ public sealed class JsonBodyTests
             Assert.Equal(413, TransactionBody.Read(body, MaxValueBytes, lease, out _)!.Status);
         }
 
-        using MemoryLease others = memory.Open(MemoryUse.LargeBody), none = memory.Open(MemoryUse.SmallBody);
+        using MemoryLease others = memory.Open(MemoryUse.LargeBody),
+            none = memory.Open(MemoryUse.SmallBody);
         Assert.True(others.TryAcquire(memory.MaxBytes));
         Assert.Equal(ProblemType.Busy, TransactionBody.Read(body, MaxValueBytes + 1, none, out _)!.Type);
     }
@@ -143,11 +197,19 @@ public sealed class JsonBodyTests
     [Fact]
     public void A_valid_body_is_read()
     {
-        const string Body = " {\"st\\u0065ps\" : [ {}, {\"key\":\"a\\/\\ud83d\\ude00\",\"value\":\"Pz8\\/\",\"number\":-9223372036854775808,"
+        const string Body =
+            " {\"st\\u0065ps\" : [ {}, {\"key\":\"a\\/\\ud83d\\ude00\",\"value\":\"Pz8\\/\",\"number\":-9223372036854775808,"
             + "\"flag\":true}, {\"value\":\"\"} ]}\r\n\t";
         (List<Step>? steps, ApiProblem? error) = Read(Encoding.UTF8.GetBytes(Body));
         Assert.Null(error);
-        Assert.Equal([new Step(null, null, 0, false), new Step("a/😀", "Pz8/", long.MinValue, true), new Step(null, "", 0, false)], steps!);
+        Assert.Equal(
+            [
+                new Step(null, null, 0, false),
+                new Step("a/😀", "Pz8/", long.MinValue, true),
+                new Step(null, "", 0, false),
+            ],
+            steps!
+        );
     }
 
     [Fact]
@@ -155,43 +217,66 @@ public sealed class JsonBodyTests
     {
         int read = 0;
         Gen.Frequency(
-            (1, Right),
-            (1, Pieces),
-            (3, Gen.Select(Right, Edit.Some, static (body, edits) => Edit.All(body, edits)))).Sample(
-            body =>
-            {
-                (List<Step>? steps, ApiProblem? error) = Read(body);
-                Assert.True(steps is null != error is null);
-                if (steps is not null)
+                (1, Right),
+                (1, Pieces),
+                (3, Gen.Select(Right, Edit.Some, static (body, edits) => Edit.All(body, edits)))
+            )
+            .Sample(
+                body =>
                 {
-                    Interlocked.Increment(ref read);
-                    using JsonDocument document = JsonDocument.Parse(body, Strict);
-                    Assert.Equal(Oracle(document.RootElement), steps);
-                }
-            },
-            iter: LongRun.Inputs(Inputs),
-            threads: 1,
-            print: static body => $"\n{Encoding.Latin1.GetString(body)}\nor {Convert.ToHexString(body)}\n");
+                    (List<Step>? steps, ApiProblem? error) = Read(body);
+                    Assert.True(steps is null != error is null);
+                    if (steps is not null)
+                    {
+                        Interlocked.Increment(ref read);
+                        using JsonDocument document = JsonDocument.Parse(body, Strict);
+                        Assert.Equal(Oracle(document.RootElement), steps);
+                    }
+                },
+                iter: LongRun.Inputs(Inputs),
+                threads: 1,
+                print: static body => $"\n{Encoding.Latin1.GetString(body)}\nor {Convert.ToHexString(body)}\n"
+            );
         Assert.InRange(read, LongRun.Inputs(Inputs) / 20, LongRun.Inputs(Inputs));
     }
 
-    private static (List<Step>? Steps, ApiProblem? Error) Read(byte[] body) => JsonBody.TryParse(body, out StepsBody? read, out ApiProblem? error)
-        ? ([.. read.Steps.Select(static step => new Step(
-            step.Key, step.Value is null ? null : Convert.ToBase64String(step.Value), step.Number ?? 0, step.Flag ?? false, step.Ttl))], null)
-        : (null, error);
+    private static (List<Step>? Steps, ApiProblem? Error) Read(byte[] body) =>
+        JsonBody.TryParse(body, out StepsBody? read, out ApiProblem? error)
+            ? (
+                [
+                    .. read.Steps.Select(static step => new Step(
+                        step.Key,
+                        step.Value is null ? null : Convert.ToBase64String(step.Value),
+                        step.Number ?? 0,
+                        step.Flag ?? false,
+                        step.Ttl
+                    )),
+                ],
+                null
+            )
+            : (null, error);
 
-    private static List<Step> Oracle(JsonElement root) => root.TryGetProperty("steps", out JsonElement steps)
-        ? [.. steps.EnumerateArray().Select(static step => new Step(
-            step.TryGetProperty("key", out JsonElement key) ? key.GetString() : null,
-            step.TryGetProperty("value", out JsonElement value) ? Convert.ToBase64String(value.GetBytesFromBase64()) : null,
-            step.TryGetProperty("number", out JsonElement number) ? number.GetInt64() : 0,
-            step.TryGetProperty("flag", out JsonElement flag) && flag.GetBoolean(),
-            step.TryGetProperty("ttl", out JsonElement ttl)
-                ? ttl.ValueKind == JsonValueKind.String
-                    ? Timeout.InfiniteTimeSpan
-                    : TimeSpan.FromTicks((long)(ttl.GetDecimal() * TimeSpan.TicksPerSecond))
-                : null))]
-        : [];
+    private static List<Step> Oracle(JsonElement root) =>
+        root.TryGetProperty("steps", out JsonElement steps)
+            ?
+            [
+                .. steps
+                    .EnumerateArray()
+                    .Select(static step => new Step(
+                        step.TryGetProperty("key", out JsonElement key) ? key.GetString() : null,
+                        step.TryGetProperty("value", out JsonElement value)
+                            ? Convert.ToBase64String(value.GetBytesFromBase64())
+                            : null,
+                        step.TryGetProperty("number", out JsonElement number) ? number.GetInt64() : 0,
+                        step.TryGetProperty("flag", out JsonElement flag) && flag.GetBoolean(),
+                        step.TryGetProperty("ttl", out JsonElement ttl)
+                            ? ttl.ValueKind == JsonValueKind.String
+                                ? Timeout.InfiniteTimeSpan
+                                : TimeSpan.FromTicks((long)(ttl.GetDecimal() * TimeSpan.TicksPerSecond))
+                            : null
+                    )),
+            ]
+            : [];
 
     private sealed record Step(string? Key, string? Value, long Number, bool Flag, TimeSpan? Ttl = null);
 

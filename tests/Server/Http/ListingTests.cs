@@ -16,7 +16,8 @@ public sealed class ListingTests : IAsyncLifetime
         _server = await TestServer.StartAsync();
         foreach ((string key, string value) in new[] { ("a", "one"), ("p/b", "two!"), ("p/c", "") })
         {
-            string headers = (key == "a" ? "Content-Type: text/x\r\n" : "") + (value.Length == 0 ? "Content-Length: 0\r\n" : "");
+            string headers =
+                (key == "a" ? "Content-Type: text/x\r\n" : "") + (value.Length == 0 ? "Content-Length: 0\r\n" : "");
             Assert.Equal(201, (await _server.SendAsync("PUT", "/v1/kv/" + key, headers, value)).Status);
         }
     }
@@ -27,7 +28,10 @@ public sealed class ListingTests : IAsyncLifetime
     public async Task Values_are_listed_in_base64_only_on_request()
     {
         JsonElement[] keys = [.. (await ListAsync("?values=true")).GetProperty("keys").EnumerateArray()];
-        Assert.Equal(["one", "two!", ""], keys.Select(static key => Encoding.UTF8.GetString(key.GetProperty("value").GetBytesFromBase64())));
+        Assert.Equal(
+            ["one", "two!", ""],
+            keys.Select(static key => Encoding.UTF8.GetString(key.GetProperty("value").GetBytesFromBase64()))
+        );
         Assert.Equal("text/x", keys[0].GetProperty("contentType").GetString());
         Assert.Equal(JsonValueKind.Null, keys[0].GetProperty("expiresAt").ValueKind);
         Assert.Equal(ListFields.Values, _server.Store.AskedList!.Fields);
@@ -44,7 +48,13 @@ public sealed class ListingTests : IAsyncLifetime
     [Fact]
     public async Task Listed_keys_contain_their_expiry_time()
     {
-        _server.Store.Replicated["e"] = new Entry("e", [1], null, new LogPosition(1, 9), DateTimeOffset.UnixEpoch.AddMilliseconds(1500));
+        _server.Store.Replicated["e"] = new Entry(
+            "e",
+            [1],
+            null,
+            new LogPosition(1, 9),
+            DateTimeOffset.UnixEpoch.AddMilliseconds(1500)
+        );
         JsonElement key = (await ListAsync("?prefix=e")).GetProperty("keys")[0];
         Assert.Equal("1970-01-01T00:00:01.500Z", key.GetProperty("expiresAt").GetString());
     }
@@ -55,7 +65,10 @@ public sealed class ListingTests : IAsyncLifetime
         JsonElement count = await ListAsync("?count=true&prefix=p/&after=p/a");
         Assert.Equal((2, 4), (count.GetProperty("count").GetInt32(), count.GetProperty("bytes").GetInt32()));
         Assert.Equal(JsonValueKind.Null, count.GetProperty("next").ValueKind);
-        Assert.Equal(("p/", "p/a", ListFields.Count), (_server.Store.AskedList!.Prefix, _server.Store.AskedList.After, _server.Store.AskedList.Fields));
+        Assert.Equal(
+            ("p/", "p/a", ListFields.Count),
+            (_server.Store.AskedList!.Prefix, _server.Store.AskedList.After, _server.Store.AskedList.Fields)
+        );
         Assert.Equal(3, count.EnumerateObject().Count());
     }
 

@@ -82,7 +82,9 @@ public sealed class MemoryLimiterTests : IDisposable
     {
         using MemoryLease first = _memory.Open(MemoryUse.Response);
         Assert.True(await first.AcquireAsync(2 * Quarter, Timeout.InfiniteTimeSpan, default));
-        await Assert.ThrowsAsync<InvalidOperationException>(() => first.AcquireAsync(1, Timeout.InfiniteTimeSpan, default).AsTask());
+        await Assert.ThrowsAsync<InvalidOperationException>(() =>
+            first.AcquireAsync(1, Timeout.InfiniteTimeSpan, default).AsTask()
+        );
         using MemoryLease second = _memory.Open(MemoryUse.Response);
         using MemoryLease third = _memory.Open(MemoryUse.Response);
         using var gone = new CancellationTokenSource();
@@ -95,7 +97,10 @@ public sealed class MemoryLimiterTests : IDisposable
         first.Dispose();
         Assert.True(await three);
         Assert.Equal(1, _memory.ReservedBytes);
-        Assert.False(await second.AcquireAsync((2 * Quarter) + 1, Timeout.InfiniteTimeSpan, default), "there never is so much");
+        Assert.False(
+            await second.AcquireAsync((2 * Quarter) + 1, Timeout.InfiniteTimeSpan, default),
+            "there never is so much"
+        );
     }
 
     [Fact]
@@ -136,7 +141,9 @@ public sealed class MemoryLimiterTests : IDisposable
         using MemoryLease slow = _memory.Open(MemoryUse.LargeBody);
         using MemoryLease fast = _memory.Open(MemoryUse.LargeBody);
         using MemoryLease done = _memory.Open(MemoryUse.LargeBody);
-        Array.ForEach([slow, fast, done], one => Assert.True(one.TryAcquire(1) && one.EnforceMinimumRate().CanBeCanceled));
+        Array.ForEach([slow, fast, done], one =>
+            Assert.True(one.TryAcquire(1) && one.EnforceMinimumRate().CanBeCanceled)
+        );
         done.StopEnforcingRate();
         Pass(60);
         Assert.False(slow.HasEnded, "there is room enough");
@@ -180,34 +187,40 @@ public sealed class MemoryLimiterTests : IDisposable
 
     [Fact]
     public void Random_reservations_keep_the_shares_and_the_sum() =>
-        Gen.Select(Gen.Int[0, 9], Gen.Int[0, 2], Gen.Int[1, 20 * MemoryLimiter.StepBytes]).Array[1, 100].Sample(steps =>
-        {
-            using var memory = new MemoryLimiter(Max, _time);
-            var held = new Dictionary<int, (MemoryLease Lease, long Bytes)>();
-            foreach ((int who, int use, int bytes) in steps)
+        Gen.Select(Gen.Int[0, 9], Gen.Int[0, 2], Gen.Int[1, 20 * MemoryLimiter.StepBytes])
+            .Array[1, 100]
+            .Sample(steps =>
             {
-                if (held.Remove(who, out (MemoryLease Lease, long Bytes) one))
+                using var memory = new MemoryLimiter(Max, _time);
+                var held = new Dictionary<int, (MemoryLease Lease, long Bytes)>();
+                foreach ((int who, int use, int bytes) in steps)
                 {
-                    one.Lease.Dispose();
-                    continue;
+                    if (held.Remove(who, out (MemoryLease Lease, long Bytes) one))
+                    {
+                        one.Lease.Dispose();
+                        continue;
+                    }
+
+                    MemoryLease lease = memory.Open((MemoryUse)use);
+                    held[who] = (lease, lease.TryAcquire(bytes) ? bytes : 0);
+                    long Sum(params MemoryUse[] uses) =>
+                        held.Values.Where(one => uses.Contains(one.Lease.Use)).Sum(one => one.Bytes);
+                    Assert.Equal(
+                        Sum(MemoryUse.SmallBody, MemoryUse.LargeBody, MemoryUse.Response),
+                        memory.ReservedBytes
+                    );
+                    Assert.InRange(memory.ReservedBytes, 0, Max);
+                    Assert.InRange(Sum(MemoryUse.SmallBody, MemoryUse.LargeBody), 0, 3 * Quarter);
+                    Assert.InRange(Sum(MemoryUse.Response, MemoryUse.LargeBody), 0, 3 * Quarter);
+                    Assert.InRange(Sum(MemoryUse.LargeBody), 0, 2 * Quarter);
+                    Assert.InRange(Sum(MemoryUse.Response), 0, 2 * Quarter);
                 }
 
-                MemoryLease lease = memory.Open((MemoryUse)use);
-                held[who] = (lease, lease.TryAcquire(bytes) ? bytes : 0);
-                long Sum(params MemoryUse[] uses) => held.Values.Where(one => uses.Contains(one.Lease.Use)).Sum(one => one.Bytes);
-                Assert.Equal(Sum(MemoryUse.SmallBody, MemoryUse.LargeBody, MemoryUse.Response), memory.ReservedBytes);
-                Assert.InRange(memory.ReservedBytes, 0, Max);
-                Assert.InRange(Sum(MemoryUse.SmallBody, MemoryUse.LargeBody), 0, 3 * Quarter);
-                Assert.InRange(Sum(MemoryUse.Response, MemoryUse.LargeBody), 0, 3 * Quarter);
-                Assert.InRange(Sum(MemoryUse.LargeBody), 0, 2 * Quarter);
-                Assert.InRange(Sum(MemoryUse.Response), 0, 2 * Quarter);
-            }
+                foreach ((MemoryLease lease, _) in held.Values)
+                {
+                    lease.Dispose();
+                }
 
-            foreach ((MemoryLease lease, _) in held.Values)
-            {
-                lease.Dispose();
-            }
-
-            Assert.Equal(0, memory.ReservedBytes);
-        });
+                Assert.Equal(0, memory.ReservedBytes);
+            });
 }

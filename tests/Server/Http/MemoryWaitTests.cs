@@ -18,7 +18,10 @@ public sealed class MemoryWaitTests : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        _server = await TestServer.StartAsync(options => (options.MaxValueBytes, options.MaxBytesInFlight) = (Unit, 8 * Unit), _time);
+        _server = await TestServer.StartAsync(
+            options => (options.MaxValueBytes, options.MaxBytesInFlight) = (Unit, 8 * Unit),
+            _time
+        );
         _memory = _server.Services.GetRequiredService<MemoryLimiter>();
         _server.Store.Change(new Entry("a", new byte[Unit], null, new LogPosition(1, 1)));
         _server.Store.Change(new Entry("b", new byte[Unit], null, new LogPosition(1, 2)));
@@ -33,7 +36,12 @@ public sealed class MemoryWaitTests : IAsyncLifetime
     [InlineData("GET", "/v1/kv/a", "", "If-None-Match: \"9-9\"\r\n")]
     [InlineData("GET", "/v1/kv?values=true")]
     [InlineData("POST", "/v1/read", Keys, "Content-Type: application/json\r\n")]
-    public async Task Reads_wait_for_memory_and_hold_nothing_meanwhile(string method, string target, string body = "", string headers = "")
+    public async Task Reads_wait_for_memory_and_hold_nothing_meanwhile(
+        string method,
+        string target,
+        string body = "",
+        string headers = ""
+    )
     {
         Answer before = await _server.SendAsync(method, target, headers, body);
         Assert.Equal((200, true), (before.Status, before.Body.Length > Unit / 2));
@@ -68,7 +76,12 @@ public sealed class MemoryWaitTests : IAsyncLifetime
     [Theory]
     [InlineData("GET", "/get/a")]
     [InlineData("POST", "/v1/read", Keys, "Content-Type: application/json\r\n")]
-    public async Task Reads_are_rejected_after_a_second(string method, string target, string body = "", string headers = "")
+    public async Task Reads_are_rejected_after_a_second(
+        string method,
+        string target,
+        string body = "",
+        string headers = ""
+    )
     {
         using MemoryLease others = _memory.Open(MemoryUse.Response);
         Assert.True(others.TryAcquire(4 * Unit));
@@ -85,8 +98,16 @@ public sealed class MemoryWaitTests : IAsyncLifetime
     {
         using MemoryLease others = _memory.Open(MemoryUse.Response);
         Assert.True(others.TryAcquire(4 * Unit));
-        string puts = string.Join(',', Enumerable.Range(0, 64).Select(static i => $$"""{"put":"{{i:D1000}}","value":""}"""));
-        Answer answer = await _server.SendAsync("POST", "/v1/transaction", "Content-Type: application/json\r\n", $$"""{"operations":[{{puts}}]}""");
+        string puts = string.Join(
+            ',',
+            Enumerable.Range(0, 64).Select(static i => $$"""{"put":"{{i:D1000}}","value":""}""")
+        );
+        Answer answer = await _server.SendAsync(
+            "POST",
+            "/v1/transaction",
+            "Content-Type: application/json\r\n",
+            $$"""{"operations":[{{puts}}]}"""
+        );
         Assert.Equal(200, answer.Status);
         Assert.Equal(66, _server.Store.Replicated.Count);
     }

@@ -20,11 +20,12 @@ public sealed class NodeKeysTests : IAsyncLifetime
 
     private TestServer _server = null!;
 
-    public async Task InitializeAsync() => _server = await TestServer.StartAsync(options =>
-    {
-        options.MaxNodeListings = 2;
-        options.NodeListingRetryTime = TimeSpan.FromSeconds(30);
-    });
+    public async Task InitializeAsync() =>
+        _server = await TestServer.StartAsync(options =>
+        {
+            options.MaxNodeListings = 2;
+            options.NodeListingRetryTime = TimeSpan.FromSeconds(30);
+        });
 
     public async Task DisposeAsync() => await _server.DisposeAsync();
 
@@ -73,8 +74,12 @@ public sealed class NodeKeysTests : IAsyncLifetime
     [InlineData("b\U0001F600", "b\U0001F5FF\U0010FFFF")]
     public async Task A_token_with_a_prefix_reads_only_the_pages_with_its_keys(string prefix, string start)
     {
-        using var folder = new TokenFileFolder($"{TokenFileFolder.Line("ann", "read", "one")} {Uri.EscapeDataString(prefix)}");
-        await using TestServer server = await TestServer.StartAsync(options => options.TokensFile = TokensFile.Open(folder.File));
+        using var folder = new TokenFileFolder(
+            $"{TokenFileFolder.Line("ann", "read", "one")} {Uri.EscapeDataString(prefix)}"
+        );
+        await using TestServer server = await TestServer.StartAsync(options =>
+            options.TokensFile = TokensFile.Open(folder.File)
+        );
         var asked = new ConcurrentQueue<string?>();
         server.Store.Keys = (_, after) =>
         {
@@ -83,7 +88,10 @@ public sealed class NodeKeysTests : IAsyncLifetime
                 : after == prefix + "1" ? new KeysResult(KeysOutcome.Page, [prefix + "2", "c"], "c", "n1")
                 : new KeysResult(KeysOutcome.Page, ["d"], null, "n1");
         };
-        using var request = new HttpRequestMessage(HttpMethod.Get, "/list") { Headers = { { "Authorization", "Bearer one" } } };
+        using var request = new HttpRequestMessage(HttpMethod.Get, "/list")
+        {
+            Headers = { { "Authorization", "Bearer one" } },
+        };
         using HttpResponseMessage answer = await server.Client.SendAsync(request).WaitAsync(Deadline);
         Assert.Equal($"{prefix}\n{prefix}1\n{prefix}2\n", await answer.Content.ReadAsStringAsync());
         Assert.Equal([start, prefix + "1"], asked);
@@ -108,9 +116,13 @@ public sealed class NodeKeysTests : IAsyncLifetime
     [Fact]
     public async Task Later_errors_abort_the_response()
     {
-        _server.Store.Keys = (_, after) => after is null
-            ? new KeysResult(KeysOutcome.Page, [new string('k', 1000)], "k", "n1") : new KeysResult(KeysOutcome.Unavailable, [], null, "");
-        await Assert.ThrowsAsync<HttpRequestException>(() => _server.Client.GetStringAsync("/list").WaitAsync(Deadline));
+        _server.Store.Keys = (_, after) =>
+            after is null
+                ? new KeysResult(KeysOutcome.Page, [new string('k', 1000)], "k", "n1")
+                : new KeysResult(KeysOutcome.Unavailable, [], null, "");
+        await Assert.ThrowsAsync<HttpRequestException>(() =>
+            _server.Client.GetStringAsync("/list").WaitAsync(Deadline)
+        );
 
         Answer head = await _server.SendAsync("HEAD", "/list");
         Assert.Equal((200, ""), (head.Status, head.Body));
@@ -120,7 +132,8 @@ public sealed class NodeKeysTests : IAsyncLifetime
     public async Task Later_pages_are_retried_while_the_node_is_busy()
     {
         int asked = 0;
-        _server.Store.Keys = (_, after) => after is null ? new KeysResult(KeysOutcome.Page, ["a"], "a", "n1")
+        _server.Store.Keys = (_, after) =>
+            after is null ? new KeysResult(KeysOutcome.Page, ["a"], "a", "n1")
             : ++asked < 4 ? new KeysResult(KeysOutcome.Busy, [], null, "n1")
             : new KeysResult(KeysOutcome.Page, ["b"], null, "n1");
         Assert.Equal("a\nb\n", await _server.Client.GetStringAsync("/list").WaitAsync(Deadline));
@@ -155,13 +168,18 @@ public sealed class NodeKeysTests : IAsyncLifetime
         _server.Store.Keys = (_, after) =>
         {
             held.Enqueue(memory.ReservedBytes);
-            return after is null ? new KeysResult(KeysOutcome.Page, ["a"], "a", "n1") : new KeysResult(KeysOutcome.Page, ["b"], null, "n1");
+            return after is null
+                ? new KeysResult(KeysOutcome.Page, ["a"], "a", "n1")
+                : new KeysResult(KeysOutcome.Page, ["b"], null, "n1");
         };
         using MemoryLease others = memory.Open(MemoryUse.Response);
         Assert.True(others.TryAcquire(memory.MaxBytes / 2));
 
         // Two of three wait for memory and count as open, so the last one is rejected.
-        List<Task<HttpResponseMessage>> listings = [.. Enumerable.Range(0, 3).Select(_ => _server.Client.GetAsync("/list"))];
+        List<Task<HttpResponseMessage>> listings =
+        [
+            .. Enumerable.Range(0, 3).Select(_ => _server.Client.GetAsync("/list")),
+        ];
         Task<HttpResponseMessage> refused = await Task.WhenAny(listings).WaitAsync(Deadline);
         Assert.Equal(HttpStatusCode.ServiceUnavailable, (await refused).StatusCode);
         Assert.Empty(held);
@@ -181,7 +199,10 @@ public sealed class NodeKeysTests : IAsyncLifetime
     public async Task Slow_readers_of_a_listing_are_disconnected_while_memory_is_scarce()
     {
         var time = new TestTime();
-        await using TestServer server = await TestServer.StartAsync(options => options.ChangeReadTimeout = TimeSpan.FromHours(1), time);
+        await using TestServer server = await TestServer.StartAsync(
+            options => options.ChangeReadTimeout = TimeSpan.FromHours(1),
+            time
+        );
         var memory = server.Services.GetRequiredService<MemoryLimiter>();
         var connections = server.Services.GetRequiredService<ConnectionLimit>();
         string[] page = [.. Enumerable.Range(0, 1000).Select(static i => $"{i:D1000}")];
@@ -207,7 +228,10 @@ public sealed class NodeKeysTests : IAsyncLifetime
             await Task.Run(() => time.AdvanceSeconds(1));
             return await IsTakenAsync(memory, half) && connections.Count == 0;
         });
-        Assert.True(time.GetElapsedTime(stalledSince!.Value) < ClientProgress.ReadTimeout, "while memory is free, the client has more time");
+        Assert.True(
+            time.GetElapsedTime(stalledSince!.Value) < ClientProgress.ReadTimeout,
+            "while memory is free, the client has more time"
+        );
     }
 
     private static async Task<bool> IsTakenAsync(MemoryLimiter memory, long bytes)

@@ -35,7 +35,11 @@ public sealed class RangeTests : IAsyncLifetime
         {
             Answer answer = await _server.SendAsync("GET", route, $"Range: {range}\r\n");
             Assert.Equal((206, body), (answer.Status, answer.Body));
-            Assert.Contains($"\r\nContent-Range: bytes {content}/10\r\n", answer.Headers + "\r\n", StringComparison.Ordinal);
+            Assert.Contains(
+                $"\r\nContent-Range: bytes {content}/10\r\n",
+                answer.Headers + "\r\n",
+                StringComparison.Ordinal
+            );
             Assert.Contains("\r\nETag: \"1-1\"", answer.Headers, StringComparison.Ordinal);
             Assert.Contains("\r\nAccept-Ranges: bytes", answer.Headers, StringComparison.Ordinal);
         }
@@ -92,7 +96,10 @@ public sealed class RangeTests : IAsyncLifetime
     {
         Assert.Equal(200, (await _server.SendAsync("POST", "/local/own", body: "0123456789")).Status);
         Assert.Equal(206, (await _server.SendAsync("GET", "/get/own", "Range: bytes=0-1\r\n")).Status);
-        Assert.Equal(200, (await _server.SendAsync("GET", "/get/own", "Range: bytes=0-1\r\nIf-Range: \"0-0\"\r\n")).Status);
+        Assert.Equal(
+            200,
+            (await _server.SendAsync("GET", "/get/own", "Range: bytes=0-1\r\nIf-Range: \"0-0\"\r\n")).Status
+        );
     }
 
     [Theory]
@@ -109,7 +116,11 @@ public sealed class RangeTests : IAsyncLifetime
     [InlineData("/v1/nothing", "", "no-store")]
     public async Task Caches_revalidate_values_and_store_nothing_else(string target, string headers, string expected)
     {
-        Assert.Contains($"\r\nCache-Control: {expected}\r\n", (await _server.SendAsync("GET", target, headers)).Headers + "\r\n", StringComparison.Ordinal);
+        Assert.Contains(
+            $"\r\nCache-Control: {expected}\r\n",
+            (await _server.SendAsync("GET", target, headers)).Headers + "\r\n",
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -121,7 +132,11 @@ public sealed class RangeTests : IAsyncLifetime
         foreach (string key in new[] { "k", "none" })
         {
             Answer answer = await server.SendAsync("GET", "/v1/kv/" + key, Token);
-            Assert.Contains("\r\nCache-Control: private, no-cache\r\n", answer.Headers + "\r\n", StringComparison.Ordinal);
+            Assert.Contains(
+                "\r\nCache-Control: private, no-cache\r\n",
+                answer.Headers + "\r\n",
+                StringComparison.Ordinal
+            );
         }
     }
 }

@@ -10,7 +10,8 @@ public sealed class RequestTargetTests
     private static readonly Gen<string> Keys = Gen.Frequency(
             (3, Gen.Int[1, 0x10FFFF].Where(point => point is < 0xD800 or > 0xDFFF)),
             (3, Gen.Char["/.%?#+& \n"].Select(character => (int)character)),
-            (2, Gen.Int[0x20, 0x7E]))
+            (2, Gen.Int[0x20, 0x7E])
+        )
         .Array[1, 200]
         .Select(points => string.Concat(points.Select(char.ConvertFromUtf32)));
 
@@ -35,7 +36,10 @@ public sealed class RequestTargetTests
     public void A_key_is_decoded_once_and_never_normalized(string raw, string expected)
     {
         Assert.True(RequestTarget.TryParse(raw, out RequestTarget target, out _));
-        Assert.True((target with { KeyStart = "/get/".Length }).TryGetKey(out string key, out string? problem), problem);
+        Assert.True(
+            (target with { KeyStart = "/get/".Length }).TryGetKey(out string key, out string? problem),
+            problem
+        );
         Assert.Equal(expected, key);
     }
 
@@ -79,7 +83,8 @@ public sealed class RequestTargetTests
     [InlineData("x:a?b://c/d")]
     [InlineData("")]
     [InlineData("/get/a#b")]
-    public void Targets_without_a_path_are_rejected(string raw) => Assert.False(RequestTarget.TryParse(raw, out _, out _));
+    public void Targets_without_a_path_are_rejected(string raw) =>
+        Assert.False(RequestTarget.TryParse(raw, out _, out _));
 
     [Theory]
     [InlineData("http://host", "/", "")]
@@ -94,39 +99,49 @@ public sealed class RequestTargetTests
     }
 
     [Fact]
-    public void Random_keys_survive_encoding_and_decoding() => Keys.Sample(key =>
-    {
-        bool valid = KeyRules.FindError(key) is null;
-        bool decoded = Parse("/v1/kv/" + Uri.EscapeDataString(key), "/v1/kv/".Length).TryGetKey(out string back, out _);
-        Assert.Equal(valid, decoded);
-        Assert.Equal(valid ? key : "", back);
+    public void Random_keys_survive_encoding_and_decoding() =>
+        Keys.Sample(key =>
+        {
+            bool valid = KeyRules.FindError(key) is null;
+            bool decoded = Parse("/v1/kv/" + Uri.EscapeDataString(key), "/v1/kv/".Length)
+                .TryGetKey(out string back, out _);
+            Assert.Equal(valid, decoded);
+            Assert.Equal(valid ? key : "", back);
 
-        // Encode every byte.
-        string all = string.Concat(Encoding.UTF8.GetBytes(key).Select(one => $"%{one:x2}"));
-        Assert.Equal(valid, Parse("/" + all, keyStart: 1).TryGetKey(out back, out _));
-        Assert.Equal(valid ? key : "", back);
-    });
+            // Encode every byte.
+            string all = string.Concat(Encoding.UTF8.GetBytes(key).Select(one => $"%{one:x2}"));
+            Assert.Equal(valid, Parse("/" + all, keyStart: 1).TryGetKey(out back, out _));
+            Assert.Equal(valid ? key : "", back);
+        });
 
     [Fact]
-    public void Random_ASCII_is_a_valid_key_or_rejected() => Gen.Char[' ', '~'].Array[0, 60].Sample(characters =>
-    {
-        string raw = "/get/" + new string(characters);
-        if (RequestTarget.TryParse(raw, out RequestTarget target, out string? problem)
-            && (target with { KeyStart = "/get/".Length }).TryGetKey(out string key, out problem))
-        {
-            Assert.Null(KeyRules.FindError(key));
-        }
-        else
-        {
-            Assert.False(string.IsNullOrEmpty(problem));
-        }
-    });
+    public void Random_ASCII_is_a_valid_key_or_rejected() =>
+        Gen.Char[' ', '~']
+            .Array[0, 60]
+            .Sample(characters =>
+            {
+                string raw = "/get/" + new string(characters);
+                if (
+                    RequestTarget.TryParse(raw, out RequestTarget target, out string? problem)
+                    && (target with { KeyStart = "/get/".Length }).TryGetKey(out string key, out problem)
+                )
+                {
+                    Assert.Null(KeyRules.FindError(key));
+                }
+                else
+                {
+                    Assert.False(string.IsNullOrEmpty(problem));
+                }
+            });
 
     [Fact]
     public void Parameters_are_decoded_as_forms_are()
     {
         string?[] values = [null, null];
-        Assert.True(Parse("/?after=a%2Bb+c%26&prefix=").TryGetParameters(["prefix", "after"], values, out string? problem), problem);
+        Assert.True(
+            Parse("/?after=a%2Bb+c%26&prefix=").TryGetParameters(["prefix", "after"], values, out string? problem),
+            problem
+        );
         Assert.Equal("", values[0]);
         Assert.Equal("a+b c&", values[1]);
     }

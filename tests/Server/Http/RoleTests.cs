@@ -37,7 +37,14 @@ public sealed class RoleTests : IAsyncLifetime
     public async Task A_rejected_change_returns_the_reason(RoleOutcome outcome, HttpStatusCode status)
     {
         _server.Store.RoleAnswer = new RoleResult(outcome, "n1", "not now");
-        foreach (string target in new[] { "/v1/cluster/step-down?node=n2", "/v1/cluster/maintenance?node=n2&for=1", "/v1/cluster/force-election?node=n2" })
+        foreach (
+            string target in new[]
+            {
+                "/v1/cluster/step-down?node=n2",
+                "/v1/cluster/maintenance?node=n2&for=1",
+                "/v1/cluster/force-election?node=n2",
+            }
+        )
         {
             HttpResponseMessage answer = await _server.Client.PostAsync(new Uri(target, UriKind.Relative), null);
             Assert.Equal(status, answer.StatusCode);

@@ -31,10 +31,16 @@ public sealed class RoutesTests : IAsyncLifetime
             Answer got = await _server.SendAsync("GET", route);
             Assert.Equal(200, got.Status);
             Assert.Equal("more!", got.Body);
-            foreach (string header in new[]
-            {
-                "ETag: \"1-2\"", "Content-Type: image/x", "Content-Length: 5", "Diststore-Node: n1", "X-Content-Type-Options: nosniff",
-            })
+            foreach (
+                string header in new[]
+                {
+                    "ETag: \"1-2\"",
+                    "Content-Type: image/x",
+                    "Content-Length: 5",
+                    "Diststore-Node: n1",
+                    "X-Content-Type-Options: nosniff",
+                }
+            )
             {
                 Assert.Contains("\r\n" + header, got.Headers, StringComparison.Ordinal);
             }
@@ -49,7 +55,22 @@ public sealed class RoutesTests : IAsyncLifetime
     [Fact]
     public async Task Keys_that_ASP_NET_would_normalize_stay_distinct()
     {
-        string[] raw = ["a/b", "a%252Fb", "a//b", "a/../b", "../b", "b", "b/", "%20", "+", ".", "%2e%2e", "v1%2Fkv", "%C3%A4"];
+        string[] raw =
+        [
+            "a/b",
+            "a%252Fb",
+            "a//b",
+            "a/../b",
+            "../b",
+            "b",
+            "b/",
+            "%20",
+            "+",
+            ".",
+            "%2e%2e",
+            "v1%2Fkv",
+            "%C3%A4",
+        ];
         foreach (string target in raw)
         {
             Assert.Equal(201, (await _server.SendAsync("PUT", "/v1/kv/" + target, body: target)).Status);
@@ -62,7 +83,8 @@ public sealed class RoutesTests : IAsyncLifetime
 
         Assert.Equal(
             raw.Select(Uri.UnescapeDataString).Order(StringComparer.Ordinal),
-            _server.Store.Replicated.Keys.Order(StringComparer.Ordinal));
+            _server.Store.Replicated.Keys.Order(StringComparer.Ordinal)
+        );
     }
 
     [Theory]
@@ -89,12 +111,21 @@ public sealed class RoutesTests : IAsyncLifetime
     [Fact]
     public async Task Forms_store_text()
     {
-        Answer posted = await _server.SendAsync("POST", "/", "Content-Type: application/x-www-form-urlencoded\r\n", "value=a+b%26&key=k%2Fl");
+        Answer posted = await _server.SendAsync(
+            "POST",
+            "/",
+            "Content-Type: application/x-www-form-urlencoded\r\n",
+            "value=a+b%26&key=k%2Fl"
+        );
         Assert.Equal(200, posted.Status);
         using var form = new MultipartFormDataContent
         {
             { new StringContent("m"), "key" },
-            { new ByteArrayContent([0, 255]) { Headers = { ContentType = new MediaTypeHeaderValue("image/png") } }, "value", "a.png" },
+            {
+                new ByteArrayContent([0, 255]) { Headers = { ContentType = new MediaTypeHeaderValue("image/png") } },
+                "value",
+                "a.png"
+            },
         };
         using HttpResponseMessage answer = await _server.Client.PostAsync(new Uri("/local", UriKind.Relative), form);
         Assert.Equal(HttpStatusCode.OK, answer.StatusCode);
@@ -141,7 +172,10 @@ public sealed class RoutesTests : IAsyncLifetime
     {
         await _server.SendAsync("POST", "/local/k%2Fl", body: "v");
         Answer deleted = await _server.SendAsync("DELETE", $"/local/k%2Fl{query}");
-        Assert.Equal((first, second), (deleted.Status, (await _server.SendAsync("DELETE", $"/local/k%2Fl{query}")).Status));
+        Assert.Equal(
+            (first, second),
+            (deleted.Status, (await _server.SendAsync("DELETE", $"/local/k%2Fl{query}")).Status)
+        );
         Assert.Equal(first == 204 ? 404 : 200, (await _server.SendAsync("GET", "/getlocal/k/l")).Status);
         Assert.Equal(first == 204, deleted.Body.Length == 0);
     }
@@ -162,7 +196,12 @@ public sealed class RoutesTests : IAsyncLifetime
     [Fact]
     public async Task Exceeding_a_nodes_quota_returns_507()
     {
-        _server.Store.LocalWritten = new WriteResult(WriteOutcome.OverQuota, default, FakeStore.Name, "this node is full");
+        _server.Store.LocalWritten = new WriteResult(
+            WriteOutcome.OverQuota,
+            default,
+            FakeStore.Name,
+            "this node is full"
+        );
         Answer posted = await _server.SendAsync("POST", "/local/k", body: "v");
         Assert.Equal(507, posted.Status);
         Assert.Contains("this node is full", posted.Body, StringComparison.Ordinal);
@@ -189,10 +228,15 @@ public sealed class RoutesTests : IAsyncLifetime
         string? after = "";
         while (after is not null)
         {
-            Answer answer = await _server.SendAsync("GET", $"/v1/kv?prefix=p%2F&limit=10&after={Uri.EscapeDataString(after)}");
+            Answer answer = await _server.SendAsync(
+                "GET",
+                $"/v1/kv?prefix=p%2F&limit=10&after={Uri.EscapeDataString(after)}"
+            );
             JsonElement page = JsonDocument.Parse(answer.Body).RootElement;
             Assert.Equal("1-26", page.GetProperty("id").GetString());
-            listed.AddRange(page.GetProperty("keys").EnumerateArray().Select(key => key.GetProperty("key").GetString()!));
+            listed.AddRange(
+                page.GetProperty("keys").EnumerateArray().Select(key => key.GetProperty("key").GetString()!)
+            );
             after = page.GetProperty("next").GetString();
         }
 
@@ -207,21 +251,27 @@ public sealed class RoutesTests : IAsyncLifetime
     {
         _server.Store.Read = new ReadResult(ReadOutcome.Unavailable, null, "n1", "no master answers");
         _server.Store.Write = new WriteResult(WriteOutcome.Unknown, default, "n1");
-        foreach (Answer answer in new[]
-        {
-            await _server.SendAsync("GET", "/get/k"), await _server.SendAsync("GET", "/v1/kv/k"), await _server.SendAsync("GET", "/v1/kv"),
-        })
+        foreach (
+            Answer answer in new[]
+            {
+                await _server.SendAsync("GET", "/get/k"),
+                await _server.SendAsync("GET", "/v1/kv/k"),
+                await _server.SendAsync("GET", "/v1/kv"),
+            }
+        )
         {
             Assert.Equal(503, answer.Status);
             Assert.Contains("Retry-After: 1", answer.Headers, StringComparison.Ordinal);
         }
 
-        foreach (Answer answer in new[]
-        {
-            await _server.SendAsync("PUT", "/v1/kv/k", body: "v"),
-            await _server.SendAsync("POST", "/k", body: "v"),
-            await _server.SendAsync("DELETE", "/v1/kv/k"),
-        })
+        foreach (
+            Answer answer in new[]
+            {
+                await _server.SendAsync("PUT", "/v1/kv/k", body: "v"),
+                await _server.SendAsync("POST", "/k", body: "v"),
+                await _server.SendAsync("DELETE", "/v1/kv/k"),
+            }
+        )
         {
             Assert.Equal(503, answer.Status);
             Assert.Contains("outcome is unknown", answer.Body, StringComparison.Ordinal);
@@ -262,7 +312,10 @@ public sealed class RoutesTests : IAsyncLifetime
         Assert.Equal("n1", cluster.GetProperty("masters").GetProperty("primary").GetString());
         Assert.False(cluster.GetProperty("masters").GetProperty("writable").GetBoolean());
         JsonElement missing = cluster.GetProperty("masters").GetProperty("missing")[0];
-        Assert.Equal(("n2", "1970-01-01T00:00:00.000Z"), (missing.GetProperty("name").GetString(), missing.GetProperty("since").GetString()));
+        Assert.Equal(
+            ("n2", "1970-01-01T00:00:00.000Z"),
+            (missing.GetProperty("name").GetString(), missing.GetProperty("since").GetString())
+        );
         Assert.False(missing.GetProperty("maintenance").GetBoolean());
         Assert.Equal("primary", cluster.GetProperty("nodes")[0].GetProperty("role").GetString());
         Assert.Equal("http://127.0.0.1:1", cluster.GetProperty("nodes")[0].GetProperty("url").GetString());
@@ -278,14 +331,21 @@ public sealed class RoutesTests : IAsyncLifetime
         Assert.Equal(26, paths.EnumerateObject().Count());
         foreach (JsonProperty path in paths.EnumerateObject())
         {
-            string target = path.Name.Replace("{key}", "k", StringComparison.Ordinal) + (path.Name == "/v1/changes" ? "?live=false" : "");
+            string target =
+                path.Name.Replace("{key}", "k", StringComparison.Ordinal)
+                + (path.Name == "/v1/changes" ? "?live=false" : "");
             foreach (string method in new[] { "get", "head", "put", "post", "delete", "patch" })
             {
                 Answer answer = await _server.SendAsync(method.ToUpperInvariant(), target, "Accept: text/html\r\n");
                 bool described = path.Value.TryGetProperty(method, out _);
-                bool served = answer.Status != 405 && !answer.Body.Contains("no such route", StringComparison.Ordinal)
+                bool served =
+                    answer.Status != 405
+                    && !answer.Body.Contains("no such route", StringComparison.Ordinal)
                     && !(method == "head" && answer.Status == 404 && path.Name is "/{key}");
-                Assert.True(described == served, $"{method} {path.Name}: described {described}, answered {answer.Status} {answer.Body}");
+                Assert.True(
+                    described == served,
+                    $"{method} {path.Name}: described {described}, answered {answer.Status} {answer.Body}"
+                );
                 Assert.Null(described ? description.ProblemWith(method, path.Name, answer) : null);
             }
         }
@@ -297,7 +357,15 @@ public sealed class RoutesTests : IAsyncLifetime
         await using TestServer guarded = await TestServer.StartAsync(options => options.Tokens = ["one", "two"]);
         foreach (string target in new[] { "/get/k", "/v1/kv/k", "/v1/cluster", "/list", "/nothing" })
         {
-            foreach (string header in new[] { "", "Authorization: Bearer three\r\n", "Authorization: Basic one\r\n", "Authorization: Bearer \r\n" })
+            foreach (
+                string header in new[]
+                {
+                    "",
+                    "Authorization: Bearer three\r\n",
+                    "Authorization: Basic one\r\n",
+                    "Authorization: Bearer \r\n",
+                }
+            )
             {
                 Answer refused = await guarded.SendAsync("GET", target, header);
                 Assert.Equal(401, refused.Status);
@@ -331,7 +399,10 @@ public sealed class RoutesTests : IAsyncLifetime
     {
         foreach (string method in new[] { "POST", "PUT", "DELETE", "PATCH", "GET" })
         {
-            Assert.Equal(404, (await _server.SendAsync(method, target, body: method is "POST" or "PUT" ? "v" : "")).Status);
+            Assert.Equal(
+                404,
+                (await _server.SendAsync(method, target, body: method is "POST" or "PUT" ? "v" : "")).Status
+            );
         }
 
         Assert.Empty(_server.Store.Replicated);

@@ -14,7 +14,10 @@ namespace Diststore.Server.Tests.Http;
 public sealed class StatsTests : IAsyncLifetime
 {
     private readonly TestTime _time = new();
-    private readonly TokenFileFolder _folder = new(TokenFileFolder.Line("shop", "read", "shop"), TokenFileFolder.Line("import", "write", "import"));
+    private readonly TokenFileFolder _folder = new(
+        TokenFileFolder.Line("shop", "read", "shop"),
+        TokenFileFolder.Line("import", "write", "import")
+    );
     private TestServer _server = null!;
 
     public async Task InitializeAsync() =>
@@ -30,7 +33,10 @@ public sealed class StatsTests : IAsyncLifetime
     public async Task Reads_hits_writes_errors_and_latencies_are_counted()
     {
         JsonElement quiet = await ProcessAsync();
-        Assert.Equal((0, JsonValueKind.Null), (quiet.GetProperty("readsPerSecond").GetDouble(), quiet.GetProperty("readP99Ms").ValueKind));
+        Assert.Equal(
+            (0, JsonValueKind.Null),
+            (quiet.GetProperty("readsPerSecond").GetDouble(), quiet.GetProperty("readP99Ms").ValueKind)
+        );
 
         await SendAsync("import", HttpMethod.Put, "/v1/kv/a", "value");
         await SendAsync("import", HttpMethod.Get, "/v1/kv/a");
@@ -48,7 +54,10 @@ public sealed class StatsTests : IAsyncLifetime
 
         JsonElement process = await ProcessAsync();
         Assert.Equal("node", process.GetProperty("kind").GetString());
-        Assert.Equal([8, 5, 1, 1], Numbers(process, "readsPerSecond", "hitsPerSecond", "writesPerSecond", "errorsPerSecond"));
+        Assert.Equal(
+            [8, 5, 1, 1],
+            Numbers(process, "readsPerSecond", "hitsPerSecond", "writesPerSecond", "errorsPerSecond")
+        );
         Assert.True(process.GetProperty("bytesPerSecond").GetDouble() > 1000, process.ToString()); // headers of ten responses
         Assert.NotEqual(JsonValueKind.Null, process.GetProperty("readP99Ms").ValueKind);
         Assert.NotEqual(JsonValueKind.Null, process.GetProperty("writeP99Ms").ValueKind);
@@ -56,7 +65,10 @@ public sealed class StatsTests : IAsyncLifetime
 
         _time.AdvanceSeconds(60);
         process = await ProcessAsync();
-        Assert.Equal([0, 0, 0, 0], Numbers(process, "readsPerSecond", "hitsPerSecond", "writesPerSecond", "errorsPerSecond"));
+        Assert.Equal(
+            [0, 0, 0, 0],
+            Numbers(process, "readsPerSecond", "hitsPerSecond", "writesPerSecond", "errorsPerSecond")
+        );
         Assert.Equal(JsonValueKind.Null, process.GetProperty("readP99Ms").ValueKind);
     }
 
@@ -91,7 +103,12 @@ public sealed class StatsTests : IAsyncLifetime
         JsonElement hot = await JsonAsync("/v1/hot");
         Assert.Equal(
             [("flags/checkout", 4), ("twice", 2), ("once", 1)],
-            hot.GetProperty("keys").EnumerateArray().Select(static key => (key.GetProperty("key").GetString(), key.GetProperty("readsPerSecond").GetDouble())));
+            hot.GetProperty("keys")
+                .EnumerateArray()
+                .Select(static key =>
+                    (key.GetProperty("key").GetString(), key.GetProperty("readsPerSecond").GetDouble())
+                )
+        );
         Assert.Equal([60, 7], Numbers(hot, "seconds", "readsPerSecond"));
     }
 
@@ -107,17 +124,29 @@ public sealed class StatsTests : IAsyncLifetime
     [Fact]
     public async Task A_learner_and_a_silent_node_are_shown()
     {
-        _server.Activity.Cluster = new ClusterStats("b", [
-            new MemberStats(ProcessStats.None("a"), IsGateway: true, IsReachable: true),
-            new MemberStats(ProcessStats.None("c"), IsGateway: false, IsReachable: false),
-            new MemberStats(
-                ProcessStats.None("b"), IsGateway: false, IsReachable: true, new SyncEstimate(0.384, 19.2), new DiskStats(0.0123, 50, 100))]);
+        _server.Activity.Cluster = new ClusterStats(
+            "b",
+            [
+                new MemberStats(ProcessStats.None("a"), IsGateway: true, IsReachable: true),
+                new MemberStats(ProcessStats.None("c"), IsGateway: false, IsReachable: false),
+                new MemberStats(
+                    ProcessStats.None("b"),
+                    IsGateway: false,
+                    IsReachable: true,
+                    new SyncEstimate(0.384, 19.2),
+                    new DiskStats(0.0123, 50, 100)
+                ),
+            ]
+        );
         JsonElement activity = await JsonAsync("/v1/activity");
         Assert.Equal("b", activity.GetProperty("node").GetString());
         JsonElement[] processes = [.. activity.GetProperty("processes").EnumerateArray()];
         Assert.Equal(["b", "c", "a"], processes.Select(static process => process.GetProperty("name").GetString()));
         Assert.Equal([0.384, 20], Numbers(processes[0].GetProperty("sync"), "done", "secondsLeft"));
-        Assert.Equal([12.3, 50, 100], Numbers(processes[0].GetProperty("disk"), "fsyncP99Ms", "freeBytes", "sizeBytes"));
+        Assert.Equal(
+            [12.3, 50, 100],
+            Numbers(processes[0].GetProperty("disk"), "fsyncP99Ms", "freeBytes", "sizeBytes")
+        );
         Assert.Equal(JsonValueKind.Null, processes[1].GetProperty("disk").ValueKind);
         Assert.False(processes[1].GetProperty("reachable").GetBoolean());
 
@@ -125,7 +154,8 @@ public sealed class StatsTests : IAsyncLifetime
         Assert.Equal(503, (await _server.SendAsync("GET", "/v1/activity", "Authorization: Bearer shop\r\n")).Status);
     }
 
-    private static double[] Numbers(JsonElement json, params string[] names) => [.. names.Select(name => json.GetProperty(name).GetDouble())];
+    private static double[] Numbers(JsonElement json, params string[] names) =>
+        [.. names.Select(name => json.GetProperty(name).GetDouble())];
 
     private async Task<JsonElement> ProcessAsync() => (await JsonAsync("/v1/activity")).GetProperty("processes")[0];
 
@@ -135,7 +165,10 @@ public sealed class StatsTests : IAsyncLifetime
 
     private async Task<string> SendAsync(string token, HttpMethod method, string target, string? body = null)
     {
-        using var request = new HttpRequestMessage(method, target) { Content = body is null ? null : new StringContent(body) };
+        using var request = new HttpRequestMessage(method, target)
+        {
+            Content = body is null ? null : new StringContent(body),
+        };
         if (target == "/v1/read")
         {
             request.Content!.Headers.ContentType = new MediaTypeHeaderValue("application/json");

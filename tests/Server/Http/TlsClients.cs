@@ -14,7 +14,12 @@ internal static class TlsClients
     public static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
     /// <summary>Creates a client for one version of HTTP.</summary>
-    public static HttpClient Client(this TrialAuthority authority, TestServer server, Version version, SslProtocols protocol = SslProtocols.None)
+    public static HttpClient Client(
+        this TrialAuthority authority,
+        TestServer server,
+        Version version,
+        SslProtocols protocol = SslProtocols.None
+    )
     {
         SslClientAuthenticationOptions options = Trusting(authority);
         options.EnabledSslProtocols = protocol;
@@ -29,12 +34,18 @@ internal static class TlsClients
 
     /// <summary>Opens a connection and offers the protocols; by default only HTTP/1.1.</summary>
     public static async Task<SslStream> ConnectAsync(
-        this TrialAuthority authority, TestServer server, X509Certificate2? own = null, params SslApplicationProtocol[] protocols)
+        this TrialAuthority authority,
+        TestServer server,
+        X509Certificate2? own = null,
+        params SslApplicationProtocol[] protocols
+    )
     {
         var stream = new SslStream((await OpenAsync(server)).GetStream());
         SslClientAuthenticationOptions options = Trusting(authority);
         options.ApplicationProtocols = protocols.Length > 0 ? [.. protocols] : [SslApplicationProtocol.Http11];
-        options.ClientCertificateContext = own is null ? null : SslStreamCertificateContext.Create(own, null, offline: true);
+        options.ClientCertificateContext = own is null
+            ? null
+            : SslStreamCertificateContext.Create(own, null, offline: true);
         await stream.AuthenticateAsClientAsync(options).WaitAsync(Deadline);
         return stream;
     }
@@ -46,14 +57,15 @@ internal static class TlsClients
         return client;
     }
 
-    private static SslClientAuthenticationOptions Trusting(TrialAuthority authority) => new()
-    {
-        TargetHost = "localhost",
-        CertificateChainPolicy = new X509ChainPolicy
+    private static SslClientAuthenticationOptions Trusting(TrialAuthority authority) =>
+        new()
         {
-            TrustMode = X509ChainTrustMode.CustomRootTrust,
-            RevocationMode = X509RevocationMode.NoCheck,
-            CustomTrustStore = { X509Certificate2.CreateFromPem(authority.Own.Certificate) },
-        },
-    };
+            TargetHost = "localhost",
+            CertificateChainPolicy = new X509ChainPolicy
+            {
+                TrustMode = X509ChainTrustMode.CustomRootTrust,
+                RevocationMode = X509RevocationMode.NoCheck,
+                CustomTrustStore = { X509Certificate2.CreateFromPem(authority.Own.Certificate) },
+            },
+        };
 }

@@ -25,12 +25,14 @@ internal static class TlsRecords
         using var client = new TcpClient();
         await client.ConnectAsync(IPAddress.Loopback, port);
         await using var tls = new SslStream(client.GetStream());
-        await tls.AuthenticateAsClientAsync(new SslClientAuthenticationOptions
-        {
-            TargetHost = "localhost",
-            EnabledSslProtocols = SslProtocols.Tls12,
-            RemoteCertificateValidationCallback = (_, certificate, _, _) => expected.Equals(certificate),
-        });
+        await tls.AuthenticateAsClientAsync(
+            new SslClientAuthenticationOptions
+            {
+                TargetHost = "localhost",
+                EnabledSslProtocols = SslProtocols.Tls12,
+                RemoteCertificateValidationCallback = (_, certificate, _, _) => expected.Equals(certificate),
+            }
+        );
         await tls.WriteAsync(Encoding.ASCII.GetBytes(request));
 
         using var received = new MemoryStream();

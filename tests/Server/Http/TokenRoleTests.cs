@@ -12,7 +12,8 @@ public sealed class TokenRoleTests : IAsyncLifetime
 
     public static TheoryData<int> Tokens => [.. Enumerable.Range(0, AccessMatrix.Tokens.Count)];
 
-    public async Task InitializeAsync() => _server = await TestServer.StartAsync(options => options.TokensFile = TokensFile.Open(_folder.File));
+    public async Task InitializeAsync() =>
+        _server = await TestServer.StartAsync(options => options.TokensFile = TokensFile.Open(_folder.File));
 
     public async Task DisposeAsync()
     {
@@ -26,10 +27,15 @@ public sealed class TokenRoleTests : IAsyncLifetime
     {
         AccessToken used = AccessMatrix.Tokens[token];
         var description = new Description((await _server.SendAsync("GET", "/openapi/v1.json")).Body);
-        Assert.Null(await AccessMatrix.RunAsync(used, "127.0.0.1", _server.Port, (request, status, headers, body) =>
-            description.ProblemWith(request.Split(' ')[0], request.Split(' ')[1], new Answer(status, headers, body))));
+        Assert.Null(
+            await AccessMatrix.RunAsync(used, "127.0.0.1", _server.Port, (request, status, headers, body) =>
+                description.ProblemWith(request.Split(' ')[0], request.Split(' ')[1], new Answer(status, headers, body))
+            )
+        );
         Assert.Equal(used.Role == "admin" ? 3 : 0, _server.Store.RoleWishes.Count);
-        Assert.All(_server.Store.LocalOnly.Keys, key => Assert.True(!used.HasPrefix || key.StartsWith(AccessMatrix.Prefix, StringComparison.Ordinal), key));
+        Assert.All(_server.Store.LocalOnly.Keys, key =>
+            Assert.True(!used.HasPrefix || key.StartsWith(AccessMatrix.Prefix, StringComparison.Ordinal), key)
+        );
     }
 
     [Theory]

@@ -20,7 +20,12 @@ public sealed class TokensFileTests : IDisposable
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(20);
 
     private readonly TestTime _time = new();
-    private readonly TokenFileFolder _folder = new("# who may what", "", Line("ann", "read", "one"), Line("bob", "read", "two"));
+    private readonly TokenFileFolder _folder = new(
+        "# who may what",
+        "",
+        Line("ann", "read", "one"),
+        Line("bob", "read", "two")
+    );
 
     public void Dispose() => _folder.Dispose();
 
@@ -34,7 +39,11 @@ public sealed class TokensFileTests : IDisposable
         _folder.Replace("# who may what", "", Line("ann", "read", "one"), Line("bob", "read", "six"));
         _time.AdvanceSeconds(2);
         Assert.Equal((404, 401, 404), await TryAsync(server));
-        Assert.Contains("has 2 tokens", await server.Log.FirstAsync(Taken).WaitAsync(Deadline), StringComparison.Ordinal);
+        Assert.Contains(
+            "has 2 tokens",
+            await server.Log.FirstAsync(Taken).WaitAsync(Deadline),
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -123,7 +132,11 @@ public sealed class TokensFileTests : IDisposable
 
         static async Task<(string, string?)> AddAsync(TestServer server, string token)
         {
-            Answer answer = await server.SendAsync("POST", "/v1/kv/n?add=1", $"Authorization: Bearer {token}\r\nIdempotency-Key: same\r\n");
+            Answer answer = await server.SendAsync(
+                "POST",
+                "/v1/kv/n?add=1",
+                $"Authorization: Bearer {token}\r\nIdempotency-Key: same\r\n"
+            );
             return (answer.Body, answer.Header("Idempotency-Replayed"));
         }
     }
@@ -156,13 +169,22 @@ public sealed class TokensFileTests : IDisposable
     {
         _folder.Replace(Line("ann", "admin", "one"));
         await using TestServer server = await StartAsync();
-        server.Store.Keys = static (_, _) => new KeysResult(KeysOutcome.Page, [.. Enumerable.Repeat(new string('k', 1000), 1000)], "next", FakeStore.Name);
+        server.Store.Keys = static (_, _) =>
+            new KeysResult(
+                KeysOutcome.Page,
+                [.. Enumerable.Repeat(new string('k', 1000), 1000)],
+                "next",
+                FakeStore.Name
+            );
         server.Store.BackupParts = new Queue<byte[]>(Enumerable.Repeat(new byte[1 << 20], 100_000)); // more than can be read before the deadline
         using var request = new HttpRequestMessage(new HttpMethod(method), target);
         request.Headers.Add("Authorization", "Bearer one");
-        request.Content = target == "/v1/read" ? new StringContent("""{"keys":["long"]}""", null, "application/json") : null;
+        request.Content =
+            target == "/v1/read" ? new StringContent("""{"keys":["long"]}""", null, "application/json") : null;
         server.Store.Change(new Entry("long", new byte[32 << 20], null, new LogPosition(1, 1)));
-        using HttpResponseMessage answer = await server.Client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead).WaitAsync(Deadline);
+        using HttpResponseMessage answer = await server
+            .Client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead)
+            .WaitAsync(Deadline);
         using Stream body = await answer.Content.ReadAsStreamAsync();
         Assert.Equal(1, await body.ReadAsync(new byte[1]));
         _folder.Replace(Line("ann", "admin", "two"));
@@ -187,7 +209,10 @@ public sealed class TokensFileTests : IDisposable
         request.Headers.Add("Authorization", "Bearer one");
         request.Content = new StringContent("""{"keys":["long"]}""", null, "application/json");
         Task<HttpResponseMessage> sending = server.Client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
-        await Eventually.TrueAsync(() => _time.TimersSet > timers, static () => "the response does not wait for memory");
+        await Eventually.TrueAsync(
+            () => _time.TimersSet > timers,
+            static () => "the response does not wait for memory"
+        );
         others.Dispose();
         using HttpResponseMessage answer = await sending.WaitAsync(Deadline);
         using Stream body = await answer.Content.ReadAsStreamAsync();
@@ -206,7 +231,11 @@ public sealed class TokensFileTests : IDisposable
         server.Store.Change(new Entry("long", new byte[32 << 20], null, new LogPosition(1, 1)));
         using var writer = new TcpClient();
         await writer.ConnectAsync(IPAddress.Loopback, server.Port);
-        await writer.GetStream().WriteAsync("PUT /v1/kv/k HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer one\r\nContent-Length: 2\r\n\r\nv"u8.ToArray());
+        await writer
+            .GetStream()
+            .WriteAsync(
+                "PUT /v1/kv/k HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer one\r\nContent-Length: 2\r\n\r\nv"u8.ToArray()
+            );
         var memory = server.Services.GetRequiredService<MemoryLimiter>();
         await Eventually.TrueAsync(() => memory.ReservedBytes == 2, () => $"{memory.ReservedBytes} taken");
         using HttpResponseMessage unread = await Feed.OpenAsync(server, "/v1/kv/long", ("Authorization", "Bearer one"));
@@ -234,7 +263,10 @@ public sealed class TokensFileTests : IDisposable
     [Fact]
     public void A_file_has_at_most_a_thousand_lines()
     {
-        string[] lines = [.. Enumerable.Range(0, 1000).Select(static i => Line(new string('n', 64), "write", $"token {i}"))];
+        string[] lines =
+        [
+            .. Enumerable.Range(0, 1000).Select(static i => Line(new string('n', 64), "write", $"token {i}")),
+        ];
         _folder.Replace(lines);
         Assert.Equal(1000, TokensFile.Open(_folder.File).Tokens.Count);
         _folder.Replace([.. lines, "# one more"]);
@@ -259,13 +291,19 @@ public sealed class TokensFileTests : IDisposable
     [InlineData("ann read sesame", "line 1 is not")]
     [InlineData("\u00e4nn read {hash}", "line 1 is not")]
     [InlineData("nnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnn read {hash}", "line 1 is not")]
-    [InlineData("ann read e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855", "line 1 has the SHA-256 of an empty token")]
+    [InlineData(
+        "ann read e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855",
+        "line 1 has the SHA-256 of an empty token"
+    )]
     [InlineData("{one}\n\nbob admin {hash}", "line 3 repeats the token of line 1")]
     public void Errors_name_the_line_but_not_its_content(string text, string words)
     {
         string one = Line("ann", "read", "one");
         string hash = one.Split(' ')[2];
-        File.WriteAllText(_folder.File, text.Replace("{one}", one, StringComparison.Ordinal).Replace("{hash}", hash, StringComparison.Ordinal));
+        File.WriteAllText(
+            _folder.File,
+            text.Replace("{one}", one, StringComparison.Ordinal).Replace("{hash}", hash, StringComparison.Ordinal)
+        );
         string problem = Problem();
         Assert.Contains(words, problem, StringComparison.Ordinal);
         Assert.DoesNotContain("sesame", problem, StringComparison.Ordinal);
@@ -285,7 +323,11 @@ public sealed class TokensFileTests : IDisposable
     [InlineData("/dev/zero", "which is longer than")]
     [InlineData("a\0b", "which cannot be read: ")]
     public void Unreadable_files_are_reported(string path, string words) =>
-        Assert.Contains($", {words}", Assert.Throws<InvalidDataException>(() => TokensFile.Open(path)).Message, StringComparison.Ordinal);
+        Assert.Contains(
+            $", {words}",
+            Assert.Throws<InvalidDataException>(() => TokensFile.Open(path)).Message,
+            StringComparison.Ordinal
+        );
 
     private static string Line(string name, string role, string token) => TokenFileFolder.Line(name, role, token);
 
@@ -293,10 +335,12 @@ public sealed class TokensFileTests : IDisposable
     {
         return (await GetAsync("one"), await GetAsync("two"), await GetAsync("six"));
 
-        async Task<int> GetAsync(string token) => (await server.SendAsync("GET", "/v1/kv/none", $"Authorization: Bearer {token}\r\n")).Status;
+        async Task<int> GetAsync(string token) =>
+            (await server.SendAsync("GET", "/v1/kv/none", $"Authorization: Bearer {token}\r\n")).Status;
     }
 
-    private string Problem() => Assert.Throws<InvalidDataException>(() => TokensFile.Open(_folder.File)).Message.Split(", ", 2)[1];
+    private string Problem() =>
+        Assert.Throws<InvalidDataException>(() => TokensFile.Open(_folder.File)).Message.Split(", ", 2)[1];
 
     private Task<TestServer> StartAsync()
     {

@@ -16,7 +16,8 @@ public sealed class TraceTests
         {
             ShouldListenTo = static source => source.Name == "Microsoft.AspNetCore",
             Sample = static (ref _) => ActivitySamplingResult.AllDataAndRecorded,
-            ActivityStopped = activity => names[$"{activity.TraceId}"] = activity.Recorded ? activity.DisplayName : null,
+            ActivityStopped = activity =>
+                names[$"{activity.TraceId}"] = activity.Recorded ? activity.DisplayName : null,
         };
         ActivitySource.AddActivityListener(listener);
         await using TestServer server = await TestServer.StartAsync(static options => options.Tokens = ["one"]);
@@ -28,7 +29,8 @@ public sealed class TraceTests
         async Task<string?> NameAsync(string target, string token, int status)
         {
             var trace = ActivityTraceId.CreateRandom();
-            string headers = $"Authorization: Bearer {token}\r\ntraceparent: 00-{trace}-{ActivitySpanId.CreateRandom()}-01\r\n";
+            string headers =
+                $"Authorization: Bearer {token}\r\ntraceparent: 00-{trace}-{ActivitySpanId.CreateRandom()}-01\r\n";
             Assert.Equal(status, (await server.SendAsync("GET", target, headers)).Status);
             string? name = null;
             await Eventually.TrueAsync(() => names.TryGetValue($"{trace}", out name));

@@ -19,14 +19,19 @@ public sealed class VerbTests : IAsyncLifetime
     public async Task A_verb_does_what_it_says_and_names_what_is_wrong(string verb)
     {
         var description = new Description((await _server.SendAsync("GET", "/openapi/v1.json")).Body);
-        Assert.Null(await VerbScenarios.RunAsync(verb, "127.0.0.1", _server.Port, (request, status, headers, body) =>
-            description.ProblemWith(request.Split(' ')[0], request.Split(' ')[1], new Answer(status, headers, body))));
+        Assert.Null(
+            await VerbScenarios.RunAsync(verb, "127.0.0.1", _server.Port, (request, status, headers, body) =>
+                description.ProblemWith(request.Split(' ')[0], request.Split(' ')[1], new Answer(status, headers, body))
+            )
+        );
     }
 
     [Fact]
     public async Task Who_has_another_token_has_keys_of_its_own()
     {
-        await using TestServer server = await TestServer.StartAsync(static options => options.Tokens = ["token-one", "token-two"]);
+        await using TestServer server = await TestServer.StartAsync(static options =>
+            options.Tokens = ["token-one", "token-two"]
+        );
         Assert.Equal("1", (await AddAsync(server, "token-one", 1)).Body);
         Assert.Equal("3", (await AddAsync(server, "token-two", 2)).Body);
         Answer again = await AddAsync(server, "token-one", 1);
@@ -34,6 +39,10 @@ public sealed class VerbTests : IAsyncLifetime
         Assert.Equal(422, (await AddAsync(server, "token-one", 2)).Status);
 
         static Task<Answer> AddAsync(TestServer server, string token, int by) =>
-            server.SendAsync("POST", $"/v1/kv/n?add={by}", $"Authorization: Bearer {token}\r\nIdempotency-Key: same\r\n");
+            server.SendAsync(
+                "POST",
+                $"/v1/kv/n?add={by}",
+                $"Authorization: Bearer {token}\r\nIdempotency-Key: same\r\n"
+            );
     }
 }

@@ -24,11 +24,21 @@ public sealed class WatchersTests
     {
         await using TestServer server = await TestServer.StartAsync();
         var opened = new HttpResponseMessage[Watchers];
-        await Parallel.ForAsync(0, Watchers, new ParallelOptions { MaxDegreeOfParallelism = 50 }, async (i, cancellationToken) =>
-            opened[i] = await server.Client.GetAsync(
-                new Uri("/v1/changes", UriKind.Relative), HttpCompletionOption.ResponseHeadersRead, cancellationToken)).WaitAsync(Deadline);
-        StreamReader[] readers = [.. await Task.WhenAll(opened.Select(
-            static async answer => new StreamReader(await answer.Content.ReadAsStreamAsync())))];
+        await Parallel
+            .ForAsync(0, Watchers, new ParallelOptions { MaxDegreeOfParallelism = 50 }, async (i, cancellationToken) =>
+                opened[i] = await server.Client.GetAsync(
+                    new Uri("/v1/changes", UriKind.Relative),
+                    HttpCompletionOption.ResponseHeadersRead,
+                    cancellationToken
+                )
+            )
+            .WaitAsync(Deadline);
+        StreamReader[] readers =
+        [
+            .. await Task.WhenAll(
+                opened.Select(static async answer => new StreamReader(await answer.Content.ReadAsStreamAsync()))
+            ),
+        ];
         var clock = Stopwatch.StartNew();
         for (int post = 1; post <= Posts; post++)
         {
@@ -48,7 +58,9 @@ public sealed class WatchersTests
     [Fact]
     public async Task Slow_watchers_are_evicted_and_fast_ones_get_everything()
     {
-        const int Slow = 8, Quick = 4, Changes = 60;
+        const int Slow = 8,
+            Quick = 4,
+            Changes = 60;
         await using TestServer server = await TestServer.StartAsync(options =>
         {
             options.MaxWatchedBytes = 16 << 20;
@@ -57,14 +69,17 @@ public sealed class WatchersTests
             options.ChangeMemoryTimeout = Deadline;
         });
         byte[] value = new byte[1 << 20];
-        server.Store.Changes = query => query.Since.Position.Sequence >= Changes ? null
-            : new ChangesResult(ChangesOutcome.Page, [At(query.Since.Position.Sequence + 1)], "n1");
+        server.Store.Changes = query =>
+            query.Since.Position.Sequence >= Changes
+                ? null
+                : new ChangesResult(ChangesOutcome.Page, [At(query.Since.Position.Sequence + 1)], "n1");
         TcpClient[] slow = await Task.WhenAll(Enumerable.Range(1, Slow).Select(since => OpenAsync(server.Port, since)));
 
         // The slow watchers use all memory, each with a different page.
         string log = await server.Log.FirstAsync(1003).WaitAsync(Deadline);
         Assert.Contains("it held a page", log, StringComparison.Ordinal);
-        int[] got = await Task.WhenAll(Enumerable.Range(0, Quick).Select(_ => CountAsync(server, Changes))).WaitAsync(Deadline);
+        int[] got = await Task.WhenAll(Enumerable.Range(0, Quick).Select(_ => CountAsync(server, Changes)))
+            .WaitAsync(Deadline);
         Assert.All(got, count => Assert.Equal(Changes, count));
 
         // The stream of an evicted watcher breaks off.
@@ -82,14 +97,23 @@ public sealed class WatchersTests
         var store = new FakeStore
         {
             Changes = query => new ChangesResult(
-                ChangesOutcome.Page, [new Entry("k", new byte[valueBytes], null, new LogPosition(1, query.Since.Position.Sequence + 1))], "n1"),
+                ChangesOutcome.Page,
+                [new Entry("k", new byte[valueBytes], null, new LogPosition(1, query.Since.Position.Sequence + 1))],
+                "n1"
+            ),
         };
-        var options = new ServerOptions { MaxWatchedBytes = maxBytes, ChangeHoldGrace = TimeSpan.FromMilliseconds(100), ChangeMemoryTimeout = Deadline };
+        var options = new ServerOptions
+        {
+            MaxWatchedBytes = maxBytes,
+            ChangeHoldGrace = TimeSpan.FromMilliseconds(100),
+            ChangeMemoryTimeout = Deadline,
+        };
         using var stopping = new CancellationTokenSource();
         var feed = new ChangeFeed(store, options, TimeProvider.System, stopping.Token);
         var all = new TaskCompletionSource();
         long most = 0;
-        int got = 0, letGo = 0;
+        int got = 0,
+            letGo = 0;
         await Task.WhenAll(Enumerable.Range(0, streams).Select(HoldAsync)).WaitAsync(Deadline);
         Assert.InRange(most, valueBytes, maxBytes);
         Assert.InRange(letGo, streams / 2, streams - 1);
@@ -101,7 +125,13 @@ public sealed class WatchersTests
             var watcher = new ChangeWatcher(ends);
             var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
             await using CancellationTokenRegistration registration = ends.Token.Register(ended.SetResult);
-            FeedPage? page = await feed.ReadAsync(watcher, new LogPosition(1, i), TimeSpan.Zero, Timeout.InfiniteTimeSpan, CancellationToken.None);
+            FeedPage? page = await feed.ReadAsync(
+                watcher,
+                new LogPosition(1, i),
+                TimeSpan.Zero,
+                Timeout.InfiniteTimeSpan,
+                CancellationToken.None
+            );
             Assert.Equal(i + 1, page!.Result.Entries.Single().Version.Sequence);
             Assert.Equal(1, (await page.FormatAsync(ChangeFormat.Lines)).Count);
             lock (all)
@@ -186,13 +216,22 @@ public sealed class WatchersTests
         const int Reads = 10;
         await using TestServer server = await TestServer.StartAsync();
         int asked = 0;
-        server.Store.Changes = _ => ++asked < Reads ? new ChangesResult(ChangesOutcome.Page, [], "n1") : new ChangesResult(ChangesOutcome.Gone, [], "n1");
+        server.Store.Changes = _ =>
+            ++asked < Reads
+                ? new ChangesResult(ChangesOutcome.Page, [], "n1")
+                : new ChangesResult(ChangesOutcome.Gone, [], "n1");
         long began = TimeProvider.System.GetTimestamp();
-        using HttpResponseMessage answer = await server.Client.GetAsync(new Uri("/v1/changes", UriKind.Relative)).WaitAsync(Deadline);
+        using HttpResponseMessage answer = await server
+            .Client.GetAsync(new Uri("/v1/changes", UriKind.Relative))
+            .WaitAsync(Deadline);
         Assert.Equal(HttpStatusCode.OK, answer.StatusCode);
 
         // Two reads follow at once, the others after pauses of 100 ms. A read that took 50 ms on a busy machine needs no pause.
-        Assert.InRange(TimeProvider.System.GetElapsedTime(began), TimeSpan.FromMilliseconds(45 * (Reads - 3)), Deadline);
+        Assert.InRange(
+            TimeProvider.System.GetElapsedTime(began),
+            TimeSpan.FromMilliseconds(45 * (Reads - 3)),
+            Deadline
+        );
     }
 
     [Fact]
@@ -200,8 +239,11 @@ public sealed class WatchersTests
     {
         await using TestServer server = await TestServer.StartAsync();
         int asked = 0;
-        server.Store.Changes = _ => ++asked < 3 ? new ChangesResult(ChangesOutcome.Page, [], "n1") : throw new TimeoutException("of the store");
-        await Assert.ThrowsAnyAsync<HttpRequestException>(() => server.Client.GetStringAsync(new Uri("/v1/changes", UriKind.Relative)).WaitAsync(Deadline));
+        server.Store.Changes = _ =>
+            ++asked < 3 ? new ChangesResult(ChangesOutcome.Page, [], "n1") : throw new TimeoutException("of the store");
+        await Assert.ThrowsAnyAsync<HttpRequestException>(() =>
+            server.Client.GetStringAsync(new Uri("/v1/changes", UriKind.Relative)).WaitAsync(Deadline)
+        );
         await server.Log.FirstAsync(1000).WaitAsync(Deadline);
         Assert.False(server.Log.FirstAsync(1001).IsCompleted, "no watcher was dropped");
     }
@@ -209,7 +251,12 @@ public sealed class WatchersTests
     [Fact]
     public async Task Reads_without_watchers_leave_the_queue()
     {
-        var options = new ServerOptions { MaxWatchedBytes = ChangePageCache.ReadBytes, ChangeHoldGrace = Deadline, ChangeMemoryTimeout = Deadline };
+        var options = new ServerOptions
+        {
+            MaxWatchedBytes = ChangePageCache.ReadBytes,
+            ChangeHoldGrace = Deadline,
+            ChangeMemoryTimeout = Deadline,
+        };
         var store = new FakeStore();
         var feed = new ChangeFeed(store, options, TimeProvider.System, CancellationToken.None);
         using var ends = new CancellationTokenSource();
@@ -242,7 +289,9 @@ public sealed class WatchersTests
     {
         var client = new TcpClient { ReceiveBufferSize = 4096 };
         await client.ConnectAsync(IPAddress.Loopback, port);
-        await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes($"GET /v1/changes?since=1-{since} HTTP/1.1\r\nHost: x\r\n\r\n"));
+        await client
+            .GetStream()
+            .WriteAsync(Encoding.ASCII.GetBytes($"GET /v1/changes?since=1-{since} HTTP/1.1\r\nHost: x\r\n\r\n"));
         return client;
     }
 
@@ -252,7 +301,9 @@ public sealed class WatchersTests
         while (count < changes)
         {
             using HttpResponseMessage answer = await server.Client.GetAsync(
-                new Uri(count == 0 ? "/v1/changes" : $"/v1/changes?since=1-{count}", UriKind.Relative), HttpCompletionOption.ResponseHeadersRead);
+                new Uri(count == 0 ? "/v1/changes" : $"/v1/changes?since=1-{count}", UriKind.Relative),
+                HttpCompletionOption.ResponseHeadersRead
+            );
             using var reader = new StreamReader(await answer.Content.ReadAsStreamAsync());
             try
             {
@@ -277,9 +328,7 @@ public sealed class WatchersTests
         byte[] buffer = new byte[64 * 1024];
         try
         {
-            while (await client.GetStream().ReadAsync(buffer) > 0)
-            {
-            }
+            while (await client.GetStream().ReadAsync(buffer) > 0) { }
         }
         catch (IOException)
         {
@@ -293,8 +342,7 @@ public sealed class WatchersTests
         do
         {
             line = await reader.ReadLineAsync() ?? throw new InvalidDataException("the stream has ended");
-        }
-        while (line.Length == 0);
+        } while (line.Length == 0);
         return line;
     }
 }

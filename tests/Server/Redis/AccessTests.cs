@@ -17,7 +17,10 @@ public sealed class AccessTests : IDisposable
     private const int Refused = 1031;
 
     private readonly TokenFileFolder _tokens = new(
-        TokenFileFolder.Line("reader", "read", "r"), TokenFileFolder.Line("shop", "write", "s") + " shop/", TokenFileFolder.Line("root", "admin", "a"));
+        TokenFileFolder.Line("reader", "read", "r"),
+        TokenFileFolder.Line("shop", "write", "s") + " shop/",
+        TokenFileFolder.Line("root", "admin", "a")
+    );
 
     public void Dispose() => _tokens.Dispose();
 
@@ -27,18 +30,48 @@ public sealed class AccessTests : IDisposable
         await using TestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync();
 
-        Assert.Equal(["-NOAUTH", "-NOAUTH", "-WRONGPASS", "-WRONGPASS"], await CodesAsync(client, "GET a", "HELLO 3", "AUTH x", "AUTH reader a"));
+        Assert.Equal(
+            ["-NOAUTH", "-NOAUTH", "-WRONGPASS", "-WRONGPASS"],
+            await CodesAsync(client, "GET a", "HELLO 3", "AUTH x", "AUTH reader a")
+        );
         Assert.Equal(["+OK", "+OK", "+OK"], await CodesAsync(client, "AUTH default a", "SET other 1", "SET shop/a 1"));
-        Assert.Equal(["+OK", "1", "-NOPERM", "-NOPERM"], await CodesAsync(client, "AUTH r", "GET other", "SET other 2", "FLUSHDB"));
-        Assert.StartsWith("%[server redis version 7.4.0 proto :3", await client.AskAsync("HELLO 3 AUTH shop s"), StringComparison.Ordinal);
+        Assert.Equal(
+            ["+OK", "1", "-NOPERM", "-NOPERM"],
+            await CodesAsync(client, "AUTH r", "GET other", "SET other 2", "FLUSHDB")
+        );
+        Assert.StartsWith(
+            "%[server redis version 7.4.0 proto :3",
+            await client.AskAsync("HELLO 3 AUTH shop s"),
+            StringComparison.Ordinal
+        );
         Assert.Equal(
             ["1", "-NOPERM", "-NOPERM", "-NOPERM", "[shop/a]", ":1", "-NOPERM"],
-            await CodesAsync(client, "GET shop/a", "MGET shop/a other", "RENAME shop/a b", "COPY shop/a shop/b DB 1", "KEYS *", "DBSIZE", "FLUSHALL"));
+            await CodesAsync(
+                client,
+                "GET shop/a",
+                "MGET shop/a other",
+                "RENAME shop/a b",
+                "COPY shop/a shop/b DB 1",
+                "KEYS *",
+                "DBSIZE",
+                "FLUSHALL"
+            )
+        );
         Assert.Equal("[0 [shop/a]]", await client.AskAsync("SCAN 0"));
-        Assert.Equal(["+OK", "-NOPERM", "-EXECABORT", "+RESET", "-NOAUTH"], await CodesAsync(client, "MULTI", "DEL other", "EXEC", "RESET", "GET shop/a"));
+        Assert.Equal(
+            ["+OK", "-NOPERM", "-EXECABORT", "+RESET", "-NOAUTH"],
+            await CodesAsync(client, "MULTI", "DEL other", "EXEC", "RESET", "GET shop/a")
+        );
 
-        Assert.Contains("token=- address=127.0.0.1 method=REDIS route=GET key=- outcome=NOAUTH", server.Log.AllOf(Refused)[0], StringComparison.Ordinal);
-        Assert.Contains("token=root address=127.0.0.1 method=REDIS route=SET key=shop/a outcome=OK", server.Log.AllOf(Served));
+        Assert.Contains(
+            "token=- address=127.0.0.1 method=REDIS route=GET key=- outcome=NOAUTH",
+            server.Log.AllOf(Refused)[0],
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
+            "token=root address=127.0.0.1 method=REDIS route=SET key=shop/a outcome=OK",
+            server.Log.AllOf(Served)
+        );
         ProcessStats activity = server.Services.GetRequiredService<IRequestStats>().Read(withKeys: true);
         Assert.True(activity.Rates.Writes > 0);
         Assert.Contains(activity.Keys, static key => key.Key == "other");
@@ -48,18 +81,28 @@ public sealed class AccessTests : IDisposable
     public async Task A_token_for_the_prefix_of_a_database_owns_all_its_keys()
     {
         using var tokens = new TokenFileFolder(TokenFileFolder.Line("cache", "write", "c") + " redis/1/");
-        await using TestServer server = await TestServer.StartAsync(
-            options => options.TokensFile = TokensFile.Open(tokens.File));
+        await using TestServer server = await TestServer.StartAsync(options =>
+            options.TokensFile = TokensFile.Open(tokens.File)
+        );
         using Wire client = await server.ConnectAsync();
 
         Assert.Equal(
-            ["+OK", "-NOPERM", "-NOPERM"], await CodesAsync(client, "AUTH c", "SET redis/1/a 1", "SET \u00ff 1"));
+            ["+OK", "-NOPERM", "-NOPERM"],
+            await CodesAsync(client, "AUTH c", "SET redis/1/a 1", "SET \u00ff 1")
+        );
         Assert.Equal(["+OK", "-NOPERM", "+OK"], await CodesAsync(client, "SELECT 10", "SET \u00ff 1", "SELECT 1"));
         Assert.Equal(
             ["+OK", "[1 2 3 4]", ":4", "[ %/%FF \u00ff a]", "[%/%FF]", "[0 [ %/%FF \u00ff a]]", "+OK"],
             await client.SendAsync(
-                "MSET a 1 \u00ff 2  3 %/%FF 4", "MGET a \u00ff  %/%FF", "DBSIZE",
-                "KEYS *", "KEYS %/*", "SCAN 0", "FLUSHDB"));
+                "MSET a 1 \u00ff 2  3 %/%FF 4",
+                "MGET a \u00ff  %/%FF",
+                "DBSIZE",
+                "KEYS *",
+                "KEYS %/*",
+                "SCAN 0",
+                "FLUSHDB"
+            )
+        );
         Assert.Empty(await server.KeysAsync());
     }
 
@@ -73,7 +116,14 @@ public sealed class AccessTests : IDisposable
         Assert.Equal(
             ["-WRONGPASS", "-WRONGPASS", "+OK", "%[server", "+PONG"],
             await CodesAsync(
-                client, "AUTH app x", "HELLO 3 AUTH app x", "AUTH default x", "HELLO 3 AUTH default x", "PING"));
+                client,
+                "AUTH app x",
+                "HELLO 3 AUTH app x",
+                "AUTH default x",
+                "HELLO 3 AUTH default x",
+                "PING"
+            )
+        );
     }
 
     [Fact]
@@ -82,26 +132,53 @@ public sealed class AccessTests : IDisposable
         await using TestServer server = await StartAsync();
         using Wire client = await server.ConnectAsync();
 
-        Assert.Equal(["+OK", "-NOPERM"], await CodesAsync(client, "AUTH s", "EVAL redis.call('set',KEYS[1],1)return{err='NOPERM'} 1 shop/a"));
-        Assert.Contains("token=shop address=127.0.0.1 method=REDIS route=EVAL key=shop/a outcome=ERR", server.Log.AllOf(Served));
+        Assert.Equal(
+            ["+OK", "-NOPERM"],
+            await CodesAsync(client, "AUTH s", "EVAL redis.call('set',KEYS[1],1)return{err='NOPERM'} 1 shop/a")
+        );
+        Assert.Contains(
+            "token=shop address=127.0.0.1 method=REDIS route=EVAL key=shop/a outcome=ERR",
+            server.Log.AllOf(Served)
+        );
     }
 
     [Fact]
     public async Task A_token_limits_channels_broadcasts_and_scripts_too()
     {
         await using TestServer server = await StartAsync();
-        using Wire reader = await server.ConnectAsync(), shop = await server.ConnectAsync(), root = await server.ConnectAsync();
-        await Task.WhenAll(reader.AskAsync("HELLO 3 AUTH reader r"), shop.AskAsync("HELLO 3 AUTH shop s"), root.SendAsync("AUTH a", "SET first 1"));
+        using Wire reader = await server.ConnectAsync(),
+            shop = await server.ConnectAsync(),
+            root = await server.ConnectAsync();
+        await Task.WhenAll(
+            reader.AskAsync("HELLO 3 AUTH reader r"),
+            shop.AskAsync("HELLO 3 AUTH shop s"),
+            root.SendAsync("AUTH a", "SET first 1")
+        );
 
-        Assert.Equal(["-NOPERM", "-NOPERM", ">[subscribe"], await CodesAsync(reader, "PUBLISH a 1", "EVAL return(1) 0", "SUBSCRIBE other"));
+        Assert.Equal(
+            ["-NOPERM", "-NOPERM", ">[subscribe"],
+            await CodesAsync(reader, "PUBLISH a 1", "EVAL return(1) 0", "SUBSCRIBE other")
+        );
         Assert.Equal(
             ["-NOPERM", "-NOPERM", "-NOPERM", "-NOPERM", "-NOPERM", "[]", ":0", "+OK"],
             await CodesAsync(
-                shop, "SUBSCRIBE other", "PSUBSCRIBE sho*", "PUBLISH other 1", "EVAL return(1) 1 other", "SCRIPT FLUSH", "PUBSUB CHANNELS", "PUBLISH shop/a 1",
-                "CLIENT TRACKING ON BCAST"));
+                shop,
+                "SUBSCRIBE other",
+                "PSUBSCRIBE sho*",
+                "PUBLISH other 1",
+                "EVAL return(1) 1 other",
+                "SCRIPT FLUSH",
+                "PUBSUB CHANNELS",
+                "PUBLISH shop/a 1",
+                "CLIENT TRACKING ON BCAST"
+            )
+        );
         await root.SendAsync("SET other 1", "SET shop/a 1");
-        await Eventually.TrueAsync(async () => await shop.ReadAsync() is var push && push != ">[invalidate _]"
-            && (push == ">[invalidate [shop/a]]" ? true : throw new InvalidOperationException(push)));
+        await Eventually.TrueAsync(async () =>
+            await shop.ReadAsync() is var push
+            && push != ">[invalidate _]"
+            && (push == ">[invalidate [shop/a]]" ? true : throw new InvalidOperationException(push))
+        );
 
         // With another token, it would keep the channels of this one.
         await reader.WriteAsync(Wire.Encode("AUTH s"));
@@ -113,7 +190,8 @@ public sealed class AccessTests : IDisposable
     {
         TokensFile file = TokensFile.Open(_tokens.File);
         await using TestServer server = await TestServer.StartAsync(options => options.TokensFile = file);
-        using Wire revoked = await server.ConnectAsync(), other = await server.ConnectAsync();
+        using Wire revoked = await server.ConnectAsync(),
+            other = await server.ConnectAsync();
         await Task.WhenAll(revoked.AskAsync("AUTH s"), other.SendAsync("AUTH s", "AUTH r"));
 
         _tokens.Replace(TokenFileFolder.Line("reader", "read", "r"));
@@ -130,7 +208,8 @@ public sealed class AccessTests : IDisposable
     public async Task Before_it_authenticates_a_client_cannot_send_much()
     {
         await using TestServer server = await StartAsync();
-        using Wire stranger = await server.ConnectAsync(), known = await server.ConnectAsync();
+        using Wire stranger = await server.ConnectAsync(),
+            known = await server.ConnectAsync();
         await stranger.WriteAsync("*3\r\n$3\r\nSET\r\n$1\r\na\r\n$100000\r\n");
 
         Assert.Equal("-ERR Protocol error: unauthenticated bulk length", await stranger.ReadAsync());
@@ -164,12 +243,19 @@ public sealed class AccessTests : IDisposable
     {
         using TrialAuthority authority = CertificateFolder.NewAuthority();
         using var folder = new CertificateFolder(authority);
-        await using TestServer server = await TestServer.StartAsync(certificates: folder.Open(checksPeers: isStrict), requiresTls: isStrict);
+        await using TestServer server = await TestServer.StartAsync(
+            certificates: folder.Open(checksPeers: isStrict),
+            requiresTls: isStrict
+        );
         using X509Certificate2 own = CertificateFolder.WithKey(CertificateFolder.Issue(authority));
         using X509Certificate2 expected = X509Certificate2.CreateFromPem(File.ReadAllText(folder.Certificate.Path));
         using Wire plain = await server.ConnectAsync();
 
-        Assert.StartsWith(isStrict ? "-ERR this port requires TLS" : "+PONG", await plain.AskAsync("PING"), StringComparison.Ordinal);
+        Assert.StartsWith(
+            isStrict ? "-ERR this port requires TLS" : "+PONG",
+            await plain.AskAsync("PING"),
+            StringComparison.Ordinal
+        );
         Assert.Equal("+PONG", await PingAsync([own]));
         Assert.Equal(isStrict ? null : "+PONG", await PingAsync([]));
 
@@ -178,12 +264,14 @@ public sealed class AccessTests : IDisposable
             using Wire client = await server.ConnectAsync();
             try
             {
-                await client.BeginTlsAsync(new SslClientAuthenticationOptions
-                {
-                    TargetHost = "localhost",
-                    ClientCertificates = certificates,
-                    RemoteCertificateValidationCallback = (_, certificate, _, _) => expected.Equals(certificate),
-                });
+                await client.BeginTlsAsync(
+                    new SslClientAuthenticationOptions
+                    {
+                        TargetHost = "localhost",
+                        ClientCertificates = certificates,
+                        RemoteCertificateValidationCallback = (_, certificate, _, _) => expected.Equals(certificate),
+                    }
+                );
                 return await client.AskAsync("PING");
             }
             catch (IOException)
@@ -207,5 +295,7 @@ public sealed class AccessTests : IDisposable
         (await client.SendAsync(commands)).Select(static reply => reply.Split(' ')[0]);
 
     private Task<TestServer> StartAsync() =>
-        TestServer.StartAsync(options => (options.TokensFile, options.AuditsWrites) = (TokensFile.Open(_tokens.File), true));
+        TestServer.StartAsync(options =>
+            (options.TokensFile, options.AuditsWrites) = (TokensFile.Open(_tokens.File), true)
+        );
 }

@@ -21,8 +21,21 @@ public sealed class BoundsTests
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync(
-            $"SET a {Largest}", "COPY a b", "GET a", "GET b", $"GETSET a {Largest}", "STRLEN b", "EXISTS a b a", "MGET a a", "MGET a b", "APPEND a x",
-            "SETRANGE c 9999999999 x", $"SET c {Largest}x", $"MSET c {Largest} d {Largest}", $"DEL{string.Concat(Enumerable.Repeat(" k", 10_001))}");
+            $"SET a {Largest}",
+            "COPY a b",
+            "GET a",
+            "GET b",
+            $"GETSET a {Largest}",
+            "STRLEN b",
+            "EXISTS a b a",
+            "MGET a a",
+            "MGET a b",
+            "APPEND a x",
+            "SETRANGE c 9999999999 x",
+            $"SET c {Largest}x",
+            $"MSET c {Largest} d {Largest}",
+            $"DEL{string.Concat(Enumerable.Repeat(" k", 10_001))}"
+        );
 
         Assert.Equal(["+OK", ":1", Largest, Largest, Largest, $":{4 * MiB}", ":3"], replies[..7]);
         Assert.All(replies[7..], static reply => Assert.StartsWith("-ERR ", reply, StringComparison.Ordinal));
@@ -36,9 +49,20 @@ public sealed class BoundsTests
         using Wire client = await server.ConnectAsync();
         await client.AskAsync($"MSET a {Largest[..1000]} b {Largest[..2000]}");
 
-        string[] replies = await client.SendAsync("LCS a a LEN", "LCS a b", "MULTI", "LCS a a", "LCS a a", "LCS a a", "EXEC");
+        string[] replies = await client.SendAsync(
+            "LCS a a LEN",
+            "LCS a b",
+            "MULTI",
+            "LCS a a",
+            "LCS a a",
+            "LCS a a",
+            "EXEC"
+        );
 
-        Assert.Equal([":1000", "-ERR", "-EXECABORT"], replies.Take(2).Append(replies[^1]).Select(static reply => reply.Split(' ')[0]));
+        Assert.Equal(
+            [":1000", "-ERR", "-EXECABORT"],
+            replies.Take(2).Append(replies[^1]).Select(static reply => reply.Split(' ')[0])
+        );
     }
 
     [Fact]
@@ -47,7 +71,12 @@ public sealed class BoundsTests
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
-        string[] replies = await client.SendAsync(["MULTI", $"SET a {Largest[..50_000]}", .. Enumerable.Repeat("APPEND a x", 100), "EXEC"]);
+        string[] replies = await client.SendAsync([
+            "MULTI",
+            $"SET a {Largest[..50_000]}",
+            .. Enumerable.Repeat("APPEND a x", 100),
+            "EXEC",
+        ]);
 
         Assert.EndsWith(" :50100]", replies[^1], StringComparison.Ordinal);
     }
@@ -58,8 +87,20 @@ public sealed class BoundsTests
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
-        Assert.StartsWith("-EXECABORT", (await client.SendAsync("MULTI", "SET a 1", $"SET b {Largest}", "EXEC"))[^1], StringComparison.Ordinal);
-        string[] replies = await client.SendAsync("SET a 0", "MULTI", "SET a 1", $"SETRANGE b {3 * MiB} x", "COPY b c", "EXEC", "GET a");
+        Assert.StartsWith(
+            "-EXECABORT",
+            (await client.SendAsync("MULTI", "SET a 1", $"SET b {Largest}", "EXEC"))[^1],
+            StringComparison.Ordinal
+        );
+        string[] replies = await client.SendAsync(
+            "SET a 0",
+            "MULTI",
+            "SET a 1",
+            $"SETRANGE b {3 * MiB} x",
+            "COPY b c",
+            "EXEC",
+            "GET a"
+        );
 
         Assert.StartsWith("-EXECABORT", replies[^2], StringComparison.Ordinal);
         Assert.Equal("0", replies[^1]);
@@ -81,7 +122,9 @@ public sealed class BoundsTests
         });
         using Wire client = await server.ConnectAsync();
 
-        string[] replies = await client.SendAsync(Enumerable.Range(0, 10).SelectMany(static i => new[] { $"SETRANGE {i} {(2 * MiB) - 1} x", "INCR n" }));
+        string[] replies = await client.SendAsync(
+            Enumerable.Range(0, 10).SelectMany(static i => new[] { $"SETRANGE {i} {(2 * MiB) - 1} x", "INCR n" })
+        );
 
         Assert.Equal(Enumerable.Range(1, 10).SelectMany(static i => new[] { $":{2 * MiB}", $":{i}" }), replies);
         Assert.InRange(done.Max(), 2, 4);
@@ -95,8 +138,11 @@ public sealed class BoundsTests
         MemoryLimiter memory = server.Services.GetRequiredService<MemoryLimiter>();
         using Wire client = await server.ConnectAsync();
         await client.SendAsync($"SET large {new string('x', MiB)}", "SET small 1");
-        Wire[] hostile = await Task.WhenAll(Enumerable.Range(0, 40).Select(_ => server.ConnectAsync(readsCopies: true)));
-        string reads = string.Concat(Enumerable.Repeat(Wire.Encode("GET large"), 100)), half = Wire.Encode($"SET a {Largest}")[..MiB];
+        Wire[] hostile = await Task.WhenAll(
+            Enumerable.Range(0, 40).Select(_ => server.ConnectAsync(readsCopies: true))
+        );
+        string reads = string.Concat(Enumerable.Repeat(Wire.Encode("GET large"), 100)),
+            half = Wire.Encode($"SET a {Largest}")[..MiB];
         await Task.WhenAll(hostile.Select((one, i) => one.WriteAsync(i % 2 == 0 ? reads : half)));
 
         await Eventually.TrueAsync(() => memory.ReservedBytes > Limit / 2, () => $"{memory.ReservedBytes} bytes");
@@ -113,7 +159,9 @@ public sealed class BoundsTests
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         string padding = new('x', 2000);
-        Task writing = client.WriteAsync(string.Concat(Enumerable.Range(0, 10_000).Select(i => Wire.Encode($"ECHO {i}{padding}"))));
+        Task writing = client.WriteAsync(
+            string.Concat(Enumerable.Range(0, 10_000).Select(i => Wire.Encode($"ECHO {i}{padding}")))
+        );
 
         // The buffers of the system are full, and further replies and commands wait in the node.
         MemoryLimiter memory = server.Services.GetRequiredService<MemoryLimiter>();

@@ -14,7 +14,12 @@ public sealed class CollectionTests
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
-        string[] replies = await client.SendAsync("HSET h a 1 bc ", "SET s 1", "SCAN 0 TYPE hash", "HSCAN h 0 NOVALUES");
+        string[] replies = await client.SendAsync(
+            "HSET h a 1 bc ",
+            "SET s 1",
+            "SCAN 0 TYPE hash",
+            "HSCAN h 0 NOVALUES"
+        );
 
         Entry entry = (await server.Node.GetAsync("h")).Entry!;
         Assert.Equal("application/vnd.diststore.hash", entry.ContentType);
@@ -29,21 +34,38 @@ public sealed class CollectionTests
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync(
-            $"HSET h f {new string('x', (256 * 1024) - 9)}", "HSET h g 1", $"HMGET h{string.Concat(Enumerable.Repeat(" f", 17))}",
-            "HRANDFIELD h -17 WITHVALUES", "HRANDFIELD h -9223372036854775808", "HRANDFIELD h -2", "HLEN h");
+            $"HSET h f {new string('x', (256 * 1024) - 9)}",
+            "HSET h g 1",
+            $"HMGET h{string.Concat(Enumerable.Repeat(" f", 17))}",
+            "HRANDFIELD h -17 WITHVALUES",
+            "HRANDFIELD h -9223372036854775808",
+            "HRANDFIELD h -2",
+            "HLEN h"
+        );
 
-        Assert.Equal([":1", "-ERR", "-ERR", "-ERR", "-ERR", "[f f]", ":1"], replies.Select(static reply => reply[0] == '-' ? reply[..4] : reply));
+        Assert.Equal(
+            [":1", "-ERR", "-ERR", "-ERR", "-ERR", "[f f]", ":1"],
+            replies.Select(static reply => reply[0] == '-' ? reply[..4] : reply)
+        );
     }
 
     [Theory]
     [InlineData("HRANDFIELD h -10000 WITHVALUES")]
-    [InlineData("HSCAN h 0 MATCH *xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxy")]
+    [InlineData(
+        "HSCAN h 0 MATCH *xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxy"
+    )]
     public async Task The_work_of_a_command_counts_for_its_transaction_although_it_fails(string command)
     {
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
 
-        string[] replies = await client.SendAsync($"HSET h {new string('x', 200_000)} 1", "MULTI", command, command, "EXEC");
+        string[] replies = await client.SendAsync(
+            $"HSET h {new string('x', 200_000)} 1",
+            "MULTI",
+            command,
+            command,
+            "EXEC"
+        );
 
         Assert.StartsWith("-EXECABORT", replies[^1], StringComparison.Ordinal);
     }
@@ -53,11 +75,14 @@ public sealed class CollectionTests
     {
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
-        await server.Node.WriteAsync(Transaction.Of(new Write("z", "\0\0\0\u0001a\0\0\0\u0001x"u8.ToArray(), "application/vnd.diststore.zset")));
+        await server.Node.WriteAsync(
+            Transaction.Of(new Write("z", "\0\0\0\u0001a\0\0\0\u0001x"u8.ToArray(), "application/vnd.diststore.zset"))
+        );
 
         Assert.Equal(
             [":2", "[b a]", "[0 [a]]", "+zset", $"-{Errors.Malformed}"],
-            await client.SendAsync("SADD s b a b", "SMEMBERS s", "SSCAN s 0 MATCH a", "TYPE z", "ZRANGE z 0 -1"));
+            await client.SendAsync("SADD s b a b", "SMEMBERS s", "SSCAN s 0 MATCH a", "TYPE z", "ZRANGE z 0 -1")
+        );
     }
 
     [Theory]
@@ -79,8 +104,13 @@ public sealed class CollectionTests
     {
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
-        await server.Node.WriteAsync(Transaction.Of(new Write("h", Convert.FromHexString(hex), "application/vnd.diststore.hash")));
+        await server.Node.WriteAsync(
+            Transaction.Of(new Write("h", Convert.FromHexString(hex), "application/vnd.diststore.hash"))
+        );
 
-        Assert.Equal([$"-{Errors.Malformed}", $"-{Errors.Malformed}", ":1"], await client.SendAsync("HGETALL h", "HSET h a 1", "DEL h"));
+        Assert.Equal(
+            [$"-{Errors.Malformed}", $"-{Errors.Malformed}", ":1"],
+            await client.SendAsync("HGETALL h", "HSET h a 1", "DEL h")
+        );
     }
 }

@@ -22,7 +22,8 @@ public sealed class ConnectionLimitTests
     {
         await using TestServer server = await TestServer.StartAsync(static options => options.MaxConnections = 5);
         ConnectionLimit limit = server.Services.GetRequiredService<ConnectionLimit>();
-        using Wire resets = await server.ConnectAsync(), leaves = await server.ConnectAsync();
+        using Wire resets = await server.ConnectAsync(),
+            leaves = await server.ConnectAsync();
         using Wire refused = await server.ConnectAsync();
         Assert.NotEqual(MaxClients, await ListenAsync(resets));
         Assert.NotEqual(MaxClients, await ListenAsync(leaves));
@@ -36,7 +37,8 @@ public sealed class ConnectionLimitTests
         leaves.Dispose();
         refused.Dispose();
         await Eventually.TrueAsync(() => limit.Count == 1 && limit.BusyCount == 0);
-        using Wire next = await server.ConnectAsync(), last = await server.ConnectAsync();
+        using Wire next = await server.ConnectAsync(),
+            last = await server.ConnectAsync();
         Assert.NotEqual(MaxClients, await ListenAsync(next));
         Assert.NotEqual(MaxClients, await ListenAsync(last));
 
@@ -47,7 +49,9 @@ public sealed class ConnectionLimitTests
     public async Task A_client_beyond_the_limit_gets_the_error_of_Redis_and_the_log_has_one_line()
     {
         await using TestServer server = await TestServer.StartAsync(
-            static options => options.MaxConnections = 1, portTime: new TestTime());
+            static options => options.MaxConnections = 1,
+            portTime: new TestTime()
+        );
         using Wire busy = await server.ConnectAsync();
         await busy.AskAsync("SUBSCRIBE a");
 

@@ -15,19 +15,40 @@ public sealed class DatabaseTests
         await using TestServer server = await TestServer.StartAsync();
         using Wire client = await server.ConnectAsync();
         await server.Node.WriteAsync(new Write("shared", "http"u8.ToArray()));
-        await client.SendAsync("SET redis/3/a zero", "SET \u00ac\u00ed\0% binary", "SELECT 3", "SET a three", "SET \u00ff binary");
+        await client.SendAsync(
+            "SET redis/3/a zero",
+            "SET \u00ac\u00ed\0% binary",
+            "SELECT 3",
+            "SET a three",
+            "SET \u00ff binary"
+        );
 
         Assert.Equal(
             ["redis/0/%/%AC%ED%00%25", "redis/0/%/redis/3/a", "redis/3/%/%FF", "redis/3/a", "shared"],
-            await server.KeysAsync());
+            await server.KeysAsync()
+        );
         Assert.Equal(
             ["three", "[\u00ff a]", ":2", "[0 [\u00ff a]]"],
-            await client.SendAsync("GET a", "KEYS *", "DBSIZE", "SCAN 0"));
+            await client.SendAsync("GET a", "KEYS *", "DBSIZE", "SCAN 0")
+        );
         Assert.Equal(
             ["+OK", "zero", "http", "[\u00ac\u00ed\0% redis/3/a shared]", ":3", "[redis/3/a]", "[0 [shared]]"],
-            await client.SendAsync("SELECT 0", "GET redis/3/a", "GET shared", "KEYS *", "DBSIZE", "KEYS redis/*", "SCAN 0 MATCH s[a-h]?r* COUNT 5"));
+            await client.SendAsync(
+                "SELECT 0",
+                "GET redis/3/a",
+                "GET shared",
+                "KEYS *",
+                "DBSIZE",
+                "KEYS redis/*",
+                "SCAN 0 MATCH s[a-h]?r* COUNT 5"
+            )
+        );
         Assert.Equal("-ERR DB index is out of range", await client.AskAsync("SELECT 16"));
-        Assert.StartsWith("-ERR the key is longer than 1024 bytes", await client.AskAsync($"GET {new string('k', 1025)}"), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "-ERR the key is longer than 1024 bytes",
+            await client.AskAsync($"GET {new string('k', 1025)}"),
+            StringComparison.Ordinal
+        );
     }
 
     [Theory]
@@ -58,13 +79,15 @@ public sealed class DatabaseTests
         (string cursor, int calls) = ("12345", 0); // as if from a former primary
         do
         {
-            string[] page = (await client.AskAsync($"SCAN {cursor} COUNT 1")).Split(['[', ']', ' '], StringSplitOptions.RemoveEmptyEntries);
+            string[] page = (await client.AskAsync($"SCAN {cursor} COUNT 1")).Split(
+                ['[', ']', ' '],
+                StringSplitOptions.RemoveEmptyEntries
+            );
             Assert.InRange(page.Length, 1, 1001);
             found.UnionWith(page[1..]);
             cursor = page[0];
             await client.SendAsync(page[1..].Append($"{3499 - calls}").Select(static key => $"SET {key} again"));
-        }
-        while (cursor != "0" && ++calls < 10);
+        } while (cursor != "0" && ++calls < 10);
 
         Assert.Equal((3500, "0"), (found.Count, cursor));
     }
@@ -75,7 +98,11 @@ public sealed class DatabaseTests
     [InlineData("h[a-f]llo*", "hello", true)]
     [InlineData("h\\*", "h*", true)]
     [InlineData("h\\*", "ha", false)]
-    [InlineData("*a*a*a*a*a*a*a*a*a*a*a*a*a*a*a*b", "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa", false)]
+    [InlineData(
+        "*a*a*a*a*a*a*a*a*a*a*a*a*a*a*a*b",
+        "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa",
+        false
+    )]
     public void Patterns_match_as_in_Redis(string pattern, string text, bool expected) =>
         Assert.Equal(expected, Glob.Matches(Encoding.ASCII.GetBytes(pattern), Encoding.ASCII.GetBytes(text)));
 }

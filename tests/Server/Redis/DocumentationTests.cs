@@ -9,11 +9,13 @@ public sealed partial class DocumentationTests
     public void The_documentation_lists_every_command_and_no_other()
     {
         string text = File.ReadAllText(Path.Combine(AppContext.BaseDirectory, "redis.md"));
-        string section = text.Split("\n## ").Single(static part => part.StartsWith("Commands", StringComparison.Ordinal));
+        string section = text.Split("\n## ")
+            .Single(static part => part.StartsWith("Commands", StringComparison.Ordinal));
 
         Assert.Equal(
             CommandTable.All.Select(static command => command.Name.ToUpperInvariant()).Order(),
-            Name().Matches(section).Select(static match => match.Groups[1].Value).Order());
+            Name().Matches(section).Select(static match => match.Groups[1].Value).Order()
+        );
     }
 
     [GeneratedRegex("`([A-Z]+)`")]

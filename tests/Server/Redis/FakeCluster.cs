@@ -13,7 +13,11 @@ internal sealed class FakeCluster : IDiststore, IMessageBus
 {
     private int _gets; // interlocked
 
-    public FakeCluster() => Backend = new Backend(this, new TestTime(), Random.Shared, NullLogger.Instance) { MaxValueBytes = Command.MaxBytes };
+    public FakeCluster() =>
+        Backend = new Backend(this, new TestTime(), Random.Shared, NullLogger.Instance)
+        {
+            MaxValueBytes = Command.MaxBytes,
+        };
 
     public Backend Backend { get; }
 
@@ -26,32 +30,62 @@ internal sealed class FakeCluster : IDiststore, IMessageBus
 
     public Func<Command, Task>? BeforeCommand { get; set; }
 
-    public ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellationToken = default)
+    public ValueTask<ReadResult> GetAsync(
+        string key,
+        ReadOptions options = default,
+        CancellationToken cancellationToken = default
+    )
     {
         Interlocked.Increment(ref _gets);
         return new(new ReadResult(ReadOutcome.Found, Entries[key], ""));
     }
 
-    public async ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default)
+    public async ValueTask<WriteResult> WriteAsync(
+        Transaction transaction,
+        CancellationToken cancellationToken = default
+    )
     {
         Command command = Assert.Single(transaction.Commands!);
         await (BeforeCommand?.Invoke(command) ?? Task.CompletedTask);
-        var states = command.AllKeys.Distinct().ToDictionary(static key => key, key => Entries.TryGetValue(key, out Entry? one) ? KeyState.Of(one) : default);
-        byte[] reply = CommandEvaluator.Instance.Evaluate(command, new KeySpace(states, Backend.Time.GetUtcNow(), Command.MaxBytes));
+        var states = command
+            .AllKeys.Distinct()
+            .ToDictionary(
+                static key => key,
+                key => Entries.TryGetValue(key, out Entry? one) ? KeyState.Of(one) : default
+            );
+        byte[] reply = CommandEvaluator.Instance.Evaluate(
+            command,
+            new KeySpace(states, Backend.Time.GetUtcNow(), Command.MaxBytes)
+        );
         return new WriteResult(WriteOutcome.Done, default, "", Run: new RunResult([reply], []));
     }
 
     /// <summary>Opens a link, whose first poll never ends.</summary>
     public ValueTask<MessageReply> ExchangeAsync(MessageRequest request) =>
-        request.Kind == MessageRequestKind.Join ? new(new MessageReply(MessageOutcome.Done)) : new(new TaskCompletionSource<MessageReply>().Task);
+        request.Kind == MessageRequestKind.Join
+            ? new(new MessageReply(MessageOutcome.Done))
+            : new(new TaskCompletionSource<MessageReply>().Task);
 
-    public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellationToken = default) => default;
+    public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(
+        GatewayInvalidationRequest request,
+        CancellationToken cancellationToken = default
+    ) => default;
 
-    public ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellationToken = default) => throw new NotSupportedException();
+    public ValueTask<MultiGetResult> ReadManyAsync(
+        MultiGetRequest query,
+        CancellationToken cancellationToken = default
+    ) => throw new NotSupportedException();
 
-    public ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default) => throw new NotSupportedException();
+    public ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default) =>
+        throw new NotSupportedException();
 
-    public ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete asked, CancellationToken cancellationToken = default) => throw new NotSupportedException();
+    public ValueTask<PrefixDeleteResult> DeleteAsync(
+        PrefixDelete asked,
+        CancellationToken cancellationToken = default
+    ) => throw new NotSupportedException();
 
-    public ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken = default) => throw new NotSupportedException();
+    public ValueTask<ChangesResult> ReadChangesAsync(
+        ChangesQuery query,
+        CancellationToken cancellationToken = default
+    ) => throw new NotSupportedException();
 }

@@ -11,7 +11,8 @@ internal sealed class FakeListener : IClient
 {
     private readonly RespWriter _replies = new(protocol: 3);
 
-    public FakeListener(Backend backend) => Commands = new PushCommands(backend, new Mailbox(backend.NextId(), this), _replies);
+    public FakeListener(Backend backend) =>
+        Commands = new PushCommands(backend, new Mailbox(backend.NextId(), this), _replies);
 
     public PushCommands Commands { get; }
 
@@ -33,7 +34,10 @@ internal sealed class FakeListener : IClient
     public async Task<string?> ExecuteAsync(string command)
     {
         string[] words = command.Split(' ');
-        string? error = await Commands.ExecuteAsync(words[0].ToLowerInvariant(), Array.ConvertAll(words, Encoding.Latin1.GetBytes));
+        string? error = await Commands.ExecuteAsync(
+            words[0].ToLowerInvariant(),
+            Array.ConvertAll(words, Encoding.Latin1.GetBytes)
+        );
         _replies.Clear();
         return error;
     }
@@ -59,9 +63,7 @@ internal sealed class FakeListener : IClient
 
     public void LogOut() => throw new NotSupportedException();
 
-    public void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded = false)
-    {
-    }
+    public void OnCommand(CommandInfo info, string[] keys, ReadOnlySpan<byte> reply, bool isForwarded = false) { }
 
     public void OnSetupFailed(string error) => throw new NotSupportedException();
 

@@ -23,14 +23,17 @@ public sealed class FlushTests
     [InlineData("SCRIPT FLUSH ASYNC", ScriptStore.Prefix)]
     public async Task A_flush_deletes_keys_that_are_rewritten_meanwhile(string flush, string prefix)
     {
-        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
-        {
-            OnWrite = async run =>
+        await using TestServer server = await TestServer.StartAsync(
+            store: node => new SlowStore(node)
             {
-                await node.WriteAsync(new Write(run.Commands![0].Keys[0], [2], null));
-                return await node.WriteAsync(run);
+                OnWrite = async run =>
+                {
+                    await node.WriteAsync(new Write(run.Commands![0].Keys[0], [2], null));
+                    return await node.WriteAsync(run);
+                },
             },
-        }, allowsFlush: true);
+            allowsFlush: true
+        );
         await FillAsync(server.Node, prefix, 0, Page + 1);
         using Wire client = await server.ConnectAsync();
 
@@ -43,10 +46,13 @@ public sealed class FlushTests
     public async Task A_flush_deletes_a_key_that_would_have_expired_without_a_later_write()
     {
         Func<Task>? onLastPage = null;
-        await using TestServer server = await TestServer.StartAsync(
-            store: node => new SlowStore(node) { BeforeList = query => query.After is null ? null : onLastPage!() });
+        await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
+        {
+            BeforeList = query => query.After is null ? null : onLastPage!(),
+        });
         await FillAsync(server.Node, "redis/1/", 0, Page + 1);
-        using Wire client = await server.ConnectAsync(), other = await server.ConnectAsync();
+        using Wire client = await server.ConnectAsync(),
+            other = await server.ConnectAsync();
         await other.SendAsync("SELECT 1", "SET x 1 PX 500", "SET y 1 PX 500");
         onLastPage = async () =>
         {
@@ -68,7 +74,8 @@ public sealed class FlushTests
             store: node => new SlowStore(node)
             {
                 BeforeList = query => query.Fields == ListFields.Keys ? Task.Run(() => time.AdvanceSeconds(2)) : null,
-            });
+            }
+        );
         await FillAsync(server.Node, "redis/1/", 0, 8 * Page);
         await server.Node.WriteAsync(new Write("large", new byte[200_000]));
         using MemoryLease others = server.Services.GetRequiredService<MemoryLimiter>().Open(MemoryUse.SmallBody);
@@ -109,9 +116,10 @@ public sealed class FlushTests
         await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
         {
             // Only the first delete succeeds.
-            OnWrite = async run => reached.TrySetResult() || gate.Task.IsCompleted
-                ? await node.WriteAsync(run)
-                : new WriteResult(WriteOutcome.Busy, default, "", "busy"),
+            OnWrite = async run =>
+                reached.TrySetResult() || gate.Task.IsCompleted
+                    ? await node.WriteAsync(run)
+                    : new WriteResult(WriteOutcome.Busy, default, "", "busy"),
         });
         await FillAsync(server.Node, "redis/1/", 0, 2 * Page);
         using (Wire client = await server.ConnectAsync())

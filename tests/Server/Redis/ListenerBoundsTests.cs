@@ -17,7 +17,8 @@ public sealed class ListenerBoundsTests
     [Fact]
     public async Task Beyond_64_MiB_of_channels_a_subscription_is_refused_until_another_one_ends()
     {
-        FakeListener greedy = new(_backend), other = new(_backend);
+        FakeListener greedy = new(_backend),
+            other = new(_backend);
         foreach (string[] channels in Names(0, NamesIn64MiB).Chunk(1000))
         {
             Assert.Null(await greedy.ExecuteAsync($"SUBSCRIBE {string.Join(' ', channels)}"));
@@ -33,7 +34,8 @@ public sealed class ListenerBoundsTests
     [Fact]
     public async Task Beyond_64_MiB_of_tracked_keys_the_client_with_the_most_drops_all()
     {
-        FakeListener greedy = new(_backend), modest = new(_backend);
+        FakeListener greedy = new(_backend),
+            modest = new(_backend);
         await Task.WhenAll(greedy.ExecuteAsync("CLIENT TRACKING ON"), modest.ExecuteAsync("CLIENT TRACKING ON"));
         _backend.Tracker.Track(modest.Commands.Tracking!, [Name(0)]);
         _backend.Tracker.Track(greedy.Commands.Tracking!, Names(1, NamesIn64MiB - 1));
@@ -43,13 +45,18 @@ public sealed class ListenerBoundsTests
         Assert.Equal((">2 $10 invalidate _", ""), (greedy.TakePushes(), modest.TakePushes()));
 
         _backend.Tracker.OnWritten(new Command([], [Name(0), Name(1)]));
-        Assert.Equal(("", $"{InvalidationOf(Name(0))} {InvalidationOf(Name(1))}"), (greedy.TakePushes(), modest.TakePushes()));
+        Assert.Equal(
+            ("", $"{InvalidationOf(Name(0))} {InvalidationOf(Name(1))}"),
+            (greedy.TakePushes(), modest.TakePushes())
+        );
     }
 
     [Fact]
     public async Task Beyond_256_KiB_of_tracked_prefixes_a_command_is_refused_and_adds_none()
     {
-        FakeListener greedy = new(_backend), refused = new(_backend), next = new(_backend);
+        FakeListener greedy = new(_backend),
+            refused = new(_backend),
+            next = new(_backend);
         foreach (string prefix in Names(0, NamesIn256KiB - 1))
         {
             Assert.Null(await greedy.ExecuteAsync($"CLIENT TRACKING ON BCAST PREFIX {prefix}"));
@@ -64,14 +71,17 @@ public sealed class ListenerBoundsTests
     [Fact]
     public async Task A_command_that_is_refused_for_its_prefixes_does_not_redirect_the_invalidations()
     {
-        FakeListener client = new(_backend), subscriber = new(_backend);
+        FakeListener client = new(_backend),
+            subscriber = new(_backend);
         await subscriber.ExecuteAsync($"SUBSCRIBE {KeyTracker.Channel}");
         foreach (string prefix in Names(0, NamesIn256KiB))
         {
             await client.ExecuteAsync($"CLIENT TRACKING ON BCAST PREFIX {prefix}");
         }
 
-        string? error = await client.ExecuteAsync($"CLIENT TRACKING ON BCAST PREFIX {Name(NamesIn256KiB)} REDIRECT {subscriber.Commands.Mailbox.Id}");
+        string? error = await client.ExecuteAsync(
+            $"CLIENT TRACKING ON BCAST PREFIX {Name(NamesIn256KiB)} REDIRECT {subscriber.Commands.Mailbox.Id}"
+        );
 
         Assert.Equal(("OOM this process tracks too many prefixes", 0), (error, client.Commands.Tracking!.Redirect));
     }

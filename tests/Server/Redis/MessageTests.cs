@@ -15,18 +15,40 @@ public sealed class MessageTests
     public async Task A_subscriber_of_RESP2_gets_the_messages_of_its_channels_and_patterns()
     {
         await using TestServer server = await TestServer.StartAsync();
-        using Wire subscriber = await server.ConnectAsync(), publisher = await server.ConnectAsync();
+        using Wire subscriber = await server.ConnectAsync(),
+            publisher = await server.ConnectAsync();
 
         string[] subscribed = await subscriber.SendAsync("SUBSCRIBE a", "PSUBSCRIBE a*", "PING", "GET a");
-        string[] published = await publisher.SendAsync("PUBLISH a 1", "PUBLISH b 2", "PUBLISH ab 3", "PUBSUB NUMSUB a b", "PUBSUB CHANNELS", "PUBSUB NUMPAT");
-        await subscriber.WriteAsync(Wire.Encode("UNSUBSCRIBE") + Wire.Encode("PUNSUBSCRIBE a*") + Wire.Encode("UNSUBSCRIBE") + Wire.Encode("GET a"));
+        string[] published = await publisher.SendAsync(
+            "PUBLISH a 1",
+            "PUBLISH b 2",
+            "PUBLISH ab 3",
+            "PUBSUB NUMSUB a b",
+            "PUBSUB CHANNELS",
+            "PUBSUB NUMPAT"
+        );
+        await subscriber.WriteAsync(
+            Wire.Encode("UNSUBSCRIBE")
+                + Wire.Encode("PUNSUBSCRIBE a*")
+                + Wire.Encode("UNSUBSCRIBE")
+                + Wire.Encode("GET a")
+        );
 
         Assert.Equal(["[subscribe a :1]", "[psubscribe a* :2]", "[pong ]"], subscribed[..3]);
         Assert.StartsWith("-ERR Can't execute 'get'", subscribed[3], StringComparison.Ordinal);
         Assert.Equal([":2", ":0", ":1", "[a :1 b :0]", "[a]", ":1"], published);
         Assert.Equal(
-            ["[message a 1]", "[pmessage a* a 1]", "[pmessage a* ab 3]", "[unsubscribe a :1]", "[punsubscribe a* :0]", "[unsubscribe $-1 :0]", "$-1"],
-            await subscriber.ReadAsync(7));
+            [
+                "[message a 1]",
+                "[pmessage a* a 1]",
+                "[pmessage a* ab 3]",
+                "[unsubscribe a :1]",
+                "[punsubscribe a* :0]",
+                "[unsubscribe $-1 :0]",
+                "$-1",
+            ],
+            await subscriber.ReadAsync(7)
+        );
     }
 
     [Fact]
@@ -36,7 +58,10 @@ public sealed class MessageTests
         using Wire client = await server.ConnectAsync();
         await client.AskAsync("HELLO 3");
 
-        Assert.Equal([">[subscribe a :1]", "+OK", ":1"], await client.SendAsync("SUBSCRIBE a", "SET k 1", "PUBLISH a 1"));
+        Assert.Equal(
+            [">[subscribe a :1]", "+OK", ":1"],
+            await client.SendAsync("SUBSCRIBE a", "SET k 1", "PUBLISH a 1")
+        );
         Assert.Equal(">[message a 1]", await client.ReadAsync());
         Assert.Equal(["+RESET", ":0"], await client.SendAsync("RESET", "PUBLISH a 2"));
     }
@@ -52,12 +77,16 @@ public sealed class MessageTests
                 return await node.ExchangeAsync(request);
             },
         });
-        using Wire subscriber = await server.ConnectAsync(), publisher = await server.ConnectAsync();
+        using Wire subscriber = await server.ConnectAsync(),
+            publisher = await server.ConnectAsync();
         await subscriber.AskAsync("SUBSCRIBE a");
 
         for (int i = 0; i < 3; i++)
         {
-            Assert.Equal((":1", $"[message a {i}]"), (await publisher.AskAsync($"PUBLISH a {i}"), await subscriber.ReadAsync()));
+            Assert.Equal(
+                (":1", $"[message a {i}]"),
+                (await publisher.AskAsync($"PUBLISH a {i}"), await subscriber.ReadAsync())
+            );
         }
     }
 
@@ -73,14 +102,19 @@ public sealed class MessageTests
                 return await node.ExchangeAsync(request);
             },
         });
-        using Wire subscriber = await server.ConnectAsync(), publisher = await server.ConnectAsync(), next = await server.ConnectAsync();
+        using Wire subscriber = await server.ConnectAsync(),
+            publisher = await server.ConnectAsync(),
+            next = await server.ConnectAsync();
         await subscriber.AskAsync("SUBSCRIBE a");
 
         Assert.Equal(":0", await publisher.AskAsync("PUBLISH a lost"));
         resumed.SetResult();
 
         Assert.Null(await subscriber.ReadAsync());
-        Assert.Equal(("[subscribe a :1]", ":1"), (await next.AskAsync("SUBSCRIBE a"), await publisher.AskAsync("PUBLISH a 1")));
+        Assert.Equal(
+            ("[subscribe a :1]", ":1"),
+            (await next.AskAsync("SUBSCRIBE a"), await publisher.AskAsync("PUBLISH a 1"))
+        );
     }
 
     [Fact]
@@ -89,11 +123,13 @@ public sealed class MessageTests
         MessageRequest? late = null;
         await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
         {
-            OnExchange = async request => !request.IsRepeatable && Interlocked.CompareExchange(ref late, request, null) is null
-                ? new MessageReply(MessageOutcome.Unknown)
-                : await node.ExchangeAsync(request),
+            OnExchange = async request =>
+                !request.IsRepeatable && Interlocked.CompareExchange(ref late, request, null) is null
+                    ? new MessageReply(MessageOutcome.Unknown)
+                    : await node.ExchangeAsync(request),
         });
-        using Wire subscriber = await server.ConnectAsync(), publisher = await server.ConnectAsync();
+        using Wire subscriber = await server.ConnectAsync(),
+            publisher = await server.ConnectAsync();
         await subscriber.AskAsync("SUBSCRIBE a");
 
         Assert.StartsWith("-UNKNOWN", await publisher.AskAsync("PUBLISH a 1"), StringComparison.Ordinal);
@@ -109,7 +145,9 @@ public sealed class MessageTests
     {
         await using TestServer server = await TestServer.StartAsync();
         MemoryLimiter memory = server.Services.GetRequiredService<MemoryLimiter>();
-        using Wire stuck = await server.ConnectAsync(), reader = await server.ConnectAsync(), publisher = await server.ConnectAsync();
+        using Wire stuck = await server.ConnectAsync(),
+            reader = await server.ConnectAsync(),
+            publisher = await server.ConnectAsync();
         await Task.WhenAll(stuck.AskAsync("SUBSCRIBE a"), reader.AskAsync("SUBSCRIBE a"));
         string payload = new('x', 1 << 18);
 
@@ -143,9 +181,13 @@ public sealed class MessageTests
     public async Task A_subscriber_with_costly_patterns_is_disconnected_instead_of_all()
     {
         await using TestServer server = await TestServer.StartAsync();
-        using Wire costly = await server.ConnectAsync(), other = await server.ConnectAsync(), publisher = await server.ConnectAsync();
+        using Wire costly = await server.ConnectAsync(),
+            other = await server.ConnectAsync(),
+            publisher = await server.ConnectAsync();
         string channel = new('c', 100);
-        await costly.SendAsync(Enumerable.Range(0, 1000).Select(static i => $"PSUBSCRIBE *[{new string('Q', 240)}{i}]~"));
+        await costly.SendAsync(
+            Enumerable.Range(0, 1000).Select(static i => $"PSUBSCRIBE *[{new string('Q', 240)}{i}]~")
+        );
         await other.AskAsync($"SUBSCRIBE {channel}");
 
         await publisher.SendAsync(Enumerable.Repeat($"PUBLISH {channel} 1", 1000));
@@ -158,7 +200,8 @@ public sealed class MessageTests
     public async Task Patterns_have_a_limit_and_a_closed_connection_frees_its_share()
     {
         await using TestServer server = await TestServer.StartAsync();
-        using Wire greedy = await server.ConnectAsync(), other = await server.ConnectAsync();
+        using Wire greedy = await server.ConnectAsync(),
+            other = await server.ConnectAsync();
 
         int patterns = 0;
         string? reply;
@@ -166,8 +209,7 @@ public sealed class MessageTests
         {
             await greedy.WriteAsync(Wire.Encode($"PSUBSCRIBE {patterns++}*"));
             reply = await greedy.ReadAsync();
-        }
-        while (reply == $"[psubscribe {patterns - 1}* :{patterns}]" && patterns < 5000);
+        } while (reply == $"[psubscribe {patterns - 1}* :{patterns}]" && patterns < 5000);
 
         Assert.Null(reply);
 

@@ -14,16 +14,28 @@ public sealed class RunTests
     public async Task A_pipeline_is_one_run_with_one_entry_for_each_key()
     {
         var runs = new List<WriteResult>();
-        await using TestServer server = await StartAsync(async (node, run) =>
-        {
-            runs.Add(await node.WriteAsync(run));
-            return runs[^1];
-        });
+        await using TestServer server = await StartAsync(
+            async (node, run) =>
+            {
+                runs.Add(await node.WriteAsync(run));
+                return runs[^1];
+            }
+        );
         using Wire client = await server.ConnectAsync();
 
-        string[] replies = await client.SendAsync([.. Enumerable.Repeat("INCR n", 100), "MULTI", "APPEND n x", "INCR n", "EXEC", "GET n"]);
+        string[] replies = await client.SendAsync([
+            .. Enumerable.Repeat("INCR n", 100),
+            "MULTI",
+            "APPEND n x",
+            "INCR n",
+            "EXEC",
+            "GET n",
+        ]);
 
-        Assert.Equal([":100", "+OK", "+QUEUED", "+QUEUED", "[:4 -ERR value is not an integer or out of range]", "100x"], replies[99..]);
+        Assert.Equal(
+            [":100", "+OK", "+QUEUED", "+QUEUED", "[:4 -ERR value is not an integer or out of range]", "100x"],
+            replies[99..]
+        );
         Assert.Equal(1, Assert.Single(runs).Version.Sequence);
     }
 
@@ -32,8 +44,12 @@ public sealed class RunTests
     [InlineData(5000, "-ERR done, but the reply was lost")]
     public async Task A_run_whose_answer_was_lost_is_repeated_and_counts_once(int valueBytes, string expected)
     {
-        await using TestServer server = await StartAsync(static async (node, run) =>
-            await node.WriteAsync(run) is var result && run.IsRepeat ? result : new WriteResult(WriteOutcome.Unknown, default, ""));
+        await using TestServer server = await StartAsync(
+            static async (node, run) =>
+                await node.WriteAsync(run) is var result && run.IsRepeat
+                    ? result
+                    : new WriteResult(WriteOutcome.Unknown, default, "")
+        );
         await server.Node.WriteAsync(new Write("value", [.. Enumerable.Repeat((byte)'x', valueBytes)]));
         using Wire client = await server.ConnectAsync();
 
@@ -45,8 +61,12 @@ public sealed class RunTests
     public async Task An_attempt_that_arrives_after_its_repeat_does_nothing()
     {
         Transaction? late = null;
-        await using TestServer server = await StartAsync(async (node, run) =>
-            run.IsRepeat ? await node.WriteAsync(run) : new WriteResult(WriteOutcome.Unknown, default, (late = run).ToString()));
+        await using TestServer server = await StartAsync(
+            async (node, run) =>
+                run.IsRepeat
+                    ? await node.WriteAsync(run)
+                    : new WriteResult(WriteOutcome.Unknown, default, (late = run).ToString())
+        );
         await server.Node.WriteAsync(new Write("lock", [1]));
         using Wire client = await server.ConnectAsync();
         Assert.Equal(":0", await client.AskAsync("SETNX lock mine"));
@@ -66,7 +86,8 @@ public sealed class RunTests
                 attempts.Add(run);
                 return node.WriteAsync(run).AsTask();
             },
-            forgetsAtOnce: true);
+            forgetsAtOnce: true
+        );
         using Wire client = await server.ConnectAsync();
         Assert.Equal(["+OK", ":1"], await client.SendAsync("SET k old", "INCR n"));
         Transaction late = attempts[0];
@@ -89,7 +110,8 @@ public sealed class RunTests
                 await node.PurgeIdempotencyRecordsAsync();
                 return ++attempts == 1 ? new WriteResult(WriteOutcome.Unknown, default, "") : result;
             },
-            forgetsAtOnce: true);
+            forgetsAtOnce: true
+        );
         using Wire client = await server.ConnectAsync();
 
         Assert.StartsWith("-UNKNOWN", await client.AskAsync("INCR n"), StringComparison.Ordinal);
@@ -102,9 +124,12 @@ public sealed class RunTests
     {
         Transaction? late = null;
         await using TestServer server = await StartAsync(
-            (node, run) => (late ??= run) == run ? new TaskCompletionSource<WriteResult>().Task : node.WriteAsync(run).AsTask(),
-            forgetsAtOnce: true);
-        using Wire client = await server.ConnectAsync(), other = await server.ConnectAsync();
+            (node, run) =>
+                (late ??= run) == run ? new TaskCompletionSource<WriteResult>().Task : node.WriteAsync(run).AsTask(),
+            forgetsAtOnce: true
+        );
+        using Wire client = await server.ConnectAsync(),
+            other = await server.ConnectAsync();
         Assert.StartsWith("-UNKNOWN", await client.AskAsync("SET a old"), StringComparison.Ordinal);
         Assert.Equal("+OK", await other.AskAsync("SET b 1"));
         await server.Node.PurgeIdempotencyRecordsAsync();
@@ -117,15 +142,17 @@ public sealed class RunTests
     [Fact, Trait("Category", "long")]
     public async Task An_unknown_outcome_never_says_that_nothing_was_done()
     {
-        await using TestServer server = await StartAsync(static async (node, run) =>
-        {
-            if (!run.IsRepeat)
+        await using TestServer server = await StartAsync(
+            static async (node, run) =>
             {
-                return new WriteResult(WriteOutcome.Unknown, default, "");
-            }
+                if (!run.IsRepeat)
+                {
+                    return new WriteResult(WriteOutcome.Unknown, default, "");
+                }
 
-            return await node.WriteAsync(run, new CancellationToken(canceled: true)); // as without a primary
-        });
+                return await node.WriteAsync(run, new CancellationToken(canceled: true)); // as without a primary
+            }
+        );
         using Wire client = await server.ConnectAsync();
 
         string reply = await client.AskAsync("INCR n");
@@ -138,8 +165,10 @@ public sealed class RunTests
     public async Task A_write_with_an_unknown_outcome_cannot_overwrite_the_next_one()
     {
         Transaction? late = null;
-        await using TestServer server = await StartAsync((node, run) =>
-            (late ??= run) == run ? new TaskCompletionSource<WriteResult>().Task : node.WriteAsync(run).AsTask());
+        await using TestServer server = await StartAsync(
+            (node, run) =>
+                (late ??= run) == run ? new TaskCompletionSource<WriteResult>().Task : node.WriteAsync(run).AsTask()
+        );
         using Wire client = await server.ConnectAsync();
         Assert.StartsWith("-UNKNOWN", await client.AskAsync("SET a old"), StringComparison.Ordinal);
         Assert.Equal(":-2", await client.AskAsync("TTL a"));
@@ -154,12 +183,17 @@ public sealed class RunTests
     public async Task After_a_failure_the_waiting_commands_fail_at_once_and_later_ones_run()
     {
         int runs = 0;
-        await using TestServer server = await StartAsync(async (node, run) => await node.WriteAsync(++runs == 1 ? run with { Commands = null } : run));
+        await using TestServer server = await StartAsync(
+            async (node, run) => await node.WriteAsync(++runs == 1 ? run with { Commands = null } : run)
+        );
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync("SET a 1", "DBSIZE", "GET a", "PING", "SET b 1");
 
-        Assert.Equal(["-LOADING", "-LOADING", "-LOADING", "+PONG", "-LOADING"], replies.Select(static reply => reply.Split(' ')[0]));
+        Assert.Equal(
+            ["-LOADING", "-LOADING", "-LOADING", "+PONG", "-LOADING"],
+            replies.Select(static reply => reply.Split(' ')[0])
+        );
         Assert.Equal(1, runs);
         Assert.Equal("+OK", await client.AskAsync("SET b 1"));
     }
@@ -169,9 +203,12 @@ public sealed class RunTests
     [InlineData(true, "-UNKNOWN the write may have taken effect")]
     public async Task Without_a_primary_the_client_learns_whether_anything_was_done(bool hangs, string expected)
     {
-        await using TestServer server = await StartAsync((_, _) => hangs
-            ? new TaskCompletionSource<WriteResult>().Task
-            : Task.FromResult(new WriteResult(WriteOutcome.Unavailable, default, "", "no master")));
+        await using TestServer server = await StartAsync(
+            (_, _) =>
+                hangs
+                    ? new TaskCompletionSource<WriteResult>().Task
+                    : Task.FromResult(new WriteResult(WriteOutcome.Unavailable, default, "", "no master"))
+        );
         using Wire client = await server.ConnectAsync();
 
         Assert.StartsWith(expected, await client.AskAsync("INCR n"), StringComparison.Ordinal);
@@ -205,7 +242,9 @@ public sealed class RunTests
     [Fact]
     public async Task A_node_that_does_not_know_commands_refuses_a_run()
     {
-        await using TestServer server = await StartAsync(static async (node, run) => await node.WriteAsync(run with { Commands = null }));
+        await using TestServer server = await StartAsync(
+            static async (node, run) => await node.WriteAsync(run with { Commands = null })
+        );
         using Wire client = await server.ConnectAsync();
 
         Assert.Contains("does not know commands", await client.AskAsync("SET a 1"), StringComparison.Ordinal);
@@ -215,7 +254,8 @@ public sealed class RunTests
     public async Task A_watched_key_that_was_set_and_deleted_prevents_the_transaction()
     {
         await using TestServer server = await TestServer.StartAsync();
-        using Wire client = await server.ConnectAsync(), other = await server.ConnectAsync();
+        using Wire client = await server.ConnectAsync(),
+            other = await server.ConnectAsync();
         await client.AskAsync("WATCH a");
         await other.AskAsync("SET a 1");
         await other.AskAsync("DEL a");
@@ -227,12 +267,21 @@ public sealed class RunTests
     [Fact]
     public async Task At_nine_tenths_of_the_quota_only_other_clients_can_store_more()
     {
-        await using TestServer server = await TestServer.StartAsync(settings: static usual => usual with { DataMaxBytes = 100_000 });
+        await using TestServer server = await TestServer.StartAsync(settings: static usual =>
+            usual with
+            {
+                DataMaxBytes = 100_000,
+            }
+        );
         using Wire client = await server.ConnectAsync();
         Assert.Equal("+OK", await client.AskAsync($"SET cache {new string('x', 91_000)}"));
 
         Assert.StartsWith("-OOM ", await client.AskAsync("SET more 1"), StringComparison.Ordinal);
-        Assert.StartsWith("-EXECABORT ", (await client.SendAsync("MULTI", "DEL cache", "INCR n", "EXEC"))[^1], StringComparison.Ordinal);
+        Assert.StartsWith(
+            "-EXECABORT ",
+            (await client.SendAsync("MULTI", "DEL cache", "INCR n", "EXEC"))[^1],
+            StringComparison.Ordinal
+        );
         Assert.True((await server.Node.WriteAsync(new Write("configuration", [1]))).IsAcknowledged);
         await Eventually.TrueAsync(() => !server.Node.Availability.IsWritable);
         Assert.Contains("90 % of Data:MaxBytes", server.Node.Availability.Reason, StringComparison.Ordinal);
@@ -242,8 +291,12 @@ public sealed class RunTests
         await Eventually.TrueAsync(() => server.Node.Availability.IsWritable);
     }
 
-    private static Task<TestServer> StartAsync(Func<Node, Transaction, Task<WriteResult>> write, bool forgetsAtOnce = false) =>
+    private static Task<TestServer> StartAsync(
+        Func<Node, Transaction, Task<WriteResult>> write,
+        bool forgetsAtOnce = false
+    ) =>
         TestServer.StartAsync(
             settings: usual => forgetsAtOnce ? usual with { ShortIdempotencyRetention = TimeSpan.Zero } : usual,
-            store: node => new SlowStore(node) { OnWrite = run => write(node, run) });
+            store: node => new SlowStore(node) { OnWrite = run => write(node, run) }
+        );
 }

@@ -62,7 +62,19 @@ public sealed class ScriptFunctionTests
     ];
 
     private static readonly string[] Operators =
-        ["x + x", "x / x", "x // x", "x % x", "x * x", "x ^ x", "x - x", "-x", "x < x", "x == zeros", "({})[x]"];
+    [
+        "x + x",
+        "x / x",
+        "x // x",
+        "x % x",
+        "x * x",
+        "x ^ x",
+        "x - x",
+        "-x",
+        "x < x",
+        "x == zeros",
+        "({})[x]",
+    ];
 
     [Fact]
     public void Each_function_that_a_script_can_reach_is_reviewed() =>
@@ -74,8 +86,9 @@ public sealed class ScriptFunctionTests
         IEnumerable<string> calls = FindFunctions()
             .Where(static name => !name.StartsWith("__", StringComparison.Ordinal))
             .SelectMany(static name => Arguments.Select(arguments => $"{name}({arguments})"));
-        IEnumerable<string> loops = Operators
-            .Select(static one => $"local x = number while true do local y = {one} end");
+        IEnumerable<string> loops = Operators.Select(static one =>
+            $"local x = number while true do local y = {one} end"
+        );
 
         foreach (string code in calls.Concat(loops))
         {
@@ -94,8 +107,11 @@ public sealed class ScriptFunctionTests
 
     // These keys collide only when the table grows. That is a single instruction, and it is quadratic.
     [Fact]
-    public Task A_table_does_not_grow_to_a_size_at_which_colliding_keys_take_long() => ReturnsAsync(
-        "local t = {} for i = 1, (1 << 17) + 1 do t[i * ((1 << 18) - 1)] = 1 end", "a table has more than 32768 keys");
+    public Task A_table_does_not_grow_to_a_size_at_which_colliding_keys_take_long() =>
+        ReturnsAsync(
+            "local t = {} for i = 1, (1 << 17) + 1 do t[i * ((1 << 18) - 1)] = 1 end",
+            "a table has more than 32768 keys"
+        );
 
     // The table is nearly full, so it is rebuilt for every few elements that move. No other check comes in between.
     [Fact]
@@ -130,7 +146,8 @@ public sealed class ScriptFunctionTests
                 reply = await RunAsync(script);
                 return reply.Contains(expected, StringComparison.Ordinal);
             },
-            () => reply);
+            () => reply
+        );
     }
 
     private static string[] FindFunctions()

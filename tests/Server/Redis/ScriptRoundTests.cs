@@ -35,7 +35,10 @@ public sealed class ScriptRoundTests
     [Theory]
     [InlineData("watched", "*-1\r\n")]
     [InlineData("k", "*1\r\n+OK\r\n")]
-    public async Task A_key_that_is_set_and_deleted_before_the_commit_aborts_a_transaction_only_if_it_is_watched(string key, string expected)
+    public async Task A_key_that_is_set_and_deleted_before_the_commit_aborts_a_transaction_only_if_it_is_watched(
+        string key,
+        string expected
+    )
     {
         _cluster.BeforeCommand = command =>
         {
@@ -48,7 +51,10 @@ public sealed class ScriptRoundTests
         };
         Command script = CommandOf("EVAL return(redis.call('set',KEYS[1],1)) 1 k", "k");
 
-        Assert.Equal(expected, await RunAsync(CommandOf("EXEC", "watched") with { Parts = [script], Versions = [LogPosition.Zero] }));
+        Assert.Equal(
+            expected,
+            await RunAsync(CommandOf("EXEC", "watched") with { Parts = [script], Versions = [LogPosition.Zero] })
+        );
     }
 
     [Fact]
@@ -57,17 +63,25 @@ public sealed class ScriptRoundTests
         string[] digests = [Store("return(1)"), Store("return(2)")];
         Command[] parts = [.. Enumerable.Range(0, 100).Select(i => CommandOf($"EVALSHA {digests[i % 2]} 0 {i}"))];
 
-        Command resolved = await _cluster.Backend.Scripts.ResolveAsync(CommandOf("EXEC") with { Parts = parts }, _cluster.Backend.Time.GetTimestamp());
+        Command resolved = await _cluster.Backend.Scripts.ResolveAsync(
+            CommandOf("EXEC") with
+            {
+                Parts = parts,
+            },
+            _cluster.Backend.Time.GetTimestamp()
+        );
 
         Assert.Equal(2, _cluster.Gets);
         Assert.Equal(
             Enumerable.Range(0, 100).Select(static i => $"EVAL return({1 + (i % 2)}) 0 {i}"),
-            resolved.Parts!.Select(static part => string.Join(' ', part.Arguments.Select(Encoding.Latin1.GetString))));
+            resolved.Parts!.Select(static part => string.Join(' ', part.Arguments.Select(Encoding.Latin1.GetString)))
+        );
 
         string Store(string script)
         {
             byte[] source = Encoding.Latin1.GetBytes(script);
-            string digest = ScriptStore.DigestOf(source), key = ScriptStore.Prefix + digest;
+            string digest = ScriptStore.DigestOf(source),
+                key = ScriptStore.Prefix + digest;
             _cluster.Entries[key] = new Entry(key, source, null, new LogPosition(1, 1));
             return digest;
         }
@@ -78,16 +92,22 @@ public sealed class ScriptRoundTests
     {
         long began = _cluster.Backend.Time.GetTimestamp() - Backend.MaxWait.Ticks;
 
-        (_, string? error) = await _cluster.Backend.Scripts.FindAsync(Encoding.Latin1.GetBytes(ScriptStore.DigestOf([])), began);
+        (_, string? error) = await _cluster.Backend.Scripts.FindAsync(
+            Encoding.Latin1.GetBytes(ScriptStore.DigestOf([])),
+            began
+        );
 
         Assert.Equal(("LOADING", 0), (error?.Split(' ')[0], _cluster.Gets));
     }
 
-    private static Command CommandOf(string text, params string[] keys) => new(Array.ConvertAll(text.Split(' '), Encoding.Latin1.GetBytes), keys);
+    private static Command CommandOf(string text, params string[] keys) =>
+        new(Array.ConvertAll(text.Split(' '), Encoding.Latin1.GetBytes), keys);
 
     private async Task<string> RunAsync(Command command)
     {
-        RunOutcome outcome = await _cluster.Backend.ScriptRunner.RunAsync([command], _cluster.Backend.Time.GetTimestamp()).WaitAsync(Eventually.Timeout);
+        RunOutcome outcome = await _cluster
+            .Backend.ScriptRunner.RunAsync([command], _cluster.Backend.Time.GetTimestamp())
+            .WaitAsync(Eventually.Timeout);
         return outcome.Error ?? Encoding.Latin1.GetString(outcome.Result!.Replies[0]!);
     }
 }

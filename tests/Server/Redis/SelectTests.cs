@@ -23,7 +23,14 @@ public sealed class SelectTests
         using Wire client = await server.ConnectAsync();
 
         string[] replies = await client.SendAsync(
-            "MULTI", "SET a 1", "SELECT 2", "SELECT 16", "SET b 1", "EXEC", "SET c 1");
+            "MULTI",
+            "SET a 1",
+            "SELECT 2",
+            "SELECT 16",
+            "SET b 1",
+            "EXEC",
+            "SET c 1"
+        );
 
         Assert.Equal("[+OK +OK -ERR DB index is out of range +OK]", replies[^2]);
         Assert.Equal(["a", "redis/2/b", "redis/2/c"], await server.KeysAsync());

@@ -37,9 +37,10 @@ public sealed class SetupCommandTests
         int joins = 0;
         await using TestServer server = await TestServer.StartAsync(store: node => new SlowStore(node)
         {
-            OnExchange = async request => request.Kind == MessageRequestKind.Join && ++joins == 1
-                ? new MessageReply(MessageOutcome.Unknown)
-                : await node.ExchangeAsync(request),
+            OnExchange = async request =>
+                request.Kind == MessageRequestKind.Join && ++joins == 1
+                    ? new MessageReply(MessageOutcome.Unknown)
+                    : await node.ExchangeAsync(request),
         });
         using Wire client = await server.ConnectAsync();
 
@@ -51,20 +52,28 @@ public sealed class SetupCommandTests
     {
         await using TestServer server = await TestServer.StartAsync(store: static node => new SlowStore(node)
         {
-            OnWrite = run => node.WriteAsync(run.Commands![0].Keys is ["fails"] ? run with { Commands = null } : run)
-                .AsTask(),
+            OnWrite = run =>
+                node.WriteAsync(run.Commands![0].Keys is ["fails"] ? run with { Commands = null } : run).AsTask(),
         });
         using Wire client = await server.ConnectAsync();
         await client.AskAsync("HELLO 3");
 
         string[] replies = await client.SendAsync(
-            "SET fails 1", "SUBSCRIBE a", "UNSUBSCRIBE a", "CLIENT TRACKING ON", "SELECT 1", "CLIENT SETNAME n",
-            "SCRIPT LOAD return(1)", "SET b 1");
+            "SET fails 1",
+            "SUBSCRIBE a",
+            "UNSUBSCRIBE a",
+            "CLIENT TRACKING ON",
+            "SELECT 1",
+            "CLIENT SETNAME n",
+            "SCRIPT LOAD return(1)",
+            "SET b 1"
+        );
 
         string digest = ScriptStore.DigestOf("return(1)"u8.ToArray());
         Assert.Equal(
             ["-LOADING", ">[subscribe", ">[unsubscribe", "+OK", "+OK", "+OK", digest, "-LOADING"],
-            replies.Select(static reply => reply.Split(' ')[0]));
+            replies.Select(static reply => reply.Split(' ')[0])
+        );
     }
 
     [Fact]

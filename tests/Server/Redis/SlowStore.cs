@@ -27,7 +27,10 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus
         return await node.ListAsync(query, cancellationToken);
     }
 
-    public async ValueTask<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default)
+    public async ValueTask<WriteResult> WriteAsync(
+        Transaction transaction,
+        CancellationToken cancellationToken = default
+    )
     {
         await (BeforeWrite?.Invoke(cancellationToken) ?? Task.CompletedTask);
         return OnWrite is null || transaction.IdempotencyToken is { Position: null }
@@ -35,18 +38,32 @@ internal sealed class SlowStore(Node node) : IDiststore, IMessageBus
             : await OnWrite(transaction);
     }
 
-    public ValueTask<ReadResult> GetAsync(string key, ReadOptions options = default, CancellationToken cancellationToken = default) =>
-        node.GetAsync(key, options, cancellationToken);
+    public ValueTask<ReadResult> GetAsync(
+        string key,
+        ReadOptions options = default,
+        CancellationToken cancellationToken = default
+    ) => node.GetAsync(key, options, cancellationToken);
 
-    public ValueTask<MultiGetResult> ReadManyAsync(MultiGetRequest query, CancellationToken cancellationToken = default) => node.ReadManyAsync(query, cancellationToken);
+    public ValueTask<MultiGetResult> ReadManyAsync(
+        MultiGetRequest query,
+        CancellationToken cancellationToken = default
+    ) => node.ReadManyAsync(query, cancellationToken);
 
-    public ValueTask<PrefixDeleteResult> DeleteAsync(PrefixDelete asked, CancellationToken cancellationToken = default) => node.DeleteAsync(asked, cancellationToken);
+    public ValueTask<PrefixDeleteResult> DeleteAsync(
+        PrefixDelete asked,
+        CancellationToken cancellationToken = default
+    ) => node.DeleteAsync(asked, cancellationToken);
 
-    public ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken = default) =>
-        node.ReadChangesAsync(query, cancellationToken);
+    public ValueTask<ChangesResult> ReadChangesAsync(
+        ChangesQuery query,
+        CancellationToken cancellationToken = default
+    ) => node.ReadChangesAsync(query, cancellationToken);
 
-    public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(GatewayInvalidationRequest request, CancellationToken cancellationToken = default) =>
-        OnPoll is null ? node.GetInvalidationsAsync(request, cancellationToken) : OnPoll(request);
+    public ValueTask<GatewayInvalidationReply?> GetInvalidationsAsync(
+        GatewayInvalidationRequest request,
+        CancellationToken cancellationToken = default
+    ) => OnPoll is null ? node.GetInvalidationsAsync(request, cancellationToken) : OnPoll(request);
 
-    public ValueTask<MessageReply> ExchangeAsync(MessageRequest request) => OnExchange is null ? node.ExchangeAsync(request) : new(OnExchange(request));
+    public ValueTask<MessageReply> ExchangeAsync(MessageRequest request) =>
+        OnExchange is null ? node.ExchangeAsync(request) : new(OnExchange(request));
 }

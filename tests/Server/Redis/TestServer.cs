@@ -40,14 +40,22 @@ internal sealed class TestServer(WebApplication app, Node node, TestLog log) : I
         CertificateFiles? certificates = null,
         bool requiresTls = false,
         Func<Node, IDiststore>? store = null,
-        TimeProvider? portTime = null)
+        TimeProvider? portTime = null
+    )
     {
         TimeProvider time = TimeProvider.System;
         var transport = new SingleNodeTransport(Name, time, new Random());
         var usual = new NodeSettings { Name = Name, Commands = CommandEvaluator.Instance };
         var memory = new MemoryStore(Guid.NewGuid(), time);
         Node node = transport.Node = new Node(
-            settings?.Invoke(usual) ?? usual, memory, transport, new NodeScheduler(), time, new Random(), NullLogger<Node>.Instance);
+            settings?.Invoke(usual) ?? usual,
+            memory,
+            transport,
+            new NodeScheduler(),
+            time,
+            new Random(),
+            NullLogger<Node>.Instance
+        );
         node.Start();
 
         var log = new TestLog();
@@ -67,11 +75,16 @@ internal sealed class TestServer(WebApplication app, Node node, TestLog log) : I
         return new TestServer(app, node, log);
     }
 
-    public Task<Wire> ConnectAsync(bool readsCopies = false) => Wire.ConnectAsync(new Uri(app.Urls.ElementAt(readsCopies ? 1 : 0)).Port);
+    public Task<Wire> ConnectAsync(bool readsCopies = false) =>
+        Wire.ConnectAsync(new Uri(app.Urls.ElementAt(readsCopies ? 1 : 0)).Port);
 
     /// <summary>Returns the stored keys.</summary>
     public async Task<string[]> KeysAsync() =>
-        [.. (await node.ListAsync(new ListQuery("", null, ListQuery.MaxLimit, IsStrong: true))).Keys.Select(static key => key.Key)];
+        [
+            .. (await node.ListAsync(new ListQuery("", null, ListQuery.MaxLimit, IsStrong: true))).Keys.Select(
+                static key => key.Key
+            ),
+        ];
 
     public async ValueTask DisposeAsync()
     {

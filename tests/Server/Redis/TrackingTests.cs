@@ -51,7 +51,8 @@ public sealed class TrackingTests
     public async Task Invalidations_do_not_wait_for_the_end_of_a_long_pipeline()
     {
         await using TestServer server = await StartAsync();
-        using Wire client = await TrackAsync(server), other = await server.ConnectAsync();
+        using Wire client = await TrackAsync(server),
+            other = await server.ConnectAsync();
         string[] keys = [.. Enumerable.Range(0, 500).Select(static i => $"k{i}")];
         await client.SendAsync($"SET v {new string('v', 1000)}", $"MGET {string.Join(' ', keys)}");
         const int Reads = 100_000; // far more replies than the buffers of the system hold
@@ -59,7 +60,7 @@ public sealed class TrackingTests
         Task writing = client.WriteAsync(string.Concat(Enumerable.Repeat(Wire.Encode("GET v"), Reads)));
         await other.AskAsync($"DEL {string.Join(' ', keys)}");
         int replies = 0;
-        for (int left = keys.Length; left > 0;)
+        for (int left = keys.Length; left > 0; )
         {
             string? next = await client.ReadAsync();
             (left, replies) = next![0] == '>' ? (left - 1, replies) : (left, replies + 1);
@@ -75,7 +76,10 @@ public sealed class TrackingTests
         await using TestServer server = await StartAsync();
         using Wire client = await TrackAsync(server);
 
-        Assert.Equal(("_", ">[invalidate [a]]"), (await client.AskAsync("EVAL return(redis.call('get',KEYS[1])) 1 a"), await client.ReadAsync()));
+        Assert.Equal(
+            ("_", ">[invalidate [a]]"),
+            (await client.AskAsync("EVAL return(redis.call('get',KEYS[1])) 1 a"), await client.ReadAsync())
+        );
     }
 
     [Fact]
@@ -96,19 +100,26 @@ public sealed class TrackingTests
     public async Task A_broadcast_is_redirected_to_a_subscriber_of_RESP2()
     {
         await using TestServer server = await StartAsync();
-        using Wire client = await server.ConnectAsync(), subscriber = await server.ConnectAsync();
+        using Wire client = await server.ConnectAsync(),
+            subscriber = await server.ConnectAsync();
         string id = (await subscriber.SendAsync("CLIENT ID", "SUBSCRIBE __redis__:invalidate"))[0][1..];
 
         string[] replies = await client.SendAsync(
-            "CLIENT TRACKING ON", "CLIENT TRACKING ON REDIRECT 999", $"CLIENT TRACKING ON BCAST PREFIX a: REDIRECT {id}", "CLIENT GETREDIR",
-            "MSET b:1 1 a:1 1");
+            "CLIENT TRACKING ON",
+            "CLIENT TRACKING ON REDIRECT 999",
+            $"CLIENT TRACKING ON BCAST PREFIX a: REDIRECT {id}",
+            "CLIENT GETREDIR",
+            "MSET b:1 1 a:1 1"
+        );
 
         Assert.Equal(["-ERR", "-ERR", "+OK", $":{id}", "+OK"], replies.Select(static reply => reply.Split(' ')[0]));
         await Eventually.TrueAsync(async () => await subscriber.ReadAsync() == "[message __redis__:invalidate [a:1]]");
 
         // Without its subscriber, the client would keep old values.
         subscriber.Dispose();
-        await Eventually.TrueAsync(async () => await server.Node.WriteAsync(new Write("a:2", [1], null)) is { } && !await IsOpenAsync(client));
+        await Eventually.TrueAsync(async () =>
+            await server.Node.WriteAsync(new Write("a:2", [1], null)) is { } && !await IsOpenAsync(client)
+        );
     }
 
     private static async Task<bool> IsOpenAsync(Wire client)
@@ -124,14 +135,14 @@ public sealed class TrackingTests
     }
 
     private Task<TestServer> StartAsync() => TestServer.StartAsync(portTime: _time, store: node => new SlowStore(node)
-    {
-        OnPoll = async request =>
         {
-            _hasPosition = request.Since is not null;
-            GatewayInvalidationReply? reply = await node.GetInvalidationsAsync(request);
-            return _isCutOff ? null : reply;
-        },
-    });
+            OnPoll = async request =>
+            {
+                _hasPosition = request.Since is not null;
+                GatewayInvalidationReply? reply = await node.GetInvalidationsAsync(request);
+                return _isCutOff ? null : reply;
+            },
+        });
 
     // The first write elects the masters. Tracking begins after its invalidation.
     private async Task<Wire> TrackAsync(TestServer server)

@@ -43,7 +43,9 @@ public sealed class UnreadRepliesTests
     {
         const int PipelineTooLong = 1211; // event id of the log
         await using TestServer server = await TestServer.StartAsync(
-            static options => options.MaxBytesInFlight = 4 * MiB, portTime: _time);
+            static options => options.MaxBytesInFlight = 4 * MiB,
+            portTime: _time
+        );
         using Wire client = await ConnectWithSmallBuffersAsync(server);
 
         await FireUntilAsync(client.WriteAsync(Echoes(2000)), RedisConnection.StallTime, RedisConnection.ReadGrace);
@@ -67,7 +69,9 @@ public sealed class UnreadRepliesTests
         const int Commands = 300;
         string value = new('x', 100_000);
         await using TestServer server = await TestServer.StartAsync(
-            static options => options.MaxBytesInFlight = 8 * MiB, portTime: _time);
+            static options => options.MaxBytesInFlight = 8 * MiB,
+            portTime: _time
+        );
         using Wire client = await ConnectWithSmallBuffersAsync(server);
 
         Task writing = client.WriteAsync(string.Concat(Enumerable.Repeat(Wire.Encode($"ECHO {value}"), Commands)));
@@ -94,7 +98,8 @@ public sealed class UnreadRepliesTests
         MemoryLimiter memory = server.Services.GetRequiredService<MemoryLimiter>();
         using (Wire client = await ConnectWithSmallBuffersAsync(server))
         {
-            string commands = Echoes(1000) + string.Concat(Enumerable.Repeat(Wire.Encode("SCAN 0"), Commands)) + Echoes(1000);
+            string commands =
+                Echoes(1000) + string.Concat(Enumerable.Repeat(Wire.Encode("SCAN 0"), Commands)) + Echoes(1000);
             await FireUntilAsync(client.WriteAsync(commands), RedisConnection.StallTime);
         }
 
@@ -110,7 +115,9 @@ public sealed class UnreadRepliesTests
         const int Clients = 20;
         const int BufferBytes = 400 * 1024; // of one connection, in the node and in the system
         await using TestServer server = await TestServer.StartAsync(
-            static options => options.MaxBytesInFlight = MiB, portTime: _time);
+            static options => options.MaxBytesInFlight = MiB,
+            portTime: _time
+        );
         using Wire good = await server.ConnectAsync();
         int replyBytes = (await good.AskAsync("COMMAND")).Length;
         var hostile = new List<Wire>();
@@ -130,8 +137,7 @@ public sealed class UnreadRepliesTests
             before = built;
             await good.SendAsync("SET b 1", "PING");
             built = CountCommands(server, "command");
-        }
-        while (built != before);
+        } while (built != before);
 
         hostile.ForEach(static client => client.Dispose());
         Assert.InRange(built * replyBytes, 0, MiB + (Clients * BufferBytes));
@@ -193,13 +199,15 @@ public sealed class UnreadRepliesTests
                 listener.EnableMeasurementEvents(instrument);
             }
         };
-        listener.SetMeasurementEventCallback<long>((_, value, tags, _) =>
-        {
-            if (tags is [_, { Value: string command }, { Value: "ok" }] && command == name)
+        listener.SetMeasurementEventCallback<long>(
+            (_, value, tags, _) =>
             {
-                count = value;
+                if (tags is [_, { Value: string command }, { Value: "ok" }] && command == name)
+                {
+                    count = value;
+                }
             }
-        });
+        );
         listener.Start();
         listener.RecordObservableInstruments();
         Assert.NotEqual(0, count);

@@ -29,10 +29,20 @@ public sealed class DatagramSocketsTests : IDisposable
             _own = (IPEndPoint)free.LocalEndPoint!;
         }
 
-        HostedNodeSettings settings =
-            new SiloSettings { Node = { Name = "a" }, Multicast = { Enabled = false } }.ToHostedSettings() with { Endpoint = _own };
+        HostedNodeSettings settings = new SiloSettings
+        {
+            Node = { Name = "a" },
+            Multicast = { Enabled = false },
+        }.ToHostedSettings() with
+        {
+            Endpoint = _own,
+        };
         var membership = new Membership(("a", _own), ("b", (IPEndPoint)_peer.LocalEndPoint!));
-        _sockets = new DatagramSockets(settings, new ClusterMembers(membership, membership, "a"), _services.GetRequiredService<IMeterFactory>());
+        _sockets = new DatagramSockets(
+            settings,
+            new ClusterMembers(membership, membership, "a"),
+            _services.GetRequiredService<IMeterFactory>()
+        );
         _sockets.Open();
     }
 
@@ -48,7 +58,10 @@ public sealed class DatagramSocketsTests : IDisposable
     public async Task Datagrams_of_members_are_received_until_the_stop()
     {
         using var stop = new CancellationTokenSource();
-        Task receiving = _sockets.ReceiveAsync((sender, datagram) => _taken.Add((sender, datagram.ToArray())), stop.Token);
+        Task receiving = _sockets.ReceiveAsync(
+            (sender, datagram) => _taken.Add((sender, datagram.ToArray())),
+            stop.Token
+        );
         using (var stranger = new Socket(AddressFamily.InterNetwork, SocketType.Dgram, ProtocolType.Udp))
         {
             stranger.SendTo("unknown"u8, SocketFlags.None, _own);
@@ -72,7 +85,10 @@ public sealed class DatagramSocketsTests : IDisposable
     [Fact]
     public async Task Exceptions_of_the_handler_are_reported()
     {
-        Task receiving = _sockets.ReceiveAsync(static (_, _) => throw new InvalidDataException("broken"), CancellationToken.None);
+        Task receiving = _sockets.ReceiveAsync(
+            static (_, _) => throw new InvalidDataException("broken"),
+            CancellationToken.None
+        );
         _peer.SendTo("known"u8, SocketFlags.None, _own);
         await Assert.ThrowsAsync<InvalidDataException>(() => receiving.WaitAsync(Deadline));
     }
@@ -93,9 +109,11 @@ public sealed class DatagramSocketsTests : IDisposable
             SiloAddress[] silos = [.. members.Select(static member => SiloAddress.New(member.Endpoint, 1))];
             (Name, SiloAddress) = (members[0].Name, silos[0]);
             CurrentSnapshot = new ClusterMembershipSnapshot(
-                silos.Zip(members, static (silo, member) => new ClusterMember(silo, SiloStatus.Active, member.Name))
+                silos
+                    .Zip(members, static (silo, member) => new ClusterMember(silo, SiloStatus.Active, member.Name))
                     .ToImmutableDictionary(static member => member.SiloAddress),
-                new MembershipVersion(1));
+                new MembershipVersion(1)
+            );
         }
 
         public ClusterMembershipSnapshot CurrentSnapshot { get; }
@@ -112,8 +130,10 @@ public sealed class DatagramSocketsTests : IDisposable
 
         public IAsyncEnumerable<ClusterMembershipSnapshot> MembershipUpdates => throw new NotSupportedException();
 
-        public ValueTask Refresh(MembershipVersion minimumVersion = default, CancellationToken cancellationToken = default) =>
-            ValueTask.CompletedTask;
+        public ValueTask Refresh(
+            MembershipVersion minimumVersion = default,
+            CancellationToken cancellationToken = default
+        ) => ValueTask.CompletedTask;
 
         public Task<bool> TryKill(SiloAddress siloAddress) => Task.FromResult(false);
     }

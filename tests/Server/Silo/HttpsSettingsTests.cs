@@ -50,12 +50,17 @@ public sealed class HttpsSettingsTests : IDisposable
     {
         Assert.Equal(
             "Diststore:Https:CertificateFile is missing. Http:Enabled=false and the other files of Https need it.",
-            Problem(("Https:CertificateFile", null), ("Https:KeyFile", null), ("Http:Enabled", "false")));
+            Problem(("Https:CertificateFile", null), ("Https:KeyFile", null), ("Http:Enabled", "false"))
+        );
         Assert.Equal("Diststore:Https:KeyFile is missing.", Problem(("Https:KeyFile", null)));
-        Assert.Equal("Diststore:Https:KeyFile names /nowhere/key, which does not exist.", Problem(("Https:KeyFile", "/nowhere/key")));
+        Assert.Equal(
+            "Diststore:Https:KeyFile names /nowhere/key, which does not exist.",
+            Problem(("Https:KeyFile", "/nowhere/key"))
+        );
         Assert.Equal("Diststore:Http:Port and Diststore:Https:Port must differ.", Problem(("Https:Port", "8181")));
 
-        string Problem(params (string, string?)[] settings) => Assert.Throws<ConfigurationException>(() => Read(null, settings)).Message;
+        string Problem(params (string, string?)[] settings) =>
+            Assert.Throws<ConfigurationException>(() => Read(null, settings)).Message;
     }
 
     private IReadOnlyList<SiloSettings> Read(int? nodes, params (string Name, string? Value)[] settings)

@@ -78,16 +78,21 @@ public abstract class MembershipTableContract : IAsyncLifetime
         MembershipEntry row = NewRow();
         TableVersion first = (await Table.ReadAllAsync()).Version.Next();
         Assert.Single(await Task.WhenAll(Enumerable.Range(0, 20).Select(_ => Table.InsertRowAsync(row, first))), true);
-        int[] replaced = await Task.WhenAll(Enumerable.Range(0, 19).Select(async _ =>
-        {
-            MembershipTableData read;
-            do
-            {
-                read = await Table.ReadAllAsync();
-            }
-            while (!await Table.UpdateRowAsync(read.Members[0].Item1, read.Members[0].Item2, read.Version.Next()));
-            return read.Version.Version;
-        }));
+        int[] replaced = await Task.WhenAll(
+            Enumerable
+                .Range(0, 19)
+                .Select(async _ =>
+                {
+                    MembershipTableData read;
+                    do
+                    {
+                        read = await Table.ReadAllAsync();
+                    } while (
+                        !await Table.UpdateRowAsync(read.Members[0].Item1, read.Members[0].Item2, read.Version.Next())
+                    );
+                    return read.Version.Version;
+                })
+        );
 
         // An update is repeated if its outcome is unknown. So there can be more versions, but each was replaced once.
         Assert.Equal(replaced.Distinct(), replaced);
@@ -110,7 +115,9 @@ public abstract class MembershipTableContract : IAsyncLifetime
     [Fact]
     public async Task Old_dead_rows_are_removed()
     {
-        MembershipEntry dead = NewRow(), live = NewRow(), young = NewRow();
+        MembershipEntry dead = NewRow(),
+            live = NewRow(),
+            young = NewRow();
         (dead.Status, young.Status) = (SiloStatus.Dead, SiloStatus.Dead);
         (young.StartTime, young.IAmAliveTime) = (Now.AddDays(2), Now.AddDays(2));
         foreach (MembershipEntry row in new[] { dead, live, young })
@@ -119,31 +126,41 @@ public abstract class MembershipTableContract : IAsyncLifetime
         }
 
         await Table.CleanupDefunctSiloEntriesAsync(Now.AddDays(1));
-        Assert.Equal([live.SiloAddress, young.SiloAddress], (await Table.ReadAllAsync()).Members.Select(static row => row.Item1.SiloAddress));
+        Assert.Equal(
+            [live.SiloAddress, young.SiloAddress],
+            (await Table.ReadAllAsync()).Members.Select(static row => row.Item1.SiloAddress)
+        );
         await Table.DeleteMembershipTableEntriesAsync("any");
         Assert.Empty((await Table.ReadAllAsync()).Members);
     }
 
-    private MembershipEntry NewRow() => new()
-    {
-        SiloAddress = SiloAddress.New(new IPEndPoint(IPAddress.Loopback, 1000 + ++_silos), _silos),
-        SiloName = string.Create(CultureInfo.InvariantCulture, $"silo-{_silos}"),
-        HostName = "host",
-        RoleName = "role",
-        Status = SiloStatus.Active,
-        ProxyPort = 1,
-        StartTime = Now,
-        IAmAliveTime = Now,
-        SuspectTimes = [],
-    };
+    private MembershipEntry NewRow() =>
+        new()
+        {
+            SiloAddress = SiloAddress.New(new IPEndPoint(IPAddress.Loopback, 1000 + ++_silos), _silos),
+            SiloName = string.Create(CultureInfo.InvariantCulture, $"silo-{_silos}"),
+            HostName = "host",
+            RoleName = "role",
+            Status = SiloStatus.Active,
+            ProxyPort = 1,
+            StartTime = Now,
+            IAmAliveTime = Now,
+            SuspectTimes = [],
+        };
 }
 
 public sealed class LoneVoterMembershipTableTests : MembershipTableContract
 {
     public override Task DisposeAsync() => Task.CompletedTask;
 
-    internal override Task<IMembershipTable> CreateAsync() => Task.FromResult<IMembershipTable>(
-        new MetadataMembershipTable(new LoneVoter(NullLoggerFactory.Instance).Register, static () => Guid.Empty, CancellationToken.None));
+    internal override Task<IMembershipTable> CreateAsync() =>
+        Task.FromResult<IMembershipTable>(
+            new MetadataMembershipTable(
+                new LoneVoter(NullLoggerFactory.Instance).Register,
+                static () => Guid.Empty,
+                CancellationToken.None
+            )
+        );
 }
 
 public sealed class MetadataMembershipTableTests : MembershipTableContract

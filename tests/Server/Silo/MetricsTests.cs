@@ -19,15 +19,19 @@ public sealed partial class MetricsTests : IDisposable
 {
     private readonly TempDirectory _data = new();
 
-    private static readonly Uri Base = new($"http://127.8.{Random.Shared.Next(1, 255)}.{Random.Shared.Next(1, 255)}:8181");
+    private static readonly Uri Base = new(
+        $"http://127.8.{Random.Shared.Next(1, 255)}.{Random.Shared.Next(1, 255)}:8181"
+    );
 
     [Fact]
     public async Task A_silo_exports_the_metrics_of_its_nodes()
     {
-        StartupOptions options = Startup.Read(
-        [
-            "--nodes", "2", "--Diststore:Multicast:Enabled=false",
-            $"--Diststore:Node:Address={Base.Host}", $"--Diststore:Data:Path={_data.Path}",
+        StartupOptions options = Startup.Read([
+            "--nodes",
+            "2",
+            "--Diststore:Multicast:Enabled=false",
+            $"--Diststore:Node:Address={Base.Host}",
+            $"--Diststore:Data:Path={_data.Path}",
         ]);
         await using Clustering clustering = await Clustering.OpenAsync(options.Nodes[0], NullLoggerFactory.Instance);
         using var console = new ConsoleLog(options.Configuration);
@@ -48,9 +52,12 @@ public sealed partial class MetricsTests : IDisposable
             return new[] { "node=\"node-1\"", "node=\"node-2\"" }.All(node =>
                 Value(shown, "diststore_sequence_followed", node) == 1
                 && Value(shown, "diststore_sequence_applied", node) == 1
-                && Value(shown, "diststore_epoch", node) >= 2);
+                && Value(shown, "diststore_epoch", node) >= 2
+            );
         });
-        string primary = Value(shown, "diststore_batches_ordered_total", "node=\"node-1\"") is null ? "node-2" : "node-1";
+        string primary = Value(shown, "diststore_batches_ordered_total", "node=\"node-1\"") is null
+            ? "node-2"
+            : "node-1";
         string learner = primary == "node-1" ? "node-2" : "node-1";
         Assert.Equal(1, Value(shown, "diststore_batches_ordered_total", $"node=\"{primary}\""));
         Assert.Equal(1, Value(shown, "diststore_writes_total", $"node=\"{primary}\",outcome=\"acknowledged\""));
@@ -90,8 +97,9 @@ public sealed partial class MetricsTests : IDisposable
         var settings = new SiloSettings { Node = { Name = Node }, Http = { Port = 0 } };
         IConfiguration configuration = new ConfigurationBuilder().Build();
         using var console = new ConsoleLog(configuration);
-        await using WebApplication outage =
-            NodeHostFactory.BuildOutage(settings, configuration, console, static () => "It waits.");
+        await using WebApplication outage = NodeHostFactory.BuildOutage(settings, configuration, console, static () =>
+            "It waits."
+        );
         await outage.StartAsync();
         Assert.Empty(found);
     }
@@ -100,10 +108,14 @@ public sealed partial class MetricsTests : IDisposable
 
     private static HashSet<string> NamesIn(string text) => [.. Name().Matches(text).Select(static name => name.Value)];
 
-    private static long? Value(string shown, string name, string labels) => shown.Split('\n')
-        .Where(line => line.StartsWith(name + "{", StringComparison.Ordinal) && line.Contains(labels, StringComparison.Ordinal))
-        .Select(static line => (long?)long.Parse(line[(line.LastIndexOf(' ') + 1)..], provider: null))
-        .SingleOrDefault();
+    private static long? Value(string shown, string name, string labels) =>
+        shown
+            .Split('\n')
+            .Where(line =>
+                line.StartsWith(name + "{", StringComparison.Ordinal) && line.Contains(labels, StringComparison.Ordinal)
+            )
+            .Select(static line => (long?)long.Parse(line[(line.LastIndexOf(' ') + 1)..], provider: null))
+            .SingleOrDefault();
 
     [GeneratedRegex("diststore_[a-z_]+?(?=_(bucket|sum|count)\\b|[^a-z_])")]
     private static partial Regex Name();

@@ -17,11 +17,14 @@ public sealed class NodeStartTests
         using var data = new TempDirectory();
         await using VoterGroup voters = await VoterGroup.StartAsync(hasKey: false);
         int[] ports = Ports.Free(3, [IPAddress.Loopback]);
-        StartupOptions options = Startup.Read(
-        [
-            "--Diststore:Node:Name=node-0", $"--Diststore:Data:Path={data.Path}", "--Diststore:Multicast:Enabled=false",
-            $"--Diststore:Cluster:Join={string.Join(',', voters.SettingsOf(0).Cluster.Join)}", .. new[] { "Http:Port", "Silo:Port", "Silo:GatewayPort" }
-                .Zip(ports, static (name, port) => string.Create(CultureInfo.InvariantCulture, $"--Diststore:{name}={port}")),
+        StartupOptions options = Startup.Read([
+            "--Diststore:Node:Name=node-0",
+            $"--Diststore:Data:Path={data.Path}",
+            "--Diststore:Multicast:Enabled=false",
+            $"--Diststore:Cluster:Join={string.Join(',', voters.SettingsOf(0).Cluster.Join)}",
+            .. new[] { "Http:Port", "Silo:Port", "Silo:GatewayPort" }.Zip(ports, static (name, port) =>
+                string.Create(CultureInfo.InvariantCulture, $"--Diststore:{name}={port}")
+            ),
         ]);
         var clustering = new LeavingVoters(voters);
         using var console = new ConsoleLog(options.Configuration);

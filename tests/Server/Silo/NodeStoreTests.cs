@@ -18,8 +18,19 @@ public sealed class NodeStoreTests : IDisposable
     [Fact]
     public async Task After_an_error_while_it_takes_over_local_only_entries_the_next_attempt_opens_the_store()
     {
-        HostedNodeSettings settings = new SiloSettings { Node = { Name = "a" }, Data = { Path = _folder.Path } }.ToHostedSettings();
-        await using (NodeStore first = NodeStore.Open(settings, TimeProvider.System, NullLoggerFactory.Instance, EventRecorder.None))
+        HostedNodeSettings settings = new SiloSettings
+        {
+            Node = { Name = "a" },
+            Data = { Path = _folder.Path },
+        }.ToHostedSettings();
+        await using (
+            NodeStore first = NodeStore.Open(
+                settings,
+                TimeProvider.System,
+                NullLoggerFactory.Instance,
+                EventRecorder.None
+            )
+        )
         {
             await first.Current!.PutLocalOnlyAsync(new Entry("here", [1], null, LogPosition.Zero));
             ((IQuarantine)first.Current).Keep(QuarantineReason.Damaged, "a reason");
@@ -28,10 +39,17 @@ public sealed class NodeStoreTests : IDisposable
         DataDirectory.Acquire(_folder.Path).Dispose(); // moves the store
         string kept = Directory.GetDirectories(Path.Combine(_folder.Path, QuarantineFolders.FolderName)).Single();
         string obstacle = Directory.CreateDirectory(Path.Combine(kept, "diststore.keep.dbtmp")).FullName;
-        Assert.Throws<StoreOpenException>(() => NodeStore.Open(settings, TimeProvider.System, NullLoggerFactory.Instance, EventRecorder.None));
+        Assert.Throws<StoreOpenException>(() =>
+            NodeStore.Open(settings, TimeProvider.System, NullLoggerFactory.Instance, EventRecorder.None)
+        );
 
         Directory.Delete(obstacle);
-        await using NodeStore next = NodeStore.Open(settings, TimeProvider.System, NullLoggerFactory.Instance, EventRecorder.None);
+        await using NodeStore next = NodeStore.Open(
+            settings,
+            TimeProvider.System,
+            NullLoggerFactory.Instance,
+            EventRecorder.None
+        );
         Assert.Equal(1, next.Current!.State.LocalEntries);
     }
 }

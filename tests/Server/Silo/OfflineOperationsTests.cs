@@ -17,7 +17,12 @@ public sealed class OfflineOperationsTests : IDisposable
     public OfflineOperationsTests()
     {
         string data = Path.Combine(_folder.Path, "data");
-        _settings = new SiloSettings { Node = { Name = "a" }, Cluster = { Join = ["127.0.0.1"] }, Data = { Path = data } };
+        _settings = new SiloSettings
+        {
+            Node = { Name = "a" },
+            Cluster = { Join = ["127.0.0.1"] },
+            Data = { Path = data },
+        };
     }
 
     private string FirstView => Path.Combine(_settings.VoterPath, "first-view.json");
@@ -42,7 +47,11 @@ public sealed class OfflineOperationsTests : IDisposable
         Assert.Equal(2, await CountAsync());
 
         string done = await RunAsync(OfflineAction.Restore, file);
-        Assert.Contains("The new cluster starts with 1 key.\nOn every other node run: diststore restore --empty\n", done, StringComparison.Ordinal);
+        Assert.Contains(
+            "The new cluster starts with 1 key.\nOn every other node run: diststore restore --empty\n",
+            done,
+            StringComparison.Ordinal
+        );
         Assert.True(File.Exists(FirstView));
         Assert.Equal(1, await CountAsync());
     }
@@ -53,15 +62,27 @@ public sealed class OfflineOperationsTests : IDisposable
         await using (RocksStore store = Open())
         {
             await WriteAsync(store, "key");
-            Assert.Contains("stop the node first", await RefuseAsync(OfflineAction.Empty, ""), StringComparison.Ordinal);
+            Assert.Contains(
+                "stop the node first",
+                await RefuseAsync(OfflineAction.Empty, ""),
+                StringComparison.Ordinal
+            );
         }
 
-        Assert.Contains("this node is a, not b", await RefuseAsync(OfflineAction.Source, "b"), StringComparison.Ordinal);
+        Assert.Contains(
+            "this node is a, not b",
+            await RefuseAsync(OfflineAction.Source, "b"),
+            StringComparison.Ordinal
+        );
         Assert.False(File.Exists(FirstView));
         await RunAsync(OfflineAction.Source, "a");
         Assert.True(File.Exists(FirstView));
 
-        Assert.StartsWith("This deletes the store in ", await RunAsync(OfflineAction.Empty, "", isDryRun: true), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "This deletes the store in ",
+            await RunAsync(OfflineAction.Empty, "", isDryRun: true),
+            StringComparison.Ordinal
+        );
         Assert.Equal(1, await CountAsync());
         await RunAsync(OfflineAction.Empty, "");
         Assert.StartsWith("There is no store in ", await RunAsync(OfflineAction.Empty, ""), StringComparison.Ordinal);
@@ -72,8 +93,16 @@ public sealed class OfflineOperationsTests : IDisposable
     public async Task A_cluster_does_not_begin_at_a_node_that_is_not_eligible()
     {
         _settings.Masters.Eligible = false;
-        Assert.Contains("has Masters:Eligible=false", await RefuseAsync(OfflineAction.Source, "a"), StringComparison.Ordinal);
-        Assert.Contains("has Masters:Eligible=false", await RefuseAsync(OfflineAction.Restore, _folder["backup"]), StringComparison.Ordinal);
+        Assert.Contains(
+            "has Masters:Eligible=false",
+            await RefuseAsync(OfflineAction.Source, "a"),
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
+            "has Masters:Eligible=false",
+            await RefuseAsync(OfflineAction.Restore, _folder["backup"]),
+            StringComparison.Ordinal
+        );
         Assert.False(File.Exists(FirstView));
     }
 
@@ -83,7 +112,8 @@ public sealed class OfflineOperationsTests : IDisposable
     private async Task<string> RefuseAsync(OfflineAction action, string argument) =>
         (await Assert.ThrowsAsync<ConfigurationException>(() => RunAsync(action, argument))).Message;
 
-    private RocksStore Open() => RocksStore.Open(NodeStore.OptionsOf(_settings.ToHostedSettings(), TimeProvider.System, null));
+    private RocksStore Open() =>
+        RocksStore.Open(NodeStore.OptionsOf(_settings.ToHostedSettings(), TimeProvider.System, null));
 
     private async Task<long> CountAsync()
     {
@@ -94,7 +124,11 @@ public sealed class OfflineOperationsTests : IDisposable
     private static async Task WriteAsync(RocksStore store, string key)
     {
         LogPosition last = store.State.Last;
-        var batch = new Batch(last, [new Entry(key, [1], null, new LogPosition(1, last.Sequence + 1))], DateTimeOffset.UnixEpoch);
+        var batch = new Batch(
+            last,
+            [new Entry(key, [1], null, new LogPosition(1, last.Sequence + 1))],
+            DateTimeOffset.UnixEpoch
+        );
         await store.AppendAsync(1, batch);
         await store.ApplyAsync(batch.Last);
     }

@@ -17,7 +17,13 @@ public sealed class RosterTests
     private readonly MetadataMembershipTable _table;
     private int _generation;
 
-    public RosterTests() => _table = new(new LoneVoter(NullLoggerFactory.Instance).Register, static () => Guid.Empty, CancellationToken.None, _roster);
+    public RosterTests() =>
+        _table = new(
+            new LoneVoter(NullLoggerFactory.Instance).Register,
+            static () => Guid.Empty,
+            CancellationToken.None,
+            _roster
+        );
 
     [Theory]
     [InlineData("killed", true)]
@@ -50,7 +56,9 @@ public sealed class RosterTests
         await RunAsync("killed");
         await _table.ReadAll();
 
-        VoterReport report = _roster.WithNames(new VoterReport(1, [new VoterStatus("db-3:12111", false), new VoterStatus("db-4:12111", true)]));
+        VoterReport report = _roster.WithNames(
+            new VoterReport(1, [new VoterStatus("db-3:12111", false), new VoterStatus("db-4:12111", true)])
+        );
 
         Assert.Equal(["c", "db-4:12111"], report.Voters.Select(static voter => $"{voter}"));
     }
@@ -73,7 +81,13 @@ public sealed class RosterTests
     private async Task RunAsync(string end, string name = "c")
     {
         var silo = SiloAddress.New(IPAddress.Loopback, 1, ++_generation);
-        var entry = new MembershipEntry { SiloAddress = silo, SiloName = name, HostName = "", StartTime = DateTime.UtcNow.AddYears(-_generation) };
+        var entry = new MembershipEntry
+        {
+            SiloAddress = silo,
+            SiloName = name,
+            HostName = "",
+            StartTime = DateTime.UtcNow.AddYears(-_generation),
+        };
         entry.Status = end == "joins" ? SiloStatus.Joining : SiloStatus.Active;
         Assert.True(await _table.InsertRow(entry, (await _table.ReadAll()).Version.Next()));
         SiloStatus[] statuses = end switch
@@ -88,7 +102,13 @@ public sealed class RosterTests
             MembershipTableData rows = await _table.ReadAll();
             (entry, string tag) = rows.TryGet(silo)!;
             entry.Status = status;
-            entry.SuspectTimes = [Tuple.Create(statuses.Length == 1 ? Other : silo, DateTime.UtcNow.AddHours(end == "killed long ago" ? -25 : 0))];
+            entry.SuspectTimes =
+            [
+                Tuple.Create(
+                    statuses.Length == 1 ? Other : silo,
+                    DateTime.UtcNow.AddHours(end == "killed long ago" ? -25 : 0)
+                ),
+            ];
             Assert.True(await _table.UpdateRow(entry, tag, rows.Version.Next()));
         }
     }

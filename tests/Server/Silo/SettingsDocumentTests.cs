@@ -41,17 +41,24 @@ public sealed class SettingsDocumentTests
     [Fact]
     public void The_example_file_lists_every_setting()
     {
-        var text = new StringBuilder("// All settings of a node, for --config. Remove the slashes before one to set it.\n");
+        var text = new StringBuilder(
+            "// All settings of a node, for --config. Remove the slashes before one to set it.\n"
+        );
         text.Append("{\n  \"Diststore\": {\n");
         foreach (IGrouping<string, Setting> section in Node.GroupBy(static setting => setting.Section))
         {
             text.Append($"    \"{section.Key}\": {{\n");
-            text.AppendJoin('\n', section.Select(static setting => $"""
-                      // {setting.Purpose}
-                      // Takes {setting.Takes}. Default: {setting.Default}.
-                      // "{setting.Property.Name}": "{setting.Value}",
+            text.AppendJoin(
+                '\n',
+                section.Select(static setting =>
+                    $"""
+                              // {setting.Purpose}
+                              // Takes {setting.Takes}. Default: {setting.Default}.
+                              // "{setting.Property.Name}": "{setting.Value}",
 
-                """));
+                        """
+                )
+            );
             text.Append("    },\n");
         }
 
@@ -74,9 +81,10 @@ public sealed class SettingsDocumentTests
         Assert.Equal(SettingBounds.Gateway.Order(), RangesOf(Gateway).Order());
         Assert.Subset(SettingBounds.Silo.ToHashSet(), RangesOf(Node).Except(RangesOf(Gateway)).ToHashSet());
 
-        static IEnumerable<(string, string, string)> RangesOf(Setting[] settings) => settings
-            .Where(static one => one.Range is not null)
-            .Select(static one => (one.Name, $"{one.Range!.Minimum}", $"{one.Range.Maximum}"));
+        static IEnumerable<(string, string, string)> RangesOf(Setting[] settings) =>
+            settings
+                .Where(static one => one.Range is not null)
+                .Select(static one => (one.Name, $"{one.Range!.Minimum}", $"{one.Range.Maximum}"));
     }
 
     private static void Compare(string file, string expected)
@@ -90,11 +98,11 @@ public sealed class SettingsDocumentTests
     }
 
     private static Setting[] SettingsOf(CommonSettings settings) =>
-    [
-        .. from section in settings.Sections
-           from property in section.Value.GetType().GetProperties()
-           select new Setting(section.Key, property, $"{property.GetValue(section.Value)}"),
-    ];
+        [
+            .. from section in settings.Sections
+            from property in section.Value.GetType().GetProperties()
+            select new Setting(section.Key, property, $"{property.GetValue(section.Value)}"),
+        ];
 
     private sealed record Setting(string Section, PropertyInfo Property, string Text)
     {
@@ -109,19 +117,22 @@ public sealed class SettingsDocumentTests
         public string Default => Comment("default") ?? (Value.Length > 0 ? Value : "none");
 
         /// <summary>The default as a file has it. Empty if it depends on the machine or on other settings.</summary>
-        public string Value => Text switch
-        {
-            _ when Comment("default") is not null => "",
-            _ when IsFlag => Text.ToLowerInvariant(),
-            _ => Text,
-        };
+        public string Value =>
+            Text switch
+            {
+                _ when Comment("default") is not null => "",
+                _ when IsFlag => Text.ToLowerInvariant(),
+                _ => Text,
+            };
 
         private bool IsFlag => Property.PropertyType == typeof(bool);
 
         private string? Comment(string tag)
         {
             Type type = Property.DeclaringType!;
-            XElement member = XDocument.Load(Path.ChangeExtension(type.Assembly.Location, "xml")).Descendants("member")
+            XElement member = XDocument
+                .Load(Path.ChangeExtension(type.Assembly.Location, "xml"))
+                .Descendants("member")
                 .Single(one => one.Attribute("name")!.Value == $"P:{type.FullName}.{Property.Name}");
             return member.Element(tag) is { } element ? Regex.Replace(element.Value.Trim(), @"\s+", " ") : null;
         }

@@ -21,7 +21,9 @@ public sealed class SettingsFileTests : IDisposable
     [Fact]
     public void The_environment_and_the_command_line_override_the_settings_file()
     {
-        string config = Write("settings.json", """
+        string config = Write(
+            "settings.json",
+            """
             {
               // Shared by all nodes.
               "Diststore": {
@@ -31,7 +33,8 @@ public sealed class SettingsFileTests : IDisposable
               },
               "Logging": { "LogLevel": { "Default": "Error" } },
             }
-            """);
+            """
+        );
         const string Environmental = "Diststore__Silo__Port";
         Environment.SetEnvironmentVariable(Environmental, "9012");
         try
@@ -52,7 +55,9 @@ public sealed class SettingsFileTests : IDisposable
     [Fact]
     public void Each_setting_of_a_file_is_taken()
     {
-        string config = Write("settings.json", """
+        string config = Write(
+            "settings.json",
+            """
             {
               "Diststore": {
                 "Node": { "Address": "10.0.0.11", "Name": "a" },
@@ -73,7 +78,8 @@ public sealed class SettingsFileTests : IDisposable
                 "Limits": { "MaxValueBytes": "1 MiB", "MaxConnections": 500, "MaxBytesInFlight": "64 MiB", "MaxStreams": 50 },
               },
             }
-            """);
+            """
+        );
         SiloSettings node = Assert.Single(Startup.Read(["--config", config]).Nodes);
         Assert.Equal(["store.example", "10.0.0.11"], node.Http.AllowedHosts!);
         Assert.Equal(["one", "two"], node.Security.Tokens);
@@ -109,7 +115,10 @@ public sealed class SettingsFileTests : IDisposable
     [InlineData("""{ "Diststore": { "Http": { "Port": "x" } } }""", "Diststore:Http:Port is invalid")]
     [InlineData("""{ "Diststore": { "Security": { "Tokens": [] } } }""", "Diststore:Security:Tokens is invalid")]
     [InlineData("""{ "Diststore": { "Security": { "ClusterKey": top-secret } } }""", "is not valid JSON: see line 1.")]
-    [InlineData("""{ "Distore": { "Http": { "Port": 1 } } }""", "the unknown section 'Distore'. Only Diststore and Logging are allowed")]
+    [InlineData(
+        """{ "Distore": { "Http": { "Port": 1 } } }""",
+        "the unknown section 'Distore'. Only Diststore and Logging are allowed"
+    )]
     [InlineData("""{ "Diststore": { "Http": { "Port": 1 """, "is not valid JSON")]
     [InlineData("""[]""", "is not valid JSON")]
     [InlineData("", "which is empty")]
@@ -140,7 +149,9 @@ public sealed class SettingsFileTests : IDisposable
     [InlineData(null, "names a file that does not exist")]
     public void The_error_for_an_invalid_secret_file_does_not_contain_the_secret(string? content, string words)
     {
-        string message = Refusal($"--Diststore:Security:ClusterKeyFile={(content is null ? "/nowhere/key" : Write("key", content))}");
+        string message = Refusal(
+            $"--Diststore:Security:ClusterKeyFile={(content is null ? "/nowhere/key" : Write("key", content))}"
+        );
         Assert.Contains("Diststore:Security:ClusterKeyFile", message, StringComparison.Ordinal);
         Assert.Contains(words, message, StringComparison.Ordinal);
         Assert.DoesNotContain("short", message, StringComparison.Ordinal);
@@ -150,9 +161,16 @@ public sealed class SettingsFileTests : IDisposable
     public void The_length_of_a_secret_is_limited()
     {
         string name = Write("key", new string('k', CommonSettings.MaxKeyFileBytes));
-        Assert.Equal(CommonSettings.MaxKeyFileBytes, Startup.Read([$"--Diststore:Security:ClusterKeyFile={name}"]).Nodes[0].ClusterKeys[0].Length);
+        Assert.Equal(
+            CommonSettings.MaxKeyFileBytes,
+            Startup.Read([$"--Diststore:Security:ClusterKeyFile={name}"]).Nodes[0].ClusterKeys[0].Length
+        );
         File.AppendAllText(name, "k");
-        Assert.Contains("is longer than", Refusal($"--Diststore:Security:ClusterKeyFile={name}"), StringComparison.Ordinal);
+        Assert.Contains(
+            "is longer than",
+            Refusal($"--Diststore:Security:ClusterKeyFile={name}"),
+            StringComparison.Ordinal
+        );
     }
 
     [Theory]
@@ -161,12 +179,20 @@ public sealed class SettingsFileTests : IDisposable
     [InlineData("--Diststore:Security:TokensFile", "Diststore:Security:TokensFile")]
     public void All_files_have_a_size_limit_and_the_same_errors(string argument, string setting)
     {
-        foreach ((string path, string words) in new[]
+        foreach (
+            (string path, string words) in new[]
+            {
+                (_folder.Path, "is a folder."),
+                (Write("none", ""), "is empty."),
+                ("/dev/zero", "is longer than "),
+            }
+        )
         {
-            (_folder.Path, "is a folder."), (Write("none", ""), "is empty."), ("/dev/zero", "is longer than "),
-        })
-        {
-            Assert.Contains($"{setting} names {path}, which {words}", Refusal($"{argument}={path}"), StringComparison.Ordinal);
+            Assert.Contains(
+                $"{setting} names {path}, which {words}",
+                Refusal($"{argument}={path}"),
+                StringComparison.Ordinal
+            );
         }
     }
 
@@ -182,7 +208,11 @@ public sealed class SettingsFileTests : IDisposable
             return;
         }
 
-        Assert.Contains($"{key}, which this process has no right to read.", Refusal(argument), StringComparison.Ordinal);
+        Assert.Contains(
+            $"{key}, which this process has no right to read.",
+            Refusal(argument),
+            StringComparison.Ordinal
+        );
     }
 
     [Theory]
@@ -194,15 +224,23 @@ public sealed class SettingsFileTests : IDisposable
     {
         string key = Write("key", Key);
         File.SetUnixFileMode(key, (UnixFileMode)Convert.ToInt32(mode, 8));
-        string expected = $"Diststore:Security:ClusterKeyFile names {key}, which other users can read or change. Run chmod 640 on it.";
+        string expected =
+            $"Diststore:Security:ClusterKeyFile names {key}, which other users can read or change. Run chmod 640 on it.";
         Assert.Equal(isWarned ? expected : null, Startup.Read([$"--Diststore:Security:ClusterKeyFile={key}"]).Warning);
     }
 
     [Fact]
     public void A_secret_and_its_file_cannot_be_combined()
     {
-        string message = Refusal($"--Diststore:Security:ClusterKey={Key}", $"--Diststore:Security:ClusterKeyFile={Write("secret", Key)}");
-        Assert.Contains("Diststore:Security:ClusterKey and Diststore:Security:ClusterKeyFile are both set", message, StringComparison.Ordinal);
+        string message = Refusal(
+            $"--Diststore:Security:ClusterKey={Key}",
+            $"--Diststore:Security:ClusterKeyFile={Write("secret", Key)}"
+        );
+        Assert.Contains(
+            "Diststore:Security:ClusterKey and Diststore:Security:ClusterKeyFile are both set",
+            message,
+            StringComparison.Ordinal
+        );
     }
 
     [Theory]
@@ -217,7 +255,8 @@ public sealed class SettingsFileTests : IDisposable
         Assert.DoesNotContain('\n', warning ?? "");
     }
 
-    private static string Refusal(params string[] arguments) => Assert.Throws<ConfigurationException>(() => Startup.Read(arguments)).Message;
+    private static string Refusal(params string[] arguments) =>
+        Assert.Throws<ConfigurationException>(() => Startup.Read(arguments)).Message;
 
     private string Write(string name, string content)
     {

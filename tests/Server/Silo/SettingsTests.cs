@@ -16,12 +16,24 @@ public sealed class SettingsTests
         SiloSettings node = Assert.Single(Read());
         Assert.Equal(
             (Dns.GetHostName(), "127.0.0.1", 8181, 11111, 30000, "diststore"),
-            (node.Node.Name, node.Address.ToString(), node.Http.Port, node.Silo.Port, node.Silo.GatewayPort, node.Cluster.Id));
+            (
+                node.Node.Name,
+                node.Address.ToString(),
+                node.Http.Port,
+                node.Silo.Port,
+                node.Silo.GatewayPort,
+                node.Cluster.Id
+            )
+        );
         Assert.Empty(node.Cluster.Join);
         Assert.Equal(
             (true, "239.192.74.1", 4983, 100),
-            (node.Multicast.Enabled, node.Multicast.Group, node.Multicast.Port, node.Multicast.TimeoutMilliseconds));
-        Assert.Equal((4L << 20, 256L << 20, 1), (node.Limits.MaxValueBytes.Bytes, node.Copies.MaxBytes.Bytes, node.Masters.MinInSync));
+            (node.Multicast.Enabled, node.Multicast.Group, node.Multicast.Port, node.Multicast.TimeoutMilliseconds)
+        );
+        Assert.Equal(
+            (4L << 20, 256L << 20, 1),
+            (node.Limits.MaxValueBytes.Bytes, node.Copies.MaxBytes.Bytes, node.Masters.MinInSync)
+        );
         Assert.Equal((0L, 64L << 20), (node.Data.MaxBytes.Bytes, node.Data.CacheBytes.Bytes));
         Assert.Equal(Path.Combine(Environment.CurrentDirectory, "data", node.Node.Name), node.DataPath);
     }
@@ -30,8 +42,12 @@ public sealed class SettingsTests
     public void Data_has_a_directory_and_a_quota()
     {
         SiloSettings node = Assert.Single(
-            Read(("Data:Path", "/var/x"), ("Data:MaxBytes", "2 GiB"), ("Data:CacheBytes", "8MiB")));
-        Assert.Equal(("/var/x", 2L << 30, 8L << 20), (node.DataPath, node.Data.MaxBytes.Bytes, node.Data.CacheBytes.Bytes));
+            Read(("Data:Path", "/var/x"), ("Data:MaxBytes", "2 GiB"), ("Data:CacheBytes", "8MiB"))
+        );
+        Assert.Equal(
+            ("/var/x", 2L << 30, 8L << 20),
+            (node.DataPath, node.Data.MaxBytes.Bytes, node.Data.CacheBytes.Bytes)
+        );
         Assert.Equal(2L << 30, node.ToNodeSettings().DataMaxBytes);
     }
 
@@ -39,19 +55,41 @@ public sealed class SettingsTests
     public void Limits_for_clients_are_read()
     {
         SiloSettings node = Assert.Single(Read());
-        Assert.Equal((10_000, 256L << 20, 1000), (node.Limits.MaxConnections, node.Limits.MaxBytesInFlight.Bytes, node.Limits.MaxStreams));
+        Assert.Equal(
+            (10_000, 256L << 20, 1000),
+            (node.Limits.MaxConnections, node.Limits.MaxBytesInFlight.Bytes, node.Limits.MaxStreams)
+        );
         Assert.Null(node.Http.AllowedHosts);
-        SiloSettings other = Assert.Single(Read(
-            ("Limits:MaxConnections", "7"), ("Limits:MaxBytesInFlight", "16 MiB"), ("Limits:MaxStreams", "8"), ("Http:AllowedHosts", "a, [::1]")));
-        Assert.Equal((7, 16L << 20, 8), (other.Limits.MaxConnections, other.Limits.MaxBytesInFlight.Bytes, other.Limits.MaxStreams));
+        SiloSettings other = Assert.Single(
+            Read(
+                ("Limits:MaxConnections", "7"),
+                ("Limits:MaxBytesInFlight", "16 MiB"),
+                ("Limits:MaxStreams", "8"),
+                ("Http:AllowedHosts", "a, [::1]")
+            )
+        );
+        Assert.Equal(
+            (7, 16L << 20, 8),
+            (other.Limits.MaxConnections, other.Limits.MaxBytesInFlight.Bytes, other.Limits.MaxStreams)
+        );
         Assert.Equal(["a", "[::1]"], other.Http.AllowedHosts);
-        foreach ((string, string) wrong in new[]
+        foreach (
+            (string, string) wrong in new[]
+            {
+                ("Limits:MaxConnections", "0"),
+                ("Limits:MaxBytesInFlight", "15 MiB"),
+                ("Limits:MaxBytesInFlight", "1 KiB"),
+                ("Limits:MaxStreams", "0"),
+                ("Http:AllowedHosts", "a:80"),
+                ("Http:AllowedHosts", ""),
+            }
+        )
         {
-            ("Limits:MaxConnections", "0"), ("Limits:MaxBytesInFlight", "15 MiB"), ("Limits:MaxBytesInFlight", "1 KiB"), ("Limits:MaxStreams", "0"),
-            ("Http:AllowedHosts", "a:80"), ("Http:AllowedHosts", ""),
-        })
-        {
-            Assert.Contains(wrong.Item1, Assert.Throws<ConfigurationException>(() => Read(wrong)).Message, StringComparison.Ordinal);
+            Assert.Contains(
+                wrong.Item1,
+                Assert.Throws<ConfigurationException>(() => Read(wrong)).Message,
+                StringComparison.Ordinal
+            );
         }
     }
 
@@ -59,8 +97,14 @@ public sealed class SettingsTests
     public void Each_of_several_nodes_has_its_own_directory()
     {
         string Below(string folder) => Path.Combine(Environment.CurrentDirectory, folder);
-        Assert.Equal([Below("data/node-1"), Below("data/node-2")], SiloSettings.Read(Configuration(), 2).Select(node => node.DataPath));
-        Assert.Equal([Below("x/node-1")], SiloSettings.Read(Configuration(("Data:Path", "x")), 1).Select(node => node.DataPath));
+        Assert.Equal(
+            [Below("data/node-1"), Below("data/node-2")],
+            SiloSettings.Read(Configuration(), 2).Select(node => node.DataPath)
+        );
+        Assert.Equal(
+            [Below("x/node-1")],
+            SiloSettings.Read(Configuration(("Data:Path", "x")), 1).Select(node => node.DataPath)
+        );
     }
 
     [Theory]
@@ -72,7 +116,11 @@ public sealed class SettingsTests
     [InlineData("--verify", "f", "--dry-run")]
     [InlineData("--dry-run")]
     public void Options_that_cannot_be_combined_are_refused(params string[] arguments) =>
-        Assert.Contains("--", Assert.Throws<ConfigurationException>(() => Startup.Read(arguments)).Message, StringComparison.Ordinal);
+        Assert.Contains(
+            "--",
+            Assert.Throws<ConfigurationException>(() => Startup.Read(arguments)).Message,
+            StringComparison.Ordinal
+        );
 
     /// <summary>The parser has a result for a flag such as <c>--empty</c> even if it is absent.</summary>
     [Fact]
@@ -85,8 +133,14 @@ public sealed class SettingsTests
     [Fact]
     public void Verifying_a_backup_ignores_the_settings()
     {
-        Assert.Equal(new OfflineRequest(OfflineAction.Verify, "f"), Startup.Read(["--verify", "f", "--nodes", "x"]).Offline);
-        Assert.Equal(new OfflineRequest(OfflineAction.Restore, "f", IsDryRun: true), Startup.Read(["--dry-run", "--restore=f"]).Offline);
+        Assert.Equal(
+            new OfflineRequest(OfflineAction.Verify, "f"),
+            Startup.Read(["--verify", "f", "--nodes", "x"]).Offline
+        );
+        Assert.Equal(
+            new OfflineRequest(OfflineAction.Restore, "f", IsDryRun: true),
+            Startup.Read(["--dry-run", "--restore=f"]).Offline
+        );
         Assert.Equal(new OfflineRequest(OfflineAction.Source, "a"), Startup.Read(["--source", "a"]).Offline);
     }
 
@@ -96,16 +150,23 @@ public sealed class SettingsTests
         IReadOnlyList<SiloSettings> nodes = SiloSettings.Read(Configuration(("Http:Port", "9000")), 3);
         Assert.Equal(
             [("node-1", 9000, 11111, 30000), ("node-2", 9001, 11112, 30001), ("node-3", 9002, 11113, 30002)],
-            nodes.Select(node => (node.Node.Name, node.Http.Port, node.Silo.Port, node.Silo.GatewayPort)));
+            nodes.Select(node => (node.Node.Name, node.Http.Port, node.Silo.Port, node.Silo.GatewayPort))
+        );
     }
 
     [Fact]
     public void Names_are_case_insensitive()
     {
-        SiloSettings node = Assert.Single(Read(
-            ("NODE:name", "a"), ("limits:maxvaluebytes", "1 MiB"),
-            ("Copies:MaxStaleness", "00:00:00.5"), ("Security:ClusterKey", "0123456789abcdef"),
-            ("Security:Tokens:0", "x"), ("Security:Tokens:1", "y")));
+        SiloSettings node = Assert.Single(
+            Read(
+                ("NODE:name", "a"),
+                ("limits:maxvaluebytes", "1 MiB"),
+                ("Copies:MaxStaleness", "00:00:00.5"),
+                ("Security:ClusterKey", "0123456789abcdef"),
+                ("Security:Tokens:0", "x"),
+                ("Security:Tokens:1", "y")
+            )
+        );
         Assert.Equal(("a", 1L << 20), (node.Node.Name, node.Limits.MaxValueBytes.Bytes));
         Assert.Equal(["x", "y"], node.Security.Tokens);
         Assert.Equal(TimeSpan.FromSeconds(0.5), node.ToNodeSettings().MaxStaleness);
@@ -172,7 +233,9 @@ public sealed class SettingsTests
             Assert.All([least, greatest], value => Read(("Limits:MaxValueBytes", "1"), (name, value)));
         }
 
-        Assert.All(["00:00:00.049", "1.00:00:00.001"], value => Assert.Throws<ConfigurationException>(() => Read(("Copies:MaxStaleness", value))));
+        Assert.All(["00:00:00.049", "1.00:00:00.001"], value =>
+            Assert.Throws<ConfigurationException>(() => Read(("Copies:MaxStaleness", value)))
+        );
     }
 
     [Fact]
@@ -237,7 +300,18 @@ public sealed class SettingsTests
     [Fact]
     public void Short_forms_stand_for_settings()
     {
-        string[] arguments = ["--name", "a", "--address=127.1.2.3", "--http-port", "81", "--join", "b:1", "--data", "/@x"];
+        string[] arguments =
+        [
+            "--name",
+            "a",
+            "--address=127.1.2.3",
+            "--http-port",
+            "81",
+            "--join",
+            "b:1",
+            "--data",
+            "/@x",
+        ];
         SiloSettings node = Assert.Single(Startup.Read(arguments).Nodes);
         Assert.Equal(("a http://127.1.2.3:81", "b:1", "/@x"), (node.NameAndUrl, node.Cluster.Join[0], node.DataPath));
     }
@@ -298,9 +372,11 @@ public sealed class SettingsTests
     public void Valid_arguments_are_accepted(params string[] arguments) =>
         Assert.Equal([9000, 9001], Startup.Read(arguments).Nodes.Select(node => node.Http.Port));
 
-    private static IReadOnlyList<SiloSettings> Read(params (string Name, string Value)[] given) => SiloSettings.Read(Configuration(given), null);
+    private static IReadOnlyList<SiloSettings> Read(params (string Name, string Value)[] given) =>
+        SiloSettings.Read(Configuration(given), null);
 
-    private static IConfigurationRoot Configuration(params (string Name, string Value)[] given) => new ConfigurationBuilder()
-        .AddCommandLine([.. given.Select(setting => $"Diststore:{setting.Name}={setting.Value}")])
-        .Build();
+    private static IConfigurationRoot Configuration(params (string Name, string Value)[] given) =>
+        new ConfigurationBuilder()
+            .AddCommandLine([.. given.Select(setting => $"Diststore:{setting.Name}={setting.Value}")])
+            .Build();
 }

@@ -28,7 +28,19 @@ public abstract class ViewStorageContract
     public async Task A_stored_view_is_read_back()
     {
         IViewStorage storage = await CreateAsync();
-        MasterView[] views = [View(1), View(2) with { Other = null, OtherInSync = false }, View(3) with { OtherInSync = false }];
+        MasterView[] views =
+        [
+            View(1),
+            View(2) with
+            {
+                Other = null,
+                OtherInSync = false,
+            },
+            View(3) with
+            {
+                OtherInSync = false,
+            },
+        ];
         foreach (MasterView view in views)
         {
             Assert.True(await storage.TryReplaceAsync(await storage.ReadAsync(), view, null));
@@ -43,7 +55,11 @@ public abstract class ViewStorageContract
     {
         IViewStorage storage = await CreateAsync();
         MasterView view = View(3);
-        var committed = new CommittedLog(view.History, new LogPosition(3, 20), new DateTimeOffset(2026, 1, 2, 3, 4, 5, TimeSpan.Zero));
+        var committed = new CommittedLog(
+            view.History,
+            new LogPosition(3, 20),
+            new DateTimeOffset(2026, 1, 2, 3, 4, 5, TimeSpan.Zero)
+        );
         Assert.True(await storage.TryReplaceAsync(await storage.ReadAsync(), view, null));
         StoredView before = await storage.ReadAsync();
         Assert.Null(before.Committed);
@@ -124,7 +140,9 @@ public abstract class ViewStorageContract
 public sealed class LoneVoterViewStorageTests : ViewStorageContract
 {
     internal override Task<IViewStorage> CreateAsync() =>
-        Task.FromResult<IViewStorage>(new MetadataViewStorage(new LoneVoter(NullLoggerFactory.Instance).Register, TimeProvider.System));
+        Task.FromResult<IViewStorage>(
+            new MetadataViewStorage(new LoneVoter(NullLoggerFactory.Instance).Register, TimeProvider.System)
+        );
 }
 
 public sealed class VotersViewStorageTests : ViewStorageContract, IAsyncLifetime

@@ -16,11 +16,26 @@ public sealed class VoterAddressTests
     {
         await using VoterGroup voters = await VoterGroup.StartAsync(hasKey: atOnce);
         Guid[] ids = [.. (await voters.Register().GetAsync()).Voters.Members.Select(static voter => voter.Id)];
-        (string, string)[] moves = [("localhost", "127.0.0.1"), ("127.0.0.1", "127.0.0.1"), ("127.0.0.2", "127.0.0.2"), ("localhost", "127.0.0.1")];
+        (string, string)[] moves =
+        [
+            ("localhost", "127.0.0.1"),
+            ("127.0.0.1", "127.0.0.1"),
+            ("127.0.0.2", "127.0.0.2"),
+            ("localhost", "127.0.0.1"),
+        ];
         foreach ((string host, string address) in moves)
         {
             (voters.Host, voters.Address) = (host, address);
-            foreach (int[] together in atOnce ? new int[][] { [0, 1, 2] } : [[0], [1], [2]])
+            foreach (
+                int[] together in atOnce
+                    ? new int[][] { [0, 1, 2] }
+                    :
+                    [
+                        [0],
+                        [1],
+                        [2],
+                    ]
+            )
             {
                 await Task.WhenAll(together.Select(number => voters.StopAsync(number)));
                 await Task.WhenAll(together.Select(number => voters.StartAsync(number)));
@@ -38,7 +53,9 @@ public sealed class VoterAddressTests
         await voters.StopAsync(0);
         voters.Address = "127.0.0.2";
         await voters.StartAsync(0);
-        Assert.Contains((await voters.Register(1).GetAsync()).Voters.Members, static voter => voter.Address.StartsWith("127.0.0.2:", StringComparison.Ordinal));
+        Assert.Contains((await voters.Register(1).GetAsync()).Voters.Members, static voter =>
+            voter.Address.StartsWith("127.0.0.2:", StringComparison.Ordinal)
+        );
     }
 
     [Fact]
@@ -50,11 +67,25 @@ public sealed class VoterAddressTests
         string[] names = [.. voters.SettingsOf(0).Cluster.Join];
         using var operate = new VoterOperator(settings.Voter, settings) { StartTimeout = TimeSpan.Zero };
         string before = ""; // on a busy machine, the first connections take too long
-        await Eventually.TrueAsync(async () => !(before = await operate.RunAsync("show")).Contains("false", StringComparison.Ordinal));
+        await Eventually.TrueAsync(async () =>
+            !(before = await operate.RunAsync("show")).Contains("false", StringComparison.Ordinal)
+        );
         string refused = await FailAsync($"replace {settings.Cluster.Join[0]} {names[0]}");
-        Assert.Contains($"{settings.Cluster.Join[0]} and {names[0]} are the same voter", refused, StringComparison.Ordinal);
-        Assert.Contains("are the same voter", await FailAsync($"replace {names[0]} {settings.Cluster.Join[0]}"), StringComparison.Ordinal);
-        Assert.Contains("There would be 2 voters", await FailAsync($"replace {names[0]} {names[1]}"), StringComparison.Ordinal);
+        Assert.Contains(
+            $"{settings.Cluster.Join[0]} and {names[0]} are the same voter",
+            refused,
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
+            "are the same voter",
+            await FailAsync($"replace {names[0]} {settings.Cluster.Join[0]}"),
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
+            "There would be 2 voters",
+            await FailAsync($"replace {names[0]} {names[1]}"),
+            StringComparison.Ordinal
+        );
         Assert.Equal(before, await operate.RunAsync($"add {names[1]}")); // it is one already
 
         // With the names in the settings, the same voters are shown.
@@ -62,7 +93,8 @@ public sealed class VoterAddressTests
         using var other = new VoterOperator(named.Voter, named);
         Assert.Equal(before, await other.RunAsync("show"));
 
-        async Task<string> FailAsync(string request) => (await Assert.ThrowsAsync<ConfigurationException>(() => operate.RunAsync(request))).Message;
+        async Task<string> FailAsync(string request) =>
+            (await Assert.ThrowsAsync<ConfigurationException>(() => operate.RunAsync(request))).Message;
     }
 
     [Fact]
@@ -74,7 +106,9 @@ public sealed class VoterAddressTests
         await voters.StopAsync(2, losesDisk: true);
         await voters.StopAsync(1);
         await voters.StopAsync(0);
-        var failure = await Assert.ThrowsAsync<MetadataUnavailableException>(() => voters.JoinAsync(2, [join[2], name]));
+        var failure = await Assert.ThrowsAsync<MetadataUnavailableException>(() =>
+            voters.JoinAsync(2, [join[2], name])
+        );
         Assert.Contains($"{join[2]} and {name} lead to the same node", failure.Message, StringComparison.Ordinal);
     }
 }

@@ -28,13 +28,14 @@ internal sealed class VoterGroup : IAsyncDisposable
     public string Host { get; set; } = "127.0.0.1";
 
     /// <summary>The settings of a node that has one of the voters.</summary>
-    public SiloSettings SettingsOf(int number) => new()
-    {
-        Node = { Name = $"node-{number}", Address = Address },
-        Cluster = { Join = [.. _ports.Select(port => $"{Host}:{port}")], Port = _ports[number] },
-        Data = { Path = Path.Combine(_folder.Path, $"{number}") },
-        Security = { ClusterKey = _key },
-    };
+    public SiloSettings SettingsOf(int number) =>
+        new()
+        {
+            Node = { Name = $"node-{number}", Address = Address },
+            Cluster = { Join = [.. _ports.Select(port => $"{Host}:{port}")], Port = _ports[number] },
+            Data = { Path = Path.Combine(_folder.Path, $"{number}") },
+            Security = { ClusterKey = _key },
+        };
 
     /// <summary>The register, through one of the voters.</summary>
     public MetadataClient Register(int number = 0) => _voters[number]!.Register;
@@ -57,8 +58,7 @@ internal sealed class VoterGroup : IAsyncDisposable
     public async Task StartAsync(int number, bool joins = true)
     {
         SiloSettings settings = SettingsOf(number);
-        _voters[number] = await VoterProcess.StartAsync(
-            settings.Voter, settings, NullLoggerFactory.Instance);
+        _voters[number] = await VoterProcess.StartAsync(settings.Voter, settings, NullLoggerFactory.Instance);
         Task joining = _voters[number]!.JoinAsync(static _ => { }, CancellationToken.None);
         if (joins)
         {
@@ -72,7 +72,11 @@ internal sealed class VoterGroup : IAsyncDisposable
         SiloSettings settings = SettingsOf(number);
         settings.Cluster.Join = [.. join];
         settings.Security.ClusterKey = key;
-        await using VoterProcess voter = await VoterProcess.StartAsync(settings.Voter, settings, NullLoggerFactory.Instance);
+        await using VoterProcess voter = await VoterProcess.StartAsync(
+            settings.Voter,
+            settings,
+            NullLoggerFactory.Instance
+        );
         await voter.JoinAsync(static reason => throw new MetadataUnavailableException(reason), CancellationToken.None);
     }
 

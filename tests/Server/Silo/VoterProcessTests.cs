@@ -24,11 +24,16 @@ public sealed class VoterProcessTests
         await voters.StopAsync(0);
         await PutAsync(voters.Register(2), "two");
         Assert.Equal("two", await ReadAsync(voters.Register(1)));
-        await Eventually.TrueAsync("the silent voter is known", () => Task.FromResult(Answers(2).SequenceEqual([false, true, true])));
+        await Eventually.TrueAsync("the silent voter is known", () =>
+            Task.FromResult(Answers(2).SequenceEqual([false, true, true]))
+        );
 
         await voters.StartAsync(0);
         await Eventually.TrueAsync( // without another call from there, which would come after 30 s
-            "the voter is back", () => Task.FromResult(Answers(2).SequenceEqual([true, true, true])), TimeSpan.FromSeconds(15));
+            "the voter is back",
+            () => Task.FromResult(Answers(2).SequenceEqual([true, true, true])),
+            TimeSpan.FromSeconds(15)
+        );
         Assert.Equal("two", await ReadAsync(voters.Register(0)));
 
         IEnumerable<bool> Answers(int seenBy) => voters.ReportOf(seenBy).Voters.Select(static voter => voter.Answers);
@@ -51,9 +56,15 @@ public sealed class VoterProcessTests
             return before.SequenceEqual(WriteTimes());
         });
 
-        DateTime[] WriteTimes() => [.. Enumerable.Range(0, 3)
-            .SelectMany(number => Directory.GetFiles(voters.SettingsOf(number).VoterPath).Order(StringComparer.Ordinal))
-            .Select(File.GetLastWriteTimeUtc)];
+        DateTime[] WriteTimes() =>
+            [
+                .. Enumerable
+                    .Range(0, 3)
+                    .SelectMany(number =>
+                        Directory.GetFiles(voters.SettingsOf(number).VoterPath).Order(StringComparer.Ordinal)
+                    )
+                    .Select(File.GetLastWriteTimeUtc),
+            ];
     }
 
     /// <summary>A node starts its host after such calls. Other voters must get answers meanwhile.</summary>
@@ -80,7 +91,12 @@ public sealed class VoterProcessTests
         await PutAsync(voters.Register(), new string('x', MetadataDocument.MaxBytes));
         MetadataDocument stored = (await voters.Register(1).GetAsync()).View;
         Assert.Equal(MetadataDocument.MaxBytes, stored.Content.Length);
-        var larger = new DocumentChange(Guid.NewGuid(), DocumentKind.View, stored.Tag, new byte[MetadataDocument.MaxBytes + 1]);
+        var larger = new DocumentChange(
+            Guid.NewGuid(),
+            DocumentKind.View,
+            stored.Tag,
+            new byte[MetadataDocument.MaxBytes + 1]
+        );
         Assert.NotEqual(ChangeOutcome.Done, (await voters.Register().ChangeAsync(larger)).Outcome);
         Assert.Equal(stored.Tag, (await voters.Register(2).GetAsync()).View.Tag);
     }
@@ -94,8 +110,14 @@ public sealed class VoterProcessTests
         await voters.StopAsync(1, losesDisk: true);
         await voters.StartAsync(1);
         VoterSet after = (await voters.Register(1).GetAsync()).Voters;
-        Assert.Equal(before.Members.Select(static voter => voter.Address), after.Members.Select(static voter => voter.Address));
-        Assert.Equal([false, true, false], before.Members.Zip(after.Members, static (one, other) => one.Id != other.Id));
+        Assert.Equal(
+            before.Members.Select(static voter => voter.Address),
+            after.Members.Select(static voter => voter.Address)
+        );
+        Assert.Equal(
+            [false, true, false],
+            before.Members.Zip(after.Members, static (one, other) => one.Id != other.Id)
+        );
 
         // It counts again: with another one gone, it is needed for the majority.
         await voters.StopAsync(0);
@@ -110,7 +132,9 @@ public sealed class VoterProcessTests
         string[] join = [.. voters.SettingsOf(0).Cluster.Join];
         await PutAsync(voters.Register(), "old");
         await StopAllAsync();
-        var copies = Enumerable.Range(0, 2).SelectMany(number => Directory.GetFiles(voters.SettingsOf(number).VoterPath))
+        var copies = Enumerable
+            .Range(0, 2)
+            .SelectMany(number => Directory.GetFiles(voters.SettingsOf(number).VoterPath))
             .ToDictionary(static file => file, File.ReadAllBytes);
         await Task.WhenAll(Enumerable.Range(0, 3).Select(number => voters.StartAsync(number)));
         await PutAsync(voters.Register(), "newer");
@@ -119,20 +143,28 @@ public sealed class VoterProcessTests
         await StopAllAsync();
         Restore(1);
         await voters.StartAsync(2, joins: false);
-        await FailsAsync(() => voters.JoinAsync(1, join), $"start the nodes at {join[0]}; these lost their folder or were restored");
+        await FailsAsync(
+            () => voters.JoinAsync(1, join),
+            $"start the nodes at {join[0]}; these lost their folder or were restored"
+        );
         await voters.StartAsync(1, joins: false);
         await Assert.ThrowsAsync<MetadataUnavailableException>(voters.Register(1).GetAsync);
         await voters.StartAsync(0);
         Assert.Equal("new", await ReadAsync(voters.Register(1)));
 
         // With a majority restored, only an operator can go on.
-        await Eventually.TrueAsync("it has its place", async () => (await voters.Register(0).GetAsync()).Voters is { Leaving: [], Number: > 1 });
+        await Eventually.TrueAsync("it has its place", async () =>
+            (await voters.Register(0).GetAsync()).Voters is { Leaving: [], Number: > 1 }
+        );
         await StopAllAsync();
         Restore(0);
         Directory.Delete(voters.SettingsOf(1).VoterPath, recursive: true);
         await voters.StartAsync(2, joins: false);
         await voters.StartAsync(1, joins: false);
-        await FailsAsync(() => voters.JoinAsync(0, join), "; run 'diststore voters new'; these lost their folder or were restored");
+        await FailsAsync(
+            () => voters.JoinAsync(0, join),
+            "; run 'diststore voters new'; these lost their folder or were restored"
+        );
 
         Task StopAllAsync() => Task.WhenAll(Enumerable.Range(0, 3).Select(number => voters.StopAsync(number)));
         void Restore(int number)
@@ -150,7 +182,11 @@ public sealed class VoterProcessTests
         await using VoterGroup voters = await VoterGroup.StartAsync();
         await voters.StopAsync(0);
         await voters.StopAsync(1);
-        await FailsAsync(voters.Register(2).GetAsync, voters.SettingsOf(0).Cluster.Join[0], voters.SettingsOf(0).Cluster.Join[1]);
+        await FailsAsync(
+            voters.Register(2).GetAsync,
+            voters.SettingsOf(0).Cluster.Join[0],
+            voters.SettingsOf(0).Cluster.Join[1]
+        );
     }
 
     [Fact, Trait("Category", "long")]
@@ -163,7 +199,9 @@ public sealed class VoterProcessTests
         string shown = await operate.RunAsync("show");
         Assert.Equal(3, shown.Split("\"role\":\"voter\",\"answers\":true").Length - 1);
 
-        var refused = await Assert.ThrowsAsync<ConfigurationException>(() => operate.RunAsync($"remove {settings.Cluster.Join[2]}"));
+        var refused = await Assert.ThrowsAsync<ConfigurationException>(() =>
+            operate.RunAsync($"remove {settings.Cluster.Join[2]}")
+        );
         Assert.Contains("There would be 2 voters", refused.Message, StringComparison.Ordinal);
         shown = await operate.RunAsync($"remove {settings.Cluster.Join[1]} {settings.Cluster.Join[2]}");
         Assert.Equal(2, shown.Split("\"role\":\"none\"").Length - 1);
@@ -193,7 +231,14 @@ public sealed class VoterProcessTests
         Clustering clustering = voters.ClusteringOf(0);
         var views = new MetadataViewStorage(voters.Register(), TimeProvider.System);
         var restored = new MasterId(settings.Node.Name, Guid.NewGuid(), Guid.NewGuid());
-        var view = new MasterView(7, Guid.NewGuid(), restored, Other: null, OtherInSync: false, ClusterIdentity: Guid.NewGuid());
+        var view = new MasterView(
+            7,
+            Guid.NewGuid(),
+            restored,
+            Other: null,
+            OtherInSync: false,
+            ClusterIdentity: Guid.NewGuid()
+        );
 
         VotersCluster.BeginWith(view, settings);
         await clustering.JoinAsync(Guid.NewGuid(), static _ => { }, CancellationToken.None);
@@ -219,10 +264,16 @@ public sealed class VoterProcessTests
         await using VoterGroup voters = await VoterGroup.StartAsync();
         SiloSettings settings = voters.SettingsOf(0);
         var views = new MetadataViewStorage(voters.Register(1), TimeProvider.System);
-        static MasterView ViewOf(string name) => new(
-            7, Guid.NewGuid(), new MasterId(name, Guid.NewGuid(), Guid.NewGuid()), Other: null, OtherInSync: false);
-        async Task StoreAsync(MasterView view) => Assert.True(await views.TryReplaceAsync(
-            await views.ReadAsync(), view, new CommittedLog(view.History, new LogPosition(7, 1), DateTimeOffset.UtcNow.AddHours(hours))));
+        static MasterView ViewOf(string name) =>
+            new(7, Guid.NewGuid(), new MasterId(name, Guid.NewGuid(), Guid.NewGuid()), Other: null, OtherInSync: false);
+        async Task StoreAsync(MasterView view) =>
+            Assert.True(
+                await views.TryReplaceAsync(
+                    await views.ReadAsync(),
+                    view,
+                    new CommittedLog(view.History, new LogPosition(7, 1), DateTimeOffset.UtcNow.AddHours(hours))
+                )
+            );
         MasterView old = ViewOf("old");
         MasterView restored = ViewOf(settings.Node.Name);
         Guid live = since == "a live master" ? old.Primary.StoreId : Guid.NewGuid();
@@ -242,7 +293,9 @@ public sealed class VoterProcessTests
         Task joining = JoinAsync();
         for (int second = 0; since != "nothing" && !joining.IsCompleted; second++)
         {
-            await voters.Register(1).ReportAliveAsync(new SignOfLife("old", DateTime.UnixEpoch.AddSeconds(second), live));
+            await voters
+                .Register(1)
+                .ReportAliveAsync(new SignOfLife("old", DateTime.UnixEpoch.AddSeconds(second), live));
             await Task.Delay(TimeSpan.FromSeconds(1)); // polls: live nodes report again and again
             if (since is "an election" or "a view in an empty register" && second == 2)
             {
@@ -267,7 +320,8 @@ public sealed class VoterProcessTests
         await joining;
         Assert.Equal(restored, (await views.ReadAsync()).View);
 
-        Task JoinAsync() => voters.ClusteringOf(0).JoinAsync(restored.Primary.StoreId, static _ => { }, CancellationToken.None);
+        Task JoinAsync() =>
+            voters.ClusteringOf(0).JoinAsync(restored.Primary.StoreId, static _ => { }, CancellationToken.None);
     }
 
     /// <summary>Without a cluster key, nothing else keeps two clusters apart.</summary>
@@ -278,8 +332,9 @@ public sealed class VoterProcessTests
         await using VoterGroup others = await VoterGroup.StartAsync();
         SiloSettings settings = voters.SettingsOf(0);
         using var operate = new VoterOperator(settings.Voter, settings);
-        var refused = await Assert.ThrowsAsync<ConfigurationException>(
-            () => operate.RunAsync($"replace {settings.Cluster.Join[2]} {others.SettingsOf(0).Cluster.Join[0]}"));
+        var refused = await Assert.ThrowsAsync<ConfigurationException>(() =>
+            operate.RunAsync($"replace {settings.Cluster.Join[2]} {others.SettingsOf(0).Cluster.Join[0]}")
+        );
         Assert.Contains("belongs to another cluster", refused.Message, StringComparison.Ordinal);
 
         // If the others of its cluster are gone, it says so instead of waiting for them without a word.
@@ -301,8 +356,9 @@ public sealed class VoterProcessTests
     [Fact]
     public async Task Without_a_list_of_voters_the_operator_is_asked_for_the_settings()
     {
-        var missing = await Assert.ThrowsAsync<ConfigurationException>(
-            () => OfflineOperations.RunAsync(new OfflineRequest(OfflineAction.Voters, "show"), new SiloSettings()));
+        var missing = await Assert.ThrowsAsync<ConfigurationException>(() =>
+            OfflineOperations.RunAsync(new OfflineRequest(OfflineAction.Voters, "show"), new SiloSettings())
+        );
         Assert.Contains("--config FILE", missing.Message, StringComparison.Ordinal);
     }
 
@@ -344,7 +400,11 @@ public sealed class VoterProcessTests
         }
 
         Corrupt("voter.1");
-        Assert.Contains("Delete the folder", Assert.Throws<InvalidDataException>(() => VoterFolder.Open(path)).Message, StringComparison.Ordinal);
+        Assert.Contains(
+            "Delete the folder",
+            Assert.Throws<InvalidDataException>(() => VoterFolder.Open(path)).Message,
+            StringComparison.Ordinal
+        );
 
         void Corrupt(string name)
         {
@@ -355,19 +415,23 @@ public sealed class VoterProcessTests
     }
 
     // On a busy machine, a voter can answer too late for the message.
-    private static Task FailsAsync(Func<Task> call, params string[] reasons) => Eventually.TrueAsync("it names the reason", async () =>
-    {
-        var failure = await Assert.ThrowsAsync<MetadataUnavailableException>(call);
-        Assert.All(reasons, reason => Assert.Contains(reason, failure.Message, StringComparison.Ordinal));
-        return true;
-    });
+    private static Task FailsAsync(Func<Task> call, params string[] reasons) =>
+        Eventually.TrueAsync("it names the reason", async () =>
+        {
+            var failure = await Assert.ThrowsAsync<MetadataUnavailableException>(call);
+            Assert.All(reasons, reason => Assert.Contains(reason, failure.Message, StringComparison.Ordinal));
+            return true;
+        });
 
     private static async Task PutAsync(MetadataClient register, string text)
     {
         Guid stored = (await register.GetAsync()).View.Tag;
-        ChangeReply reply = await register.ChangeAsync(new DocumentChange(Guid.NewGuid(), DocumentKind.View, stored, Encoding.UTF8.GetBytes(text)));
+        ChangeReply reply = await register.ChangeAsync(
+            new DocumentChange(Guid.NewGuid(), DocumentKind.View, stored, Encoding.UTF8.GetBytes(text))
+        );
         Assert.Equal(ChangeOutcome.Done, reply.Outcome);
     }
 
-    private static async Task<string> ReadAsync(MetadataClient register) => Encoding.UTF8.GetString((await register.GetAsync()).View.Content);
+    private static async Task<string> ReadAsync(MetadataClient register) =>
+        Encoding.UTF8.GetString((await register.GetAsync()).View.Content);
 }

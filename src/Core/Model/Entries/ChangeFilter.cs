@@ -6,7 +6,10 @@ namespace Diststore.Core.Model.Entries;
 /// <param name="OmitsValues">Whether to leave out the values.</param>
 [GenerateSerializer, Immutable, Alias("diststore.changefilter")]
 public readonly record struct ChangeFilter(
-    [property: Id(0)] string? Text, [property: Id(1)] bool IsKey = false, [property: Id(2)] bool OmitsValues = false)
+    [property: Id(0)] string? Text,
+    [property: Id(1)] bool IsKey = false,
+    [property: Id(2)] bool OmitsValues = false
+)
 {
     /// <summary>Selects keys by their prefix; an empty prefix selects all.</summary>
     public static ChangeFilter OfPrefix(string prefix)
@@ -22,6 +25,7 @@ public readonly record struct ChangeFilter(
     public bool Matches(string key)
     {
         ArgumentNullException.ThrowIfNull(key);
-        return !InternalKeys.Is(key) && (Text is null || (IsKey ? key == Text : key.StartsWith(Text, StringComparison.Ordinal)));
+        return !InternalKeys.Is(key)
+            && (Text is null || (IsKey ? key == Text : key.StartsWith(Text, StringComparison.Ordinal)));
     }
 }

@@ -19,7 +19,10 @@ namespace Diststore.Core.Model.Entries;
 /// <param name="ReadAt">The applied position when the page was read; zero unless it is later than the others.</param>
 [GenerateSerializer, Immutable, Alias("diststore.resumetoken")]
 public readonly record struct ResumeToken(
-    [property: Id(0)] LogPosition Position, [property: Id(1)] LogPosition SnapshotThrough = default, [property: Id(2)] LogPosition ReadAt = default)
+    [property: Id(0)] LogPosition Position,
+    [property: Id(1)] LogPosition SnapshotThrough = default,
+    [property: Id(2)] LogPosition ReadAt = default
+)
 {
     /// <summary>The token of a new watcher.</summary>
     public static ResumeToken Start => default;
@@ -36,7 +39,10 @@ public readonly record struct ResumeToken(
     /// <summary>Creates the token for a position in a page.</summary>
     public static ResumeToken At(LogPosition position, LogPosition snapshotThrough, LogPosition readAt)
     {
-        var token = new ResumeToken(position, position.Sequence < snapshotThrough.Sequence ? snapshotThrough : LogPosition.Zero);
+        var token = new ResumeToken(
+            position,
+            position.Sequence < snapshotThrough.Sequence ? snapshotThrough : LogPosition.Zero
+        );
         return token.CompactionBound.Sequence < readAt.Sequence ? token with { ReadAt = readAt } : token;
     }
 
@@ -61,7 +67,8 @@ public readonly record struct ResumeToken(
     public override string ToString() =>
         $"{Position}{(SnapshotThrough == LogPosition.Zero ? "" : $".{SnapshotThrough}")}{(ReadAt == LogPosition.Zero ? "" : $"~{ReadAt}")}";
 
-    private static bool IsBefore(LogPosition one, LogPosition other) => one.Sequence < other.Sequence && one.Epoch <= other.Epoch;
+    private static bool IsBefore(LogPosition one, LogPosition other) =>
+        one.Sequence < other.Sequence && one.Epoch <= other.Epoch;
 
     // Removes the separator and the position after it from the text. The position is zero if there is no separator.
     private static bool TryCutSuffix(ref ReadOnlySpan<char> text, char separator, out LogPosition position)
@@ -80,7 +87,10 @@ public readonly record struct ResumeToken(
 /// <param name="Filter">Selects keys, and values or only heads.</param>
 [GenerateSerializer, Immutable, Alias("diststore.changesquery")]
 public sealed record ChangesQuery(
-    [property: Id(0)] ResumeToken Since, [property: Id(1)] TimeSpan Wait, [property: Id(2)] ChangeFilter Filter = default)
+    [property: Id(0)] ResumeToken Since,
+    [property: Id(1)] TimeSpan Wait,
+    [property: Id(2)] ChangeFilter Filter = default
+)
 {
     /// <summary>The maximum wait of a read.</summary>
     public static TimeSpan MaxWait { get; } = TimeSpan.FromSeconds(2);
@@ -126,13 +136,17 @@ public sealed record ChangesResult(
     [property: Id(4)] LogPosition Through = default,
     [property: Id(5)] LogPosition SnapshotThrough = default,
     [property: Id(6)] LogPosition ReadAt = default,
-    [property: Id(7)] EntryHead[]? Heads = null)
+    [property: Id(7)] EntryHead[]? Heads = null
+)
 {
     /// <summary>The number of changes.</summary>
     public int Count => Heads?.Length ?? Entries.Length;
 
     /// <summary>The version of the last change; zero if there is none.</summary>
-    public LogPosition Last => Count == 0 ? LogPosition.Zero : Heads is null ? Entries[^1].Version : Heads[^1].Version;
+    public LogPosition Last =>
+        Count == 0 ? LogPosition.Zero
+        : Heads is null ? Entries[^1].Version
+        : Heads[^1].Version;
 
     /// <summary>Whether this is a page without changes.</summary>
     public bool IsEmptyPage => Outcome == ChangesOutcome.Page && Count == 0;

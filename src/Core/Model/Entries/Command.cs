@@ -17,7 +17,8 @@ public sealed record Command(
     [property: Id(2)] bool ReadsValues = false,
     [property: Id(3)] int Protocol = 2,
     [property: Id(4)] Command[]? Parts = null,
-    [property: Id(5)] LogPosition[]? Versions = null)
+    [property: Id(5)] LogPosition[]? Versions = null
+)
 {
     /// <summary>The bytes of loaded values, new entries and replies at which a batch ends. A transaction may have so many, and no more.</summary>
     public const int MaxBytes = 4 << 20;
@@ -29,17 +30,21 @@ public sealed record Command(
     public const int ArgumentOverheadBytes = 32;
 
     /// <summary>The approximate memory of this command and of an entry for each key, in bytes.</summary>
-    public int SizeBytes => Arguments.Sum(static argument => ArgumentOverheadBytes + argument.Length)
-        + Keys.Sum(static key => Entry.OverheadBytes + (2 * key.Length)) + (Parts?.Sum(static part => part.SizeBytes) ?? 0);
+    public int SizeBytes =>
+        Arguments.Sum(static argument => ArgumentOverheadBytes + argument.Length)
+        + Keys.Sum(static key => Entry.OverheadBytes + (2 * key.Length))
+        + (Parts?.Sum(static part => part.SizeBytes) ?? 0);
 
     /// <summary>The number of <see cref="AllKeys"/>.</summary>
     public int KeyCount => Keys.Length + (Parts?.Sum(static part => part.Keys.Length) ?? 0);
 
     /// <summary>The keys, including those of the parts. A key can occur several times.</summary>
-    public IEnumerable<string> AllKeys => Parts is null ? Keys : Keys.Concat(Parts.SelectMany(static part => part.Keys));
+    public IEnumerable<string> AllKeys =>
+        Parts is null ? Keys : Keys.Concat(Parts.SelectMany(static part => part.Keys));
 
     /// <summary>The keys whose values are needed, including those of the parts.</summary>
-    public IEnumerable<string> ValueKeys => Parts?.SelectMany(static part => part.ValueKeys) ?? (ReadsValues ? Keys : []);
+    public IEnumerable<string> ValueKeys =>
+        Parts?.SelectMany(static part => part.ValueKeys) ?? (ReadsValues ? Keys : []);
 }
 
 /// <summary>The result of a run of commands.</summary>

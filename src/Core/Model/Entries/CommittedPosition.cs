@@ -12,9 +12,11 @@ public sealed record CommittedPosition([property: Id(0)] Guid History, [property
     public static CommittedPosition? Parse(ReadOnlySpan<char> text)
     {
         int dash = text.IndexOf('-');
-        if (dash < 0
+        if (
+            dash < 0
             || !Guid.TryParseExact(text[..dash], "N", out Guid history)
-            || !long.TryParse(text[(dash + 1)..], NumberStyles.None, CultureInfo.InvariantCulture, out long sequence))
+            || !long.TryParse(text[(dash + 1)..], NumberStyles.None, CultureInfo.InvariantCulture, out long sequence)
+        )
         {
             return null;
         }

@@ -9,7 +9,13 @@ namespace Diststore.Core.Model.Entries;
 /// <param name="ContentType">The media type of the value.</param>
 /// <param name="Version">The log position of the write; zero for a local-only entry.</param>
 /// <param name="ExpiresAt">When the entry expires, by the primary's clock. Never compare it with another clock.</param>
-public sealed record Entry(string Key, byte[]? Value, string? ContentType, LogPosition Version, DateTimeOffset? ExpiresAt = null)
+public sealed record Entry(
+    string Key,
+    byte[]? Value,
+    string? ContentType,
+    LogPosition Version,
+    DateTimeOffset? ExpiresAt = null
+)
 {
     /// <summary>The approximate memory of an entry without key and value, in bytes.</summary>
     internal const int OverheadBytes = 160;
@@ -34,8 +40,13 @@ public sealed record Entry(string Key, byte[]? Value, string? ContentType, LogPo
 
     /// <summary>Compares all members, including the bytes of the value.</summary>
     public bool Equals(Entry? other) =>
-        other is not null && Key == other.Key && Version == other.Version && ContentType == other.ContentType && ExpiresAt == other.ExpiresAt
-        && IsTombstone == other.IsTombstone && Value.AsSpan().SequenceEqual(other.Value);
+        other is not null
+        && Key == other.Key
+        && Version == other.Version
+        && ContentType == other.ContentType
+        && ExpiresAt == other.ExpiresAt
+        && IsTombstone == other.IsTombstone
+        && Value.AsSpan().SequenceEqual(other.Value);
 
     /// <inheritdoc/>
     public override int GetHashCode() => HashCode.Combine(Key, Version);

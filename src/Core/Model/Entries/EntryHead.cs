@@ -14,13 +14,21 @@ public sealed record EntryHead(
     [property: Id(2)] bool IsTombstone,
     [property: Id(3)] int ValueBytes,
     [property: Id(4)] string? ContentType,
-    [property: Id(5)] DateTimeOffset? ExpiresAt)
+    [property: Id(5)] DateTimeOffset? ExpiresAt
+)
 {
     /// <summary>Returns the head of an entry.</summary>
     public static EntryHead Of(Entry entry)
     {
         ArgumentNullException.ThrowIfNull(entry);
-        return new EntryHead(entry.Key, entry.Version, entry.IsTombstone, entry.Value?.Length ?? 0, entry.ContentType, entry.ExpiresAt);
+        return new EntryHead(
+            entry.Key,
+            entry.Version,
+            entry.IsTombstone,
+            entry.Value?.Length ?? 0,
+            entry.ContentType,
+            entry.ExpiresAt
+        );
     }
 
     /// <summary>Returns whether the entry has expired at a time of the primary's clock.</summary>

@@ -31,7 +31,9 @@ internal static class IntegerValue
     private static bool TryParse(ReadOnlySpan<byte> text, out long number)
     {
         Span<byte> written = stackalloc byte[MaxBytes];
-        return Utf8Parser.TryParse(text, out number, out int read) && read == text.Length
-            && Utf8Formatter.TryFormat(number, written, out int length) && text.SequenceEqual(written[..length]);
+        return Utf8Parser.TryParse(text, out number, out int read)
+            && read == text.Length
+            && Utf8Formatter.TryFormat(number, written, out int length)
+            && text.SequenceEqual(written[..length]);
     }
 }

@@ -45,7 +45,9 @@ public static class InternalKeys
     public static long ReadIdempotencyExpiredThrough(Entry row)
     {
         ArgumentNullException.ThrowIfNull(row);
-        return Utf8Parser.TryParse(row.Value, out long sequence, out int read) && read == row.Value!.Length ? sequence : 0;
+        return Utf8Parser.TryParse(row.Value, out long sequence, out int read) && read == row.Value!.Length
+            ? sequence
+            : 0;
     }
 
     /// <summary>Returns whether a key is that of an <see cref="IdempotencyRecord"/>.</summary>

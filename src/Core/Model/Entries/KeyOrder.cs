@@ -9,7 +9,8 @@ public sealed class KeyOrder : IComparer<string>
     /// <inheritdoc/>
     public int Compare(string? x, string? y)
     {
-        ReadOnlySpan<char> left = x, right = y;
+        ReadOnlySpan<char> left = x,
+            right = y;
         int same = left.CommonPrefixLength(right);
         if (same == left.Length || same == right.Length)
         {

@@ -14,8 +14,12 @@ public sealed class KeySpace
     private readonly Dictionary<string, KeyState?> _undo = new(StringComparer.Ordinal); // the states before the current command
     private HashSet<string>? _read; // keys whose stored value is counted
 
-    internal KeySpace(Dictionary<string, KeyState> stored, DateTimeOffset now, long maxValueBytes, bool isNearlyFull = false) =>
-        (_stored, Now, MaxValueBytes, IsNearlyFull) = (stored, now, maxValueBytes, isNearlyFull);
+    internal KeySpace(
+        Dictionary<string, KeyState> stored,
+        DateTimeOffset now,
+        long maxValueBytes,
+        bool isNearlyFull = false
+    ) => (_stored, Now, MaxValueBytes, IsNearlyFull) = (stored, now, maxValueBytes, isNearlyFull);
 
     /// <summary>The primary's clock. It stands still during a run.</summary>
     public DateTimeOffset Now { get; }
@@ -60,7 +64,8 @@ public sealed class KeySpace
     public void Spend(long bytes) => UsedBytes += bytes;
 
     /// <summary>Stores a value, which must not change afterwards.</summary>
-    public void Put(string key, byte[] value, string? contentType, DateTimeOffset? expiresAt) => Set(new Entry(key, value, contentType, Changed, expiresAt));
+    public void Put(string key, byte[] value, string? contentType, DateTimeOffset? expiresAt) =>
+        Set(new Entry(key, value, contentType, Changed, expiresAt));
 
     /// <summary>Deletes a key. Returns whether it existed.</summary>
     public bool Delete(string key)

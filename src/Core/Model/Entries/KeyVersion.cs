@@ -8,5 +8,8 @@ public readonly record struct KeyVersion([property: Id(0)] string Key, [property
 {
     /// <summary>Returns whether an entry is this version of the key.</summary>
     public bool Matches(Entry? entry) =>
-        entry is not null && entry.Key == Key && entry.Version.Sequence == Version.Sequence && (Version.Epoch == 0 || entry.Version == Version);
+        entry is not null
+        && entry.Key == Key
+        && entry.Version.Sequence == Version.Sequence
+        && (Version.Epoch == 0 || entry.Version == Version);
 }

@@ -7,7 +7,8 @@ namespace Diststore.Core.Model.Entries;
 /// epochs. The position is also the version of the written entry; the higher version wins.
 /// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.logposition")]
-public readonly record struct LogPosition([property: Id(0)] long Epoch, [property: Id(1)] long Sequence) : IComparable<LogPosition>
+public readonly record struct LogPosition([property: Id(0)] long Epoch, [property: Id(1)] long Sequence)
+    : IComparable<LogPosition>
 {
     /// <summary>The position before the first write.</summary>
     public static LogPosition Zero => default;
@@ -36,7 +37,11 @@ public readonly record struct LogPosition([property: Id(0)] long Epoch, [propert
     {
         position = default;
         int dash = text.IndexOf('-');
-        if (dash < 0 || !TryParseNumber(text[..dash], out long epoch) || !TryParseNumber(text[(dash + 1)..], out long sequence))
+        if (
+            dash < 0
+            || !TryParseNumber(text[..dash], out long epoch)
+            || !TryParseNumber(text[(dash + 1)..], out long sequence)
+        )
         {
             return false;
         }
@@ -46,7 +51,8 @@ public readonly record struct LogPosition([property: Id(0)] long Epoch, [propert
     }
 
     private static bool TryParseNumber(ReadOnlySpan<char> text, out long number) =>
-        long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out number) && (text.Length == 1 || text[0] != '0');
+        long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out number)
+        && (text.Length == 1 || text[0] != '0');
 
     /// <summary>Returns <c>epoch-sequence</c>, as in ETags and resume tokens.</summary>
     public override string ToString() => $"{Epoch}-{Sequence}";

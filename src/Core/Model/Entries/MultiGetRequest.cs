@@ -50,28 +50,68 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
     /// <param name="elapsed">The time since the request was sent.</param>
     /// <param name="availability">Has the reason if the primary did not answer.</param>
     internal static MultiGetResult Of(
-        SnapshotReply? reply, IReadOnlyList<Entry?>? entries, string name, int keys, TimeSpan elapsed, Availability availability) => reply?.Status switch
+        SnapshotReply? reply,
+        IReadOnlyList<Entry?>? entries,
+        string name,
+        int keys,
+        TimeSpan elapsed,
+        Availability availability
+    ) =>
+        reply?.Status switch
         {
             SnapshotStatus.Read when entries is not null => new MultiGetResult(
-                new ReadResult(ReadOutcome.Found, null, name, Age: FreshnessTimestamp.Sum(reply.Age, elapsed), Forwarding: Forwarding.Request),
+                new ReadResult(
+                    ReadOutcome.Found,
+                    null,
+                    name,
+                    Age: FreshnessTimestamp.Sum(reply.Age, elapsed),
+                    Forwarding: Forwarding.Request
+                ),
                 entries,
-                entries.Count < keys ? entries.Count : null),
+                entries.Count < keys ? entries.Count : null
+            ),
             SnapshotStatus.Busy => Failed(
-                new ReadResult(ReadOutcome.Busy, null, name, "too many strong multi-key reads are in progress; try again later")),
+                new ReadResult(
+                    ReadOutcome.Busy,
+                    null,
+                    name,
+                    "too many strong multi-key reads are in progress; try again later"
+                )
+            ),
             SnapshotStatus.WritesPending => Failed(
-                new ReadResult(ReadOutcome.Unavailable, null, name, "some of these keys have expired, but their deletes are pending; try again")),
-            _ => Failed(new ReadResult(
-                ReadOutcome.Unavailable, null, name, $"the current values of these keys are unknown: {availability.NoAnswerReason}")),
+                new ReadResult(
+                    ReadOutcome.Unavailable,
+                    null,
+                    name,
+                    "some of these keys have expired, but their deletes are pending; try again"
+                )
+            ),
+            _ => Failed(
+                new ReadResult(
+                    ReadOutcome.Unavailable,
+                    null,
+                    name,
+                    $"the current values of these keys are unknown: {availability.NoAnswerReason}"
+                )
+            ),
         };
 
     /// <summary>Creates the result from reads of single keys. It fails if one of them failed.</summary>
     internal static MultiGetResult Of(IReadOnlyList<ReadResult> results, string name, int keys)
     {
-        ReadResult[] included = [.. results.Take(Fit(results.Select(static result => result.Entry), MultiGetRequest.MaxValueBytes))];
+        ReadResult[] included =
+        [
+            .. results.Take(Fit(results.Select(static result => result.Entry), MultiGetRequest.MaxValueBytes)),
+        ];
         int failed = Array.FindIndex(included, static result => !IsKnown(result));
         if (failed >= 0)
         {
-            return Failed(included[failed] with { Detail = $"keys[{failed}]: {included[failed].Detail ?? "no master answers"}" });
+            return Failed(
+                included[failed] with
+                {
+                    Detail = $"keys[{failed}]: {included[failed].Detail ?? "no master answers"}",
+                }
+            );
         }
 
         if (included.Length == 0)
@@ -95,7 +135,8 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
                 RemainingTimeToLive = null,
             },
             [.. included.Select(static result => result.Entry)],
-            included.Length < keys ? included.Length : null);
+            included.Length < keys ? included.Length : null
+        );
     }
 
     /// <summary>Returns whether a key was found or does not exist.</summary>

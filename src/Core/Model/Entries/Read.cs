@@ -28,7 +28,8 @@ public readonly record struct ReadOptions(
     [property: Id(4)] bool OnlyIfCached = false,
     [property: Id(5)] bool NoStore = false,
     [property: Id(6)] long MinSequence = 0,
-    [property: Id(7)] bool IncludesOrigin = false)
+    [property: Id(7)] bool IncludesOrigin = false
+)
 {
     /// <summary>Whether the default consistency is sufficient.</summary>
     public bool AcceptsAnyCopy => !IsStrong && MaxAge is null && MinSequence == 0;
@@ -99,7 +100,8 @@ public readonly record struct ReadResult(
     [property: Id(5)] Forwarding Forwarding = Forwarding.None,
     [property: Id(6)] bool IsStored = false,
     [property: Id(7)] Origin? Origin = null,
-    [property: Id(8)] TimeSpan? RemainingTimeToLive = null);
+    [property: Id(8)] TimeSpan? RemainingTimeToLive = null
+);
 
 /// <summary>The state that contained an entry.</summary>
 /// <param name="History">The history id.</param>

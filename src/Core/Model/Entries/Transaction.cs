@@ -21,7 +21,8 @@ public sealed record Transaction(
     [property: Id(3)] IdempotencyToken? IdempotencyToken = null,
     [property: Id(4)] long MaxBytes = long.MaxValue,
     [property: Id(5)] Command[]? Commands = null,
-    [property: Id(6)] bool IsRepeat = false)
+    [property: Id(6)] bool IsRepeat = false
+)
 {
     /// <summary>The maximum number of operations.</summary>
     public const int MaxOperations = 64;
@@ -30,19 +31,29 @@ public sealed record Transaction(
     public const int MaxConditions = 64;
 
     // A node that does not know commands, or has no evaluator, refuses the run because of this. Otherwise it would acknowledge it.
-    private static readonly KeyCondition[] NeverHolds = [new("-", Condition.Exists with { IfNoneMatch = Condition.Exists.IfMatch })];
+    private static readonly KeyCondition[] NeverHolds =
+    [
+        new("-", Condition.Exists with { IfNoneMatch = Condition.Exists.IfMatch }),
+    ];
 
     /// <summary>The approximate memory of this transaction, in bytes.</summary>
-    public int SizeBytes => Operations.Sum(static operation => operation.SizeBytes)
-        + Conditions.Sum(static condition => Entry.OverheadBytes + (2 * condition.Key.Length) + (condition.Value?.Length ?? 0))
+    public int SizeBytes =>
+        Operations.Sum(static operation => operation.SizeBytes)
+        + Conditions.Sum(static condition =>
+            Entry.OverheadBytes + (2 * condition.Key.Length) + (condition.Value?.Length ?? 0)
+        )
         + (Commands?.Sum(static command => command.SizeBytes) ?? 0);
 
     /// <summary>The number of keys that must be read to evaluate it.</summary>
-    public int KeyCount => Operations.Length + Conditions.Length + (IdempotencyToken is null ? 0 : 1)
+    public int KeyCount =>
+        Operations.Length
+        + Conditions.Length
+        + (IdempotencyToken is null ? 0 : 1)
         + (Commands?.Sum(static command => command.KeyCount) ?? 0);
 
     /// <summary>Creates a write of one key.</summary>
-    public static Transaction Of(Write write, IdempotencyToken? token = null) => new([write], [], IsSingleKey: true, token);
+    public static Transaction Of(Write write, IdempotencyToken? token = null) =>
+        new([write], [], IsSingleKey: true, token);
 
     /// <summary>Creates a run: commands that are evaluated one after the other, in one batch. Each fails alone.</summary>
     /// <param name="commands">At least one command.</param>
@@ -53,7 +64,10 @@ public sealed record Transaction(
 
     /// <summary>Returns this transaction with another <see cref="IdempotencyToken.Position"/>.</summary>
     public Transaction WithPosition(CommittedPosition? position) =>
-        this with { IdempotencyToken = IdempotencyToken! with { Position = position } };
+        this with
+        {
+            IdempotencyToken = IdempotencyToken! with { Position = position },
+        };
 }
 
 /// <summary>A condition for a key that a transaction does not have to write.</summary>
@@ -61,7 +75,11 @@ public sealed record Transaction(
 /// <param name="Condition">The condition for the version. Ignored if there is a <paramref name="Value"/>.</param>
 /// <param name="Value">The value that the key must have, or null.</param>
 [GenerateSerializer, Immutable, Alias("diststore.keycondition")]
-public sealed record KeyCondition([property: Id(0)] string Key, [property: Id(1)] Condition Condition, [property: Id(2)] byte[]? Value = null)
+public sealed record KeyCondition(
+    [property: Id(0)] string Key,
+    [property: Id(1)] Condition Condition,
+    [property: Id(2)] byte[]? Value = null
+)
 {
     /// <summary>Creates a condition for the value.</summary>
     public static KeyCondition HasValue(string key, byte[] value) => new(key, Condition.Exists, value);
@@ -80,7 +98,8 @@ public sealed record IdempotencyToken(
     [property: Id(0)] string Key,
     [property: Id(1)] byte[] Fingerprint,
     [property: Id(2)] TimeSpan? Lifetime = null,
-    [property: Id(3)] CommittedPosition? Position = null)
+    [property: Id(3)] CommittedPosition? Position = null
+)
 {
     /// <summary>The longest <see cref="Lifetime"/> of a short-lived record. It is the default timeout of the .NET client.</summary>
     public static TimeSpan MaxShortLifetime { get; } = TimeSpan.FromSeconds(30);
@@ -95,4 +114,7 @@ public sealed record IdempotencyToken(
 /// <param name="Number">The new number after an addition.</param>
 [GenerateSerializer, Immutable, Alias("diststore.operationresult")]
 public readonly record struct OperationResult(
-    [property: Id(0)] WriteOutcome Outcome, [property: Id(1)] LogPosition Version, [property: Id(2)] long? Number = null);
+    [property: Id(0)] WriteOutcome Outcome,
+    [property: Id(1)] LogPosition Version,
+    [property: Id(2)] long? Number = null
+);

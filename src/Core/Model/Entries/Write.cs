@@ -31,7 +31,8 @@ public sealed record Write(
     [property: Id(4)] Condition? Condition = null,
     [property: Id(5)] DateTimeOffset? ExpiresAt = null,
     [property: Id(6)] WriteKind Kind = WriteKind.PutOrDelete,
-    [property: Id(7)] long Increment = 0)
+    [property: Id(7)] long Increment = 0
+)
 {
     /// <summary>Writes above this size in bytes wait in their own queue. They do not delay short ones.</summary>
     public const int LongBytes = 64 << 10;
@@ -75,5 +76,6 @@ public sealed record Condition([property: Id(0)] VersionMatch? IfMatch, [propert
     public static Condition Is(LogPosition version) => new(new VersionMatch(Any: false, [version]), null);
 
     /// <summary>Returns whether a version satisfies the condition; <see langword="null"/> for a missing key.</summary>
-    public bool Holds(LogPosition? version) => IfMatch?.Matches(version) != false && IfNoneMatch?.Matches(version) != true;
+    public bool Holds(LogPosition? version) =>
+        IfMatch?.Matches(version) != false && IfNoneMatch?.Matches(version) != true;
 }

@@ -17,7 +17,8 @@ public sealed record Availability(
     [property: Id(2)] RegistryState Registry,
     [property: Id(3)] string[] InSync,
     [property: Id(4)] string? NoFailoverReason,
-    [property: Id(5)] bool HasLostPrimary = false)
+    [property: Id(5)] bool HasLostPrimary = false
+)
 {
     private const string NoAnswer = "no master answered in time";
 
@@ -42,8 +43,12 @@ public sealed record Availability(
         Refusal is WriteRefusal.QuotaReached or WriteRefusal.RedisQuotaReached or WriteRefusal.IdempotencyFull;
 
     /// <summary>Whether writes may need a forced election before they are acknowledged again.</summary>
-    internal bool MayNeedForce => Refusal is
-        WriteRefusal.HistoryContested or WriteRefusal.MastersMissing or WriteRefusal.ViewLost or WriteRefusal.StoreIsOlder;
+    internal bool MayNeedForce =>
+        Refusal
+            is WriteRefusal.HistoryContested
+                or WriteRefusal.MastersMissing
+                or WriteRefusal.ViewLost
+                or WriteRefusal.StoreIsOlder;
 
     /// <summary>Returns the availability that a gateway reports while it reaches no node.</summary>
     public static Availability Unreachable(string because) =>
@@ -61,17 +66,20 @@ public sealed record Availability(
     }
 
     // In the order in which an operator has to solve the problems.
-    private static WriteRefusal FindRefusal(ClusterObservation seen) => seen switch
-    {
-        { Conflict: not null } => WriteRefusal.ClustersDiffer,
-        { View: null } => seen is { Registry: RegistryState.Working, HasFailedToElect: false } ? WriteRefusal.None : WriteRefusal.NoMasters,
-        { View.IsContested: true } => WriteRefusal.HistoryContested,
-        { HasLiveMasterStore: false } => WriteRefusal.MastersMissing,
-        { MissingMaster: not null } => WriteRefusal.ViewLost,
-        { Primary: { } problems } => FindRefusal(problems),
-        { OlderStore: not null } => WriteRefusal.StoreIsOlder,
-        _ => WriteRefusal.PrimarySilent,
-    };
+    private static WriteRefusal FindRefusal(ClusterObservation seen) =>
+        seen switch
+        {
+            { Conflict: not null } => WriteRefusal.ClustersDiffer,
+            { View: null } => seen is { Registry: RegistryState.Working, HasFailedToElect: false }
+                ? WriteRefusal.None
+                : WriteRefusal.NoMasters,
+            { View.IsContested: true } => WriteRefusal.HistoryContested,
+            { HasLiveMasterStore: false } => WriteRefusal.MastersMissing,
+            { MissingMaster: not null } => WriteRefusal.ViewLost,
+            { Primary: { } problems } => FindRefusal(problems),
+            { OlderStore: not null } => WriteRefusal.StoreIsOlder,
+            _ => WriteRefusal.PrimarySilent,
+        };
 
     private static WriteRefusal FindRefusal(PrimaryProblems problems)
     {
@@ -92,12 +100,18 @@ public sealed record Availability(
     private static string[] FindInSync(ClusterObservation seen)
     {
         bool isSecondaryLost = seen.Primary is { } problems && (problems & PrimaryProblems.SecondaryLost) != 0;
-        return [.. seen.InSync.Where(master => !isSecondaryLost || master == seen.View?.Primary).Select(static master => master.Name)];
+        return
+        [
+            .. seen
+                .InSync.Where(master => !isSecondaryLost || master == seen.View?.Primary)
+                .Select(static master => master.Name),
+        ];
     }
 
     private static string? WhyNoFailover(ClusterObservation seen, WriteRefusal refusal, string[] inSync) =>
         seen.Registry != RegistryState.Working ? RefusalText.OfRegistry(seen)
-        : refusal is WriteRefusal.ClustersDiffer or WriteRefusal.HistoryContested or WriteRefusal.ViewLost ? RefusalText.Of(refusal, seen)
+        : refusal is WriteRefusal.ClustersDiffer or WriteRefusal.HistoryContested or WriteRefusal.ViewLost
+            ? RefusalText.Of(refusal, seen)
         : seen.IsViewLost ? "the registry has lost the view of the masters"
         : inSync.Length switch
         {
@@ -111,7 +125,8 @@ public sealed record Availability(
     {
         string[] silent = seen.SilentVoters;
         return seen.IsMajority(seen.Voters.Count(voter => voter.Answers && voter.Address != seen.PrimaryVoter)) ? null
-            : silent.Length > 0 ? $"{RefusalText.OfSilent(silent)}, so the loss of {seen.View?.Primary.Name} would leave no majority of the voters"
+            : silent.Length > 0
+                ? $"{RefusalText.OfSilent(silent)}, so the loss of {seen.View?.Primary.Name} would leave no majority of the voters"
             : $"the only voter runs on the machine of {seen.View?.Primary.Name}";
     }
 }

@@ -96,7 +96,8 @@ public sealed record ClusterObservation
     public string? PrimaryVoter { get; init; }
 
     /// <summary>The voters that do not answer, by name if it is known.</summary>
-    internal string[] SilentVoters => [.. Voters.Where(static voter => !voter.Answers).Select(static voter => $"{voter}")];
+    internal string[] SilentVoters =>
+        [.. Voters.Where(static voter => !voter.Answers).Select(static voter => $"{voter}")];
 
     /// <summary>Whether so many voters can decide, or none are needed.</summary>
     internal bool IsMajority(int voters) => Voters.Count == 0 || voters > Voters.Count / 2;

@@ -17,11 +17,14 @@ internal static class NodeComparison
     {
         PingReply? usual = WithUsualClock(all);
         long needed = all.FirstOrDefault(static node => node.Role == NodeRole.Primary)?.LiveBytes ?? 0;
-        return all.SelectMany(node => (node.Warnings ?? []).Concat(Compare(node, usual!, needed)).Select(text => $"{node.Id.Name}: {text}"));
+        return all.SelectMany(node =>
+            (node.Warnings ?? []).Concat(Compare(node, usual!, needed)).Select(text => $"{node.Id.Name}: {text}")
+        );
     }
 
     /// <summary>Returns whether the clock of a node differs from those of the others.</summary>
-    public static bool HasWrongClock(PingReply node, IEnumerable<PingReply> all) => (node.Clock - WithUsualClock([.. all])?.Clock)?.Duration() > MaxClockOffset;
+    public static bool HasWrongClock(PingReply node, IEnumerable<PingReply> all) =>
+        (node.Clock - WithUsualClock([.. all])?.Clock)?.Duration() > MaxClockOffset;
 
     // The median. Of two clocks, the earlier one counts: a primary whose clock is ahead deletes keys too early.
     private static PingReply? WithUsualClock(IReadOnlyCollection<PingReply> all) =>
@@ -34,8 +37,8 @@ internal static class NodeComparison
         {
             yield return string.Create(
                 CultureInfo.InvariantCulture,
-                $"its clock is {offset.Duration().TotalSeconds:N0} s {(offset > TimeSpan.Zero ? "ahead of" : "behind")} that of {usual.Id.Name}, ")
-                + "so keys expire at the wrong time if the primary changes; synchronize the clocks";
+                $"its clock is {offset.Duration().TotalSeconds:N0} s {(offset > TimeSpan.Zero ? "ahead of" : "behind")} that of {usual.Id.Name}, "
+            ) + "so keys expire at the wrong time if the primary changes; synchronize the clocks";
         }
 
         if (node.FreeBytes < MinFreeBytes)

@@ -59,7 +59,8 @@ public enum WriteRefusal
 internal static class RefusalText
 {
     public const string Contested = "a master of another history has been found; an operator has to force an election";
-    public const string DiskFailed = "the disk of the last in-sync master is full or has failed: free space, then restart its node; it serves reads meanwhile";
+    public const string DiskFailed =
+        "the disk of the last in-sync master is full or has failed: free space, then restart its node; it serves reads meanwhile";
     public const string Abandoned = "the deadline of the write has passed, or its client has gone";
     public const string TooFewInSync = "fewer masters are in sync than Masters:MinInSync requires";
     public const string QuotaReached =
@@ -84,18 +85,24 @@ internal static class RefusalText
                 : $"there are no masters, and none were elected: {OfRegistry(seen)}",
             WriteRefusal.ClustersDiffer => seen.Conflict!,
             WriteRefusal.HistoryContested => Contested,
-            WriteRefusal.MastersMissing when seen.DamagedAt is { } node => $"no in-sync master is alive ({inSync}): {OfDamage(node, seen.LostByDamage)}",
+            WriteRefusal.MastersMissing when seen.DamagedAt is { } node =>
+                $"no in-sync master is alive ({inSync}): {OfDamage(node, seen.LostByDamage)}",
             WriteRefusal.MastersMissing => $"no in-sync master is alive ({inSync})",
-            WriteRefusal.ViewLost => $"the registry has lost the view of the masters, and needs {seen.MissingMaster} to restore it: start that node",
+            WriteRefusal.ViewLost =>
+                $"the registry has lost the view of the masters, and needs {seen.MissingMaster} to restore it: start that node",
             WriteRefusal.StoreIsOlder => $"{seen.OlderStore}",
             WriteRefusal.PrimarySilent => seen.Registry != RegistryState.Working
                 ? $"{primary} does not answer, and no master can take over: {OfRegistry(seen)}"
-                : seen.InSync.Count > 0 ? $"{primary} does not answer; {secondary} takes over if the registry does not reach the primary either"
-                : $"no in-sync master has kept running ({inSync}); one that is back becomes the primary soon",
+            : seen.InSync.Count > 0
+                ? $"{primary} does not answer; {secondary} takes over if the registry does not reach the primary either"
+            : $"no in-sync master has kept running ({inSync}); one that is back becomes the primary soon",
             WriteRefusal.DiskFailed => DiskFailed,
-            WriteRefusal.SecondaryLost =>
-                $"{primary} has lost {secondary}"
-                + (seen.Registry == RegistryState.Working ? "; it continues alone soon" : $", and it cannot continue alone: {OfRegistry(seen)}"),
+            WriteRefusal.SecondaryLost => $"{primary} has lost {secondary}"
+                + (
+                    seen.Registry == RegistryState.Working
+                        ? "; it continues alone soon"
+                        : $", and it cannot continue alone: {OfRegistry(seen)}"
+                ),
             WriteRefusal.TooFewInSync => TooFewInSync,
             WriteRefusal.Stalled => $"{primary} has ordered writes, but cannot persist them",
             WriteRefusal.QuotaReached => QuotaReached,
@@ -107,29 +114,39 @@ internal static class RefusalText
     }
 
     // A forced election during the repair would lose data that the repair finds.
-    private static string OfDamage(string node, string? lost) => $"the data of {node} is damaged and was set aside; "
-        + (lost is null ? "wait, the nodes try to repair it; if nodes are off, start them"
-            : $"it was repaired without {lost}; start the nodes that are off, restore a backup, or force an election to go on without that");
+    private static string OfDamage(string node, string? lost) =>
+        $"the data of {node} is damaged and was set aside; "
+        + (
+            lost is null
+                ? "wait, the nodes try to repair it; if nodes are off, start them"
+                : $"it was repaired without {lost}; start the nodes that are off, restore a backup, or force an election to go on without that"
+        );
 
     /// <summary>Names voters that do not answer.</summary>
     public static string OfSilent(string[] voters) =>
-        voters.Length == 1 ? $"the voter {voters[0]} does not answer" : $"the voters {string.Join(", ", voters)} do not answer";
+        voters.Length == 1
+            ? $"the voter {voters[0]} does not answer"
+            : $"the voters {string.Join(", ", voters)} do not answer";
 
     // Names as many silent voters as a majority lacks.
-    private static string WhichOf(string[] silent, int voters) => ((voters / 2) + 1 - (voters - silent.Length)) switch
-    {
-        1 => string.Join(" or ", silent),
-        var needed when needed == silent.Length => string.Join(" and ", silent),
-        var needed => $"{needed} of them",
-    };
+    private static string WhichOf(string[] silent, int voters) =>
+        ((voters / 2) + 1 - (voters - silent.Length)) switch
+        {
+            1 => string.Join(" or ", silent),
+            var needed when needed == silent.Length => string.Join(" and ", silent),
+            var needed => $"{needed} of them",
+        };
 
     /// <summary>Returns the problem of the registry.</summary>
-    public static string OfRegistry(ClusterObservation seen) => seen.Registry switch
-    {
-        RegistryState.Silent when seen.SilentVoters is var silent && !seen.IsMajority(seen.Voters.Count - silent.Length) =>
-            $"{OfSilent(silent)}, and a majority has to; start {WhichOf(silent, seen.Voters.Count)}",
-        RegistryState.ReadOnly => "the registry's storage accepts no writes",
-        RegistryState.Silent => "the registry does not answer: its storage is down, or the node that ran it has failed",
-        _ => "the registry answers, so nodes may still be starting; if this lasts, see their logs",
-    };
+    public static string OfRegistry(ClusterObservation seen) =>
+        seen.Registry switch
+        {
+            RegistryState.Silent
+                when seen.SilentVoters is var silent && !seen.IsMajority(seen.Voters.Count - silent.Length) =>
+                $"{OfSilent(silent)}, and a majority has to; start {WhichOf(silent, seen.Voters.Count)}",
+            RegistryState.ReadOnly => "the registry's storage accepts no writes",
+            RegistryState.Silent =>
+                "the registry does not answer: its storage is down, or the node that ran it has failed",
+            _ => "the registry answers, so nodes may still be starting; if this lasts, see their logs",
+        };
 }

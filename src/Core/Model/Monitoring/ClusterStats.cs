@@ -18,7 +18,8 @@ public sealed record MemberStats(
     [property: Id(1)] bool IsGateway,
     [property: Id(2)] bool IsReachable,
     [property: Id(3)] SyncEstimate? Sync = null,
-    [property: Id(4)] DiskStats? Disk = null);
+    [property: Id(4)] DiskStats? Disk = null
+);
 
 /// <summary>How far a learner is with its sync.</summary>
 /// <param name="Done">The part that it has received, 0 to 1.</param>
@@ -56,7 +57,8 @@ public sealed record HotKeys(
     [property: Id(0)] string Node,
     [property: Id(1)] double ReadsPerSecond,
     [property: Id(2)] HotKey[] Keys,
-    [property: Id(3)] RankHolders[] Ranks)
+    [property: Id(3)] RankHolders[] Ranks
+)
 {
     /// <summary>The maximum number of keys.</summary>
     public const int MaxKeys = 100;
@@ -70,11 +72,19 @@ public sealed record HotKeys(
 /// <param name="ReadsPerSecond">Its reads at all nodes and gateways, estimated from a sample.</param>
 /// <param name="Nodes">The nodes that hold it: in-sync masters, and nodes with a copy.</param>
 [GenerateSerializer, Immutable, Alias("diststore.hotkey")]
-public sealed record HotKey([property: Id(0)] string Key, [property: Id(1)] double ReadsPerSecond, [property: Id(2)] string[] Nodes);
+public sealed record HotKey(
+    [property: Id(0)] string Key,
+    [property: Id(1)] double ReadsPerSecond,
+    [property: Id(2)] string[] Nodes
+);
 
 /// <summary>How many nodes hold a key of certain ranks. The key with the most reads has rank 1.</summary>
 /// <param name="From">The first rank.</param>
 /// <param name="To">The last rank.</param>
 /// <param name="Nodes">The average number of nodes.</param>
 [GenerateSerializer, Immutable, Alias("diststore.rankholders")]
-public readonly record struct RankHolders([property: Id(0)] long From, [property: Id(1)] long To, [property: Id(2)] double Nodes);
+public readonly record struct RankHolders(
+    [property: Id(0)] long From,
+    [property: Id(1)] long To,
+    [property: Id(2)] double Nodes
+);

@@ -5,4 +5,8 @@ namespace Diststore.Core.Model.Monitoring;
 /// <param name="FreeBytes">Free bytes of its file system; <see langword="null"/> if it cannot be read.</param>
 /// <param name="SizeBytes">All bytes of its file system.</param>
 [GenerateSerializer, Immutable, Alias("diststore.diskactivity")]
-public sealed record DiskStats([property: Id(0)] double? FsyncSeconds, [property: Id(1)] long? FreeBytes, [property: Id(2)] long? SizeBytes);
+public sealed record DiskStats(
+    [property: Id(0)] double? FsyncSeconds,
+    [property: Id(1)] long? FreeBytes,
+    [property: Id(2)] long? SizeBytes
+);

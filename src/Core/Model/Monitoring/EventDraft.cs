@@ -28,13 +28,21 @@ public sealed record EventDraft(string Kind, EventLevel Level, string Text, stri
     public static void Check(ClusterEvent[] events)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan(events.Length, IClusterEvents.MaxEvents);
-        if (events.Any(static one => new[] { one.Id, one.Node, one.Kind, one.Text, one.Detail ?? "" }.Any(static text => text.Length > MaxLength)))
+        if (
+            events.Any(static one =>
+                new[] { one.Id, one.Node, one.Kind, one.Text, one.Detail ?? "" }.Any(static text =>
+                    text.Length > MaxLength
+                )
+            )
+        )
         {
             throw new ArgumentException("an event is too long");
         }
     }
 
     // Does not cut between surrogates.
-    private static string Cut(string text) => text.Length <= MaxLength ? text
-        : text[..(char.IsHighSurrogate(text[MaxLength - 2]) ? MaxLength - 2 : MaxLength - 1)] + "…";
+    private static string Cut(string text) =>
+        text.Length <= MaxLength
+            ? text
+            : text[..(char.IsHighSurrogate(text[MaxLength - 2]) ? MaxLength - 2 : MaxLength - 1)] + "…";
 }

@@ -36,10 +36,12 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
         SeenByAll($"joined-{silo}", member, new("joined", EventLevel.Good, $"{member} joined the cluster"));
 
     /// <summary>Records that a node stops in an orderly way.</summary>
-    public void Left(string member, string silo) => SeenByAll(
-        $"ended-{silo}",
-        member,
-        new("left", EventLevel.Info, $"{member} leaves the cluster", "it stops in an orderly way"));
+    public void Left(string member, string silo) =>
+        SeenByAll(
+            $"ended-{silo}",
+            member,
+            new("left", EventLevel.Info, $"{member} leaves the cluster", "it stops in an orderly way")
+        );
 
     /// <summary>Records that a node was declared dead.</summary>
     public void Lost(string member, string silo) =>
@@ -52,8 +54,12 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
     public void StoreFailed(string reason) => Bad(Disk, $"{node} can no longer use its store", reason);
 
     /// <summary>Records that the node has set its damaged store aside.</summary>
-    public void StoreDamaged(string reason, string folder) => Bad(
-        Disk, $"{node} found its data damaged and goes on with an empty store", $"{reason}; it is kept in {folder}");
+    public void StoreDamaged(string reason, string folder) =>
+        Bad(
+            Disk,
+            $"{node} found its data damaged and goes on with an empty store",
+            $"{reason}; it is kept in {folder}"
+        );
 
     /// <summary>Records that the node may not join the cluster.</summary>
     public void JoinRefused(string reason) => Warning(Refused, $"{node} may not join the cluster", reason);
@@ -85,7 +91,8 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
                 Bad(
                     "forced-election",
                     $"{request.Node} was forced to be the primary",
-                    $"{by}; acknowledged writes may be lost");
+                    $"{by}; acknowledged writes may be lost"
+                );
                 break;
             default:
                 Info(Backup, $"{request.Node} sent a backup", by);
@@ -108,8 +115,12 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
         {
             Bad(Contested, "Writes are refused because of two histories", reason);
         }
-        else if (view.Primary == former.Primary && former.OtherInSync && !view.OtherInSync
-            && reason != DroppedByPrimary)
+        else if (
+            view.Primary == former.Primary
+            && former.OtherInSync
+            && !view.OtherInSync
+            && reason != DroppedByPrimary
+        )
         {
             OutOfSync(former.Other!.Name, reason, view.Epoch);
         }
@@ -125,10 +136,12 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
 
     internal void ViewStorageRecovered() => Good(Registry, "The registry's storage works again");
 
-    internal void TookOver(string former, TimeSpan waited) => Warning(
-        "took-over",
-        $"{node} took over from {former}",
-        $"{former} stopped answering; writes waited up to {Period(waited)}");
+    internal void TookOver(string former, TimeSpan waited) =>
+        Warning(
+            "took-over",
+            $"{node} took over from {former}",
+            $"{former} stopped answering; writes waited up to {Period(waited)}"
+        );
 
     internal void ReceivedRole(string former) => Info("handed-over", $"{former} handed the primary role to {node}");
 
@@ -152,22 +165,28 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
     }
 
     internal void OutOfSync(string master, string reason, long epoch) =>
-        record(new("out-of-sync", EventLevel.Warning, $"{master} is no longer in sync", reason)
-        {
-            SharedId = $"out-of-sync-{epoch}",
-            Node = master,
-        });
+        record(
+            new("out-of-sync", EventLevel.Warning, $"{master} is no longer in sync", reason)
+            {
+                SharedId = $"out-of-sync-{epoch}",
+                Node = master,
+            }
+        );
 
-    internal void WritesLost(LogPosition applied, string primary) => Bad(
-        LostWrites,
-        $"Acknowledged writes were lost, and {node} keeps them",
-        $"the primary {primary} does not have the log through {applied}");
+    internal void WritesLost(LogPosition applied, string primary) =>
+        Bad(
+            LostWrites,
+            $"Acknowledged writes were lost, and {node} keeps them",
+            $"the primary {primary} does not have the log through {applied}"
+        );
 
-    internal void DroppingWrites(LogPosition first, LogPosition last, string primary) => Warning(
-        LostWrites,
-        $"{node} drops writes from {first} to {last}, which may have been acknowledged",
-        $"the primary {primary} lacks some or all; this is normal after a power loss, "
-        + "and a loss if its disk was restored");
+    internal void DroppingWrites(LogPosition first, LogPosition last, string primary) =>
+        Warning(
+            LostWrites,
+            $"{node} drops writes from {first} to {last}, which may have been acknowledged",
+            $"the primary {primary} lacks some or all; this is normal after a power loss, "
+                + "and a loss if its disk was restored"
+        );
 
     internal void Repairing() =>
         Warning(Disk, $"{node} repairs its data with what the other nodes have", "no whole master is left");
@@ -194,13 +213,14 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
 
     internal void StoreHasRoom() => Good(Quota, "The store has room for all writes again");
 
-    private static string Period(TimeSpan time) => time switch
-    {
-        { TotalSeconds: < 10 } => time.TotalSeconds.ToString("0.0 's'", CultureInfo.InvariantCulture),
-        { TotalMinutes: < 2 } => time.TotalSeconds.ToString("0 's'", CultureInfo.InvariantCulture),
-        { TotalHours: < 2 } => time.TotalMinutes.ToString("0 'min'", CultureInfo.InvariantCulture),
-        _ => time.TotalHours.ToString("0 'h'", CultureInfo.InvariantCulture),
-    };
+    private static string Period(TimeSpan time) =>
+        time switch
+        {
+            { TotalSeconds: < 10 } => time.TotalSeconds.ToString("0.0 's'", CultureInfo.InvariantCulture),
+            { TotalMinutes: < 2 } => time.TotalSeconds.ToString("0 's'", CultureInfo.InvariantCulture),
+            { TotalHours: < 2 } => time.TotalMinutes.ToString("0 'min'", CultureInfo.InvariantCulture),
+            _ => time.TotalHours.ToString("0 'h'", CultureInfo.InvariantCulture),
+        };
 
     private void Info(string kind, string text, string? detail = null) =>
         record(new(kind, EventLevel.Info, text, detail));

@@ -38,7 +38,11 @@ public sealed class LatencyHistogram
         }
 
         int bucket = 0;
-        for (double below = _buckets[0]; below < total * part && bucket < _buckets.Length - 1; below += _buckets[bucket])
+        for (
+            double below = _buckets[0];
+            below < total * part && bucket < _buckets.Length - 1;
+            below += _buckets[bucket]
+        )
         {
             bucket++;
         }

@@ -9,10 +9,29 @@ public static class NodeMeters
     /// The buckets of histograms of latencies, in seconds. The OpenTelemetry conventions begin at 5 ms, but a hit takes less than
     /// 0.1 ms, and so does an fsync of a good disk.
     /// </summary>
-    public static InstrumentAdvice<double> LatencyBuckets { get; } = new()
-    {
-        HistogramBucketBoundaries = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10],
-    };
+    public static InstrumentAdvice<double> LatencyBuckets { get; } =
+        new()
+        {
+            HistogramBucketBoundaries =
+            [
+                0.0001,
+                0.00025,
+                0.0005,
+                0.001,
+                0.0025,
+                0.005,
+                0.01,
+                0.025,
+                0.05,
+                0.1,
+                0.25,
+                0.5,
+                1,
+                2.5,
+                5,
+                10,
+            ],
+        };
 
     /// <summary>
     /// Creates a meter for one node. Its tag keeps several nodes in one process from sharing instruments,

@@ -12,14 +12,16 @@ public readonly record struct RequestCounts(
     [property: Id(1)] double Hits,
     [property: Id(2)] double Writes,
     [property: Id(3)] double Errors,
-    [property: Id(4)] double Bytes)
+    [property: Id(4)] double Bytes
+)
 {
     /// <summary>Returns the sum of these numbers and others.</summary>
     public RequestCounts Plus(in RequestCounts other) =>
         new(Reads + other.Reads, Hits + other.Hits, Writes + other.Writes, Errors + other.Errors, Bytes + other.Bytes);
 
     /// <summary>Returns these numbers, each multiplied by a factor.</summary>
-    public RequestCounts Times(double factor) => new(Reads * factor, Hits * factor, Writes * factor, Errors * factor, Bytes * factor);
+    public RequestCounts Times(double factor) =>
+        new(Reads * factor, Hits * factor, Writes * factor, Errors * factor, Bytes * factor);
 }
 
 /// <summary>A key and how often clients read it.</summary>
@@ -44,7 +46,8 @@ public sealed record ProcessStats(
     [property: Id(3)] double? WriteSeconds,
     [property: Id(4)] int Connections,
     [property: Id(5)] double KeyReads,
-    [property: Id(6)] KeyStats[] Keys)
+    [property: Id(6)] KeyStats[] Keys
+)
 {
     /// <summary>The maximum number of keys.</summary>
     public const int MaxKeys = 1023;

@@ -26,7 +26,13 @@ public static class RequestTrace
         Current is null ? null : Source.StartActivity(name)?.SetTag("diststore.node", node);
 
     /// <summary>Adds a step that has ended.</summary>
-    public static ActivityContext Add(ActivityContext parent, string name, string node, DateTimeOffset start, DateTimeOffset end)
+    public static ActivityContext Add(
+        ActivityContext parent,
+        string name,
+        string node,
+        DateTimeOffset start,
+        DateTimeOffset end
+    )
     {
         using Activity? span = Source.StartActivity(name, ActivityKind.Internal, parent, startTime: start);
         span?.SetTag("diststore.node", node).SetEndTime(end.UtcDateTime);

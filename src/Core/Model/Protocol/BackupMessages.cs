@@ -18,7 +18,11 @@ public enum BackupOutcome
 /// <param name="Node">The master that serves the backup.</param>
 /// <param name="Id">The id for reading its parts.</param>
 [GenerateSerializer, Immutable, Alias("diststore.backupstart")]
-public sealed record BackupStart([property: Id(0)] BackupOutcome Outcome, [property: Id(1)] string Node, [property: Id(2)] Guid Id);
+public sealed record BackupStart(
+    [property: Id(0)] BackupOutcome Outcome,
+    [property: Id(1)] string Node,
+    [property: Id(2)] Guid Id
+);
 
 /// <summary>The next bytes of a backup.</summary>
 /// <param name="Bytes">The bytes; empty at the end; <see langword="null"/> if the backup has failed.</param>

@@ -51,7 +51,8 @@ public sealed record MessageRequest(
     [property: Id(1)] Guid Id = default,
     [property: Id(2)] long Number = 0,
     [property: Id(3)] Message[]? Messages = null,
-    [property: Id(4)] int[]? Receivers = null)
+    [property: Id(4)] int[]? Receivers = null
+)
 {
     /// <summary>Whether it may be sent again if its outcome is unknown. A message would arrive twice.</summary>
     public bool IsRepeatable => Messages is not { Length: > 0 };
@@ -88,4 +89,5 @@ public sealed record MessageReply(
     [property: Id(1)] Guid Link = default,
     [property: Id(2)] Message[]? Messages = null,
     [property: Id(3)] int[]? Receivers = null,
-    [property: Id(4)] MasterView? View = null);
+    [property: Id(4)] MasterView? View = null
+);

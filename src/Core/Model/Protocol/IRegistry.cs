@@ -78,14 +78,19 @@ public sealed record StorageReport(
     [property: Id(0)] MasterView? View,
     [property: Id(1)] bool IsWritable,
     [property: Id(2)] string? Awaited = null,
-    [property: Id(3)] OlderStore? Older = null);
+    [property: Id(3)] OlderStore? Older = null
+);
 
 /// <summary>The reply to an operator.</summary>
 /// <param name="Outcome">The outcome.</param>
 /// <param name="Detail">A text for the operator, if the request was not done.</param>
 /// <param name="View">The stored view.</param>
 [GenerateSerializer, Immutable, Alias("diststore.operatorreply")]
-public sealed record OperatorReply([property: Id(0)] RoleOutcome Outcome, [property: Id(1)] string? Detail, [property: Id(2)] MasterView? View);
+public sealed record OperatorReply(
+    [property: Id(0)] RoleOutcome Outcome,
+    [property: Id(1)] string? Detail,
+    [property: Id(2)] MasterView? View
+);
 
 /// <summary>The content of the registry's storage.</summary>
 /// <param name="View">The stored view; <see langword="null"/> if there is none.</param>

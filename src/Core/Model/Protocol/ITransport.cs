@@ -24,10 +24,12 @@ public interface ITransport
     /// <summary>
     /// Calls <see cref="IPeer.ReplicateAsync"/> of the other master. Each write waits for this, so a transport can have a faster way for it.
     /// </summary>
-    Task<ReplicateReply> ReplicateAsync(string master, ReplicateRequest request) => Peer(master).ReplicateAsync(request);
+    Task<ReplicateReply> ReplicateAsync(string master, ReplicateRequest request) =>
+        Peer(master).ReplicateAsync(request);
 
     /// <summary>Calls <see cref="IPeer.ConfirmEpochAsync"/> of the other master. Strong reads wait for this.</summary>
-    Task<MasterReply> ConfirmEpochAsync(string master, ConfirmRequest request) => Peer(master).ConfirmEpochAsync(request);
+    Task<MasterReply> ConfirmEpochAsync(string master, ConfirmRequest request) =>
+        Peer(master).ConfirmEpochAsync(request);
 
     /// <summary>Sends a datagram to all other nodes, by multicast or one by one. It may be lost.</summary>
     void Multicast(ReadOnlySpan<byte> datagram);
@@ -41,19 +43,13 @@ public interface ITransport
 public sealed class NodeNotFoundException : Exception
 {
     /// <summary>Creates an exception without a message, for serializers.</summary>
-    public NodeNotFoundException()
-    {
-    }
+    public NodeNotFoundException() { }
 
     /// <summary>Creates an exception with a message.</summary>
     public NodeNotFoundException(string message)
-        : base(message)
-    {
-    }
+        : base(message) { }
 
     /// <summary>Creates an exception with a message and a cause.</summary>
     public NodeNotFoundException(string message, Exception inner)
-        : base(message, inner)
-    {
-    }
+        : base(message, inner) { }
 }

@@ -22,7 +22,8 @@ public sealed record InvalidationPage(
     [property: Id(2)] LogPosition Through,
     [property: Id(3)] bool IsComplete,
     [property: Id(4)] bool RequiresReset,
-    [property: Id(5)] TimeSpan Age);
+    [property: Id(5)] TimeSpan Age
+);
 
 /// <summary>Polls the primary for changes. All other nodes send it repeatedly.</summary>
 /// <param name="Epoch">The epoch of the sender's view.</param>
@@ -36,7 +37,8 @@ public sealed record InvalidationRequest(
     [property: Id(1)] bool IsMaster,
     [property: Id(2)] Guid History,
     [property: Id(3)] LogPosition? Since,
-    [property: Id(4)] LocalEntriesReport? LocalEntries = null);
+    [property: Id(4)] LocalEntriesReport? LocalEntries = null
+);
 
 /// <summary>Reports whether a node holds any local-only entries.</summary>
 /// <param name="Node">The node.</param>
@@ -50,7 +52,8 @@ public sealed record LocalEntriesReport(
     [property: Id(1)] Guid IncarnationId,
     [property: Id(2)] long Number,
     [property: Id(3)] bool HasAny,
-    [property: Id(4)] PrimaryTimestamp LastTimestamp);
+    [property: Id(4)] PrimaryTimestamp LastTimestamp
+);
 
 /// <summary>A time on a primary's monotonic clock, in one view. Only that primary can interpret it.</summary>
 [GenerateSerializer, Immutable, Alias("diststore.primarytimestamp")]
@@ -66,7 +69,8 @@ public sealed record InvalidationReply(
     [property: Id(0)] MasterView? View,
     [property: Id(1)] InvalidationPage? Page = null,
     [property: Id(2)] PrimaryTimestamp Timestamp = default,
-    [property: Id(3)] DateTimeOffset? PrimaryClock = null);
+    [property: Id(3)] DateTimeOffset? PrimaryClock = null
+);
 
 /// <summary>Polls any node for changes. Gateways and <c>CLIENT TRACKING</c> send it repeatedly.</summary>
 /// <param name="History">The history of the position.</param>
@@ -80,7 +84,8 @@ public sealed record GatewayInvalidationRequest(
     [property: Id(1)] LogPosition? Since,
     [property: Id(2)] TimeSpan Wait,
     [property: Id(3)] TimeSpan MaxAge,
-    [property: Id(4)] InvalidationNumber LastInvalidation)
+    [property: Id(4)] InvalidationNumber LastInvalidation
+)
 {
     /// <summary>The maximum of <see cref="Wait"/>.</summary>
     public static TimeSpan MaxWait { get; } = TimeSpan.FromSeconds(1);
@@ -96,4 +101,7 @@ public readonly record struct InvalidationNumber([property: Id(0)] Guid Incarnat
 /// <param name="IsBusy">The node did not wait for a change, because too many polls wait. Pause before the next one.</param>
 [GenerateSerializer, Immutable, Alias("diststore.gatewayinvalidationreply")]
 public sealed record GatewayInvalidationReply(
-    [property: Id(0)] InvalidationPage Page, [property: Id(1)] InvalidationNumber LastInvalidation, [property: Id(2)] bool IsBusy = false);
+    [property: Id(0)] InvalidationPage Page,
+    [property: Id(1)] InvalidationNumber LastInvalidation,
+    [property: Id(2)] bool IsBusy = false
+);

@@ -5,19 +5,13 @@ namespace Diststore.Core.Model.Protocol;
 public sealed class OperatorRefusedException : Exception
 {
     /// <summary>Creates an exception without a message, for serializers.</summary>
-    public OperatorRefusedException()
-    {
-    }
+    public OperatorRefusedException() { }
 
     /// <summary>Creates an exception with a message.</summary>
     public OperatorRefusedException(string message)
-        : base(message)
-    {
-    }
+        : base(message) { }
 
     /// <summary>Creates an exception with a message and a cause.</summary>
     public OperatorRefusedException(string message, Exception inner)
-        : base(message, inner)
-    {
-    }
+        : base(message, inner) { }
 }

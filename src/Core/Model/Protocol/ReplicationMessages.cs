@@ -30,12 +30,17 @@ public sealed record WriteReply(
     [property: Id(5)] int[]? Failed = null,
     [property: Id(6)] bool IsReplay = false,
     [property: Id(7)] RunResult? Run = null,
-    [property: Id(8)] CommittedPosition? Committed = null);
+    [property: Id(8)] CommittedPosition? Committed = null
+);
 
 /// <summary>Asks the primary of an epoch to delete the next keys with a prefix, after a key if one is given.</summary>
 [GenerateSerializer, Immutable, Alias("diststore.prefixdeleterequest")]
 public sealed record PrefixDeleteRequest(
-    [property: Id(0)] long Epoch, [property: Id(1)] string Prefix, [property: Id(2)] string? After, [property: Id(3)] int Limit);
+    [property: Id(0)] long Epoch,
+    [property: Id(1)] string Prefix,
+    [property: Id(2)] string? After,
+    [property: Id(3)] int Limit
+);
 
 /// <summary>The reply to a <see cref="PrefixDeleteRequest"/>.</summary>
 /// <param name="Status"><see cref="WriteOutcome.Done"/>, or the outcome of the first delete that failed.</param>
@@ -53,7 +58,8 @@ public sealed record PrefixDeleteReply(
     [property: Id(3)] MasterView? View,
     [property: Id(4)] string? Detail = null,
     [property: Id(5)] LogPosition DeletedThrough = default,
-    [property: Id(6)] LogPosition Last = default);
+    [property: Id(6)] LogPosition Last = default
+);
 
 /// <summary>The writes that the primary persists and replicates together.</summary>
 /// <param name="Before">The end of the log before this batch.</param>
@@ -63,7 +69,8 @@ public sealed record PrefixDeleteReply(
 public sealed record Batch(
     [property: Id(0)] LogPosition Before,
     [property: Id(1)] ImmutableArray<Entry> Entries,
-    [property: Id(2)] DateTimeOffset OrderedAt)
+    [property: Id(2)] DateTimeOffset OrderedAt
+)
 {
     /// <summary>The position of the first entry.</summary>
     public LogPosition First => Entries[0].Version;
@@ -73,7 +80,9 @@ public sealed record Batch(
 
     /// <summary>The changes that users may see: all except internal rows.</summary>
     public IEnumerable<ChangedKey> Changes =>
-        Entries.Where(static entry => !InternalKeys.Is(entry.Key)).Select(static entry => new ChangedKey(entry.Key, entry.Version));
+        Entries
+            .Where(static entry => !InternalKeys.Is(entry.Key))
+            .Select(static entry => new ChangedKey(entry.Key, entry.Version));
 }
 
 /// <summary>The <see cref="StoreState.Digest"/> of the data at an applied position; zero if it is of no single position.</summary>
@@ -92,13 +101,17 @@ public sealed record ReplicateRequest(
     [property: Id(1)] MasterId To,
     [property: Id(2)] Batch? Batch,
     [property: Id(3)] LogPosition Commit,
-    [property: Id(4)] AppliedDigest Digest = default);
+    [property: Id(4)] AppliedDigest Digest = default
+);
 
 /// <summary>The reply to a <see cref="ReplicateRequest"/> or an <see cref="AlignRequest"/>.</summary>
 /// <param name="Persisted">The master holds the log through this position; <see langword="null"/> if it refuses.</param>
 /// <param name="View">The newest view that it knows, if it refuses.</param>
 [GenerateSerializer, Immutable, Alias("diststore.replicatereply")]
-public sealed record ReplicateReply([property: Id(0)] LogPosition? Persisted, [property: Id(1)] MasterView? View = null);
+public sealed record ReplicateReply(
+    [property: Id(0)] LogPosition? Persisted,
+    [property: Id(1)] MasterView? View = null
+);
 
 /// <summary>Describes the primary's log in a new view. The other master drops entries that are not in it.</summary>
 [GenerateSerializer, Immutable, Alias("diststore.alignrequest")]
@@ -106,7 +119,8 @@ public sealed record AlignRequest(
     [property: Id(0)] MasterView View,
     [property: Id(1)] MasterId To,
     [property: Id(2)] EpochHistory Epochs,
-    [property: Id(3)] LogPosition End);
+    [property: Id(3)] LogPosition End
+);
 
 /// <summary>Asks the other master whether the epoch of this view is still the newest.</summary>
 [GenerateSerializer, Immutable, Alias("diststore.confirmrequest")]
@@ -131,7 +145,11 @@ public sealed record LogReply([property: Id(0)] LogPresence Presence, [property:
 /// <param name="IsStreaming">Whether it receives batches.</param>
 [GenerateSerializer, Immutable, Alias("diststore.learnerreport")]
 public sealed record LearnerReport(
-    [property: Id(0)] long PagesTaken, [property: Id(1)] bool WasFullySynced, [property: Id(2)] bool IsFullSync, [property: Id(3)] bool IsStreaming);
+    [property: Id(0)] long PagesTaken,
+    [property: Id(1)] bool WasFullySynced,
+    [property: Id(2)] bool IsFullSync,
+    [property: Id(3)] bool IsStreaming
+);
 
 /// <summary>A node's identity and state, for the registry and for operators.</summary>
 /// <param name="Id">The node's identity.</param>
@@ -197,7 +215,8 @@ public sealed record PingReply(
     [property: Id(27)] DateTimeOffset Clock = default,
     [property: Id(28)] long? FreeBytes = null,
     [property: Id(29)] long LiveBytes = 0,
-    [property: Id(30)] MasterId[]? Reached = null)
+    [property: Id(30)] MasterId[]? Reached = null
+)
 {
     /// <summary>Whether the node may get a master's role now.</summary>
     public bool CanTakeRole => IsEligible && !IsLeaving;
@@ -206,7 +225,11 @@ public sealed record PingReply(
     public IEnumerable<QuarantinedStore> DamagedStores => Kept?.Where(static store => store.HasDamagedData) ?? [];
 
     /// <summary>What its damaged stores lack after a repair; <see langword="null"/> if none was repaired in part.</summary>
-    public string? LostByDamage => DamagedStores.Select(static store => store.Repair).FirstOrDefault(static repair => repair?.IsComplete == false)?.Lost;
+    public string? LostByDamage =>
+        DamagedStores
+            .Select(static store => store.Repair)
+            .FirstOrDefault(static repair => repair?.IsComplete == false)
+            ?.Lost;
 
     /// <summary>Returns whether that master has just answered a ping of the node.</summary>
     public bool HasReached(MasterId master) => Reached?.Contains(master) == true;
@@ -222,7 +245,8 @@ public sealed record SyncStartRequest(
     [property: Id(1)] MasterId From,
     [property: Id(2)] Guid History,
     [property: Id(3)] LogPosition SyncedThrough,
-    [property: Id(4)] long Attempt);
+    [property: Id(4)] long Attempt
+);
 
 /// <summary>How a learner syncs.</summary>
 public enum SyncKind
@@ -247,7 +271,8 @@ public sealed record SyncPageRequest(
     [property: Id(0)] MasterView View,
     [property: Id(1)] MasterId From,
     [property: Id(2)] string? After,
-    [property: Id(3)] long FirstSequence);
+    [property: Id(3)] long FirstSequence
+);
 
 /// <summary>A page of a full sync; <see langword="null"/> <paramref name="Page"/> if refused.</summary>
 [GenerateSerializer, Immutable, Alias("diststore.syncpagereply")]
@@ -258,7 +283,8 @@ public sealed record SyncPageReply([property: Id(0)] KeyPage? Page, [property: I
 public sealed record SyncChangesRequest(
     [property: Id(0)] MasterView View,
     [property: Id(1)] MasterId From,
-    [property: Id(2)] long Since);
+    [property: Id(2)] long Since
+);
 
 /// <summary>
 /// A page of changes. <paramref name="Page"/> is <see langword="null"/> if the request was refused,
@@ -268,7 +294,8 @@ public sealed record SyncChangesRequest(
 public sealed record SyncChangesReply(
     [property: Id(0)] ChangePage? Page,
     [property: Id(1)] bool IsCompacted,
-    [property: Id(2)] MasterView? View);
+    [property: Id(2)] MasterView? View
+);
 
 /// <summary>Requests all batches after the learner's applied position.</summary>
 [GenerateSerializer, Immutable, Alias("diststore.streamrequest")]
@@ -276,7 +303,8 @@ public sealed record StreamRequest(
     [property: Id(0)] MasterView View,
     [property: Id(1)] MasterId From,
     [property: Id(2)] LogPosition Applied,
-    [property: Id(3)] long Attempt);
+    [property: Id(3)] long Attempt
+);
 
 /// <summary>Reads a key from a node.</summary>
 /// <param name="Key">The key.</param>
@@ -290,7 +318,8 @@ public sealed record FetchRequest(
     [property: Id(1)] TimeSpan MaxAge,
     [property: Id(2)] bool IsStrong = false,
     [property: Id(3)] long MinSequence = 0,
-    [property: Id(4)] bool IncludesLocalHolders = false);
+    [property: Id(4)] bool IncludesLocalHolders = false
+);
 
 /// <summary>The outcome of a fetch.</summary>
 public enum FetchStatus
@@ -323,7 +352,8 @@ public sealed record FetchReply(
     [property: Id(4)] LogPosition CompleteThrough = default,
     [property: Id(5)] TimeSpan Age = default,
     [property: Id(6)] string[]? LocalHolders = null,
-    [property: Id(7)] Guid History = default);
+    [property: Id(7)] Guid History = default
+);
 
 /// <summary>A local-only entry of a node.</summary>
 /// <param name="Entry">The entry; <see langword="null"/> if there is none.</param>
@@ -340,4 +370,5 @@ public sealed record WatchReply(
     [property: Id(0)] ChangesResult? Page,
     [property: Id(1)] bool IsGone,
     [property: Id(2)] MasterView? View,
-    [property: Id(3)] bool IsBusy = false);
+    [property: Id(3)] bool IsBusy = false
+);

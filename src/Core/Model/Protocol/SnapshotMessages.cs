@@ -39,10 +39,12 @@ public sealed record SnapshotReply(
     [property: Id(3)] string Node,
     [property: Id(4)] Guid ContinuationId = default,
     [property: Id(5)] TimeSpan Age = default,
-    [property: Id(6)] MasterView? View = null)
+    [property: Id(6)] MasterView? View = null
+)
 {
     /// <summary>Creates a reply without entries.</summary>
-    internal static SnapshotReply Without(SnapshotStatus status, string node, MasterView? view = null) => new(status, [], 0, node, View: view);
+    internal static SnapshotReply Without(SnapshotStatus status, string node, MasterView? view = null) =>
+        new(status, [], 0, node, View: view);
 
     /// <summary>Returns all entries, or <see langword="null"/> if a part could not be fetched.</summary>
     /// <param name="ask">Fetches the part of a snapshot that begins at an index, from a node and by an id.</param>

@@ -39,7 +39,11 @@ public interface IQuarantine
     /// <param name="source">Has what the damaged store lacks.</param>
     /// <param name="cancellationToken">Stops the repair.</param>
     /// <returns>The result, and whether the node has to end now.</returns>
-    Task<(RepairAttempt Attempt, bool IsUsed)> RepairAsync(QuarantinedStore damaged, IRepairSource source, CancellationToken cancellationToken);
+    Task<(RepairAttempt Attempt, bool IsUsed)> RepairAsync(
+        QuarantinedStore damaged,
+        IRepairSource source,
+        CancellationToken cancellationToken
+    );
 }
 
 /// <summary>What the nodes have for the repair of a damaged store. Thread-safe.</summary>

@@ -173,20 +173,14 @@ public sealed class StoreFailedException : Exception
 {
     /// <summary>Creates an exception with a message.</summary>
     public StoreFailedException(string message)
-        : base(message)
-    {
-    }
+        : base(message) { }
 
     /// <summary>Creates an exception with a message and its cause.</summary>
     public StoreFailedException(string message, Exception inner)
-        : base(message, inner)
-    {
-    }
+        : base(message, inner) { }
 
     /// <summary>Creates an exception without a message.</summary>
-    public StoreFailedException()
-    {
-    }
+    public StoreFailedException() { }
 }
 
 /// <summary>The position of an unfinished full sync.</summary>
@@ -239,7 +233,13 @@ public enum PageOutcome
 /// <param name="MaxKeys">The limit of keys.</param>
 /// <param name="MaxBytes">The size of the page in bytes. The page ends with the head that reaches it.</param>
 /// <param name="NotExpiredAt">Excludes entries that have expired at this time.</param>
-public sealed record HeadScan(string Prefix, string? After, int MaxKeys, int MaxBytes, DateTimeOffset? NotExpiredAt = null)
+public sealed record HeadScan(
+    string Prefix,
+    string? After,
+    int MaxKeys,
+    int MaxBytes,
+    DateTimeOffset? NotExpiredAt = null
+)
 {
     /// <summary>The limit of rows that one scan reads, including tombstones and expired entries.</summary>
     public const int MaxRows = 4096;
@@ -285,7 +285,8 @@ public sealed record KeyPage(
     [property: Id(0)] ImmutableArray<Entry> Entries,
     [property: Id(1)] bool HasMore,
     [property: Id(2)] LogPosition Applied,
-    [property: Id(3)] long CompactedThrough)
+    [property: Id(3)] long CompactedThrough
+)
 {
     /// <summary>Returns the last key of the page, or <paramref name="after"/> if the page is empty.</summary>
     public string? LastKey(string? after) => Entries.Length > 0 ? Entries[^1].Key : after;
@@ -309,7 +310,8 @@ public sealed record ChangePage(
     [property: Id(4)] EpochHistory Epochs,
     [property: Id(5)] long CompactedThrough,
     [property: Id(6)] long IdempotencyExpiredThrough = 0,
-    [property: Id(7)] long ShortIdempotencyExpiredThrough = 0);
+    [property: Id(7)] long ShortIdempotencyExpiredThrough = 0
+);
 
 /// <summary>A row of the change index: a key and the sequence of its latest change.</summary>
 public readonly record struct IndexedChange(long Sequence, string Key);
@@ -322,7 +324,13 @@ public readonly record struct IndexedChange(long Sequence, string Key);
 /// <param name="Epochs">The epoch history up to <paramref name="Applied"/>.</param>
 /// <param name="CompactedThrough">The same value of <see cref="StoreState"/> at that time.</param>
 public sealed record ChangeIndexPage(
-    ImmutableArray<IndexedChange> Rows, long Through, bool IsComplete, LogPosition Applied, EpochHistory Epochs, long CompactedThrough)
+    ImmutableArray<IndexedChange> Rows,
+    long Through,
+    bool IsComplete,
+    LogPosition Applied,
+    EpochHistory Epochs,
+    long CompactedThrough
+)
 {
     /// <summary>The approximate limit of the keys of one page, in bytes.</summary>
     public const int MaxBytes = 1 << 20;

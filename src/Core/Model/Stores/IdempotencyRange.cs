@@ -9,7 +9,11 @@ namespace Diststore.Core.Model.Stores;
 public readonly record struct IdempotencyRange(long Count = 0, long ExpiredThrough = 0, long PurgedThrough = 0)
 {
     /// <summary>Returns the range after more records have expired.</summary>
-    public IdempotencyRange WithExpired(long through) => this with { ExpiredThrough = Math.Max(ExpiredThrough, through) };
+    public IdempotencyRange WithExpired(long through) =>
+        this with
+        {
+            ExpiredThrough = Math.Max(ExpiredThrough, through),
+        };
 }
 
 /// <summary>The next removal of expired idempotency records from a store.</summary>
@@ -20,5 +24,6 @@ public readonly record struct IdempotencyRange(long Count = 0, long ExpiredThrou
 public readonly record struct IdempotencyPurge(bool IsShort, long After, long End, bool IsEmpty)
 {
     /// <summary>Returns whether a row is one of the range's records.</summary>
-    public bool Covers(string key) => IsShort ? InternalKeys.IsShortIdempotencyRecord(key) : InternalKeys.IsIdempotencyRecord(key);
+    public bool Covers(string key) =>
+        IsShort ? InternalKeys.IsShortIdempotencyRecord(key) : InternalKeys.IsIdempotencyRecord(key);
 }

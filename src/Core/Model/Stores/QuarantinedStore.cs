@@ -40,27 +40,49 @@ public sealed record QuarantinedStore(
     [property: Id(7)] LogPosition Last,
     [property: Id(8)] long Keys,
     [property: Id(9)] long Bytes,
-    [property: Id(10)] RepairAttempt? Repair = null)
+    [property: Id(10)] RepairAttempt? Repair = null
+)
 {
     /// <summary>Whether the store is damaged and may hold replicated entries, so that a repair can bring them back.</summary>
-    public bool HasDamagedData => Reason == QuarantineReason.Damaged && (StoreId == Guid.Empty || Last != LogPosition.Zero || Keys > 0);
+    public bool HasDamagedData =>
+        Reason == QuarantineReason.Damaged && (StoreId == Guid.Empty || Last != LogPosition.Zero || Keys > 0);
 
     /// <summary>The warning for operators.</summary>
-    public string Warning => string.Create(
-        CultureInfo.InvariantCulture,
-        $"{(Reason == QuarantineReason.Damaged ? "a damaged store" : "a store with lost writes")} is kept in the folder kept/{Name} of the data directory "
-        + $"({(StoreId == Guid.Empty ? "" : $"{Keys:N0} keys, ")}{Math.Max(1, Bytes >> 20):N0} MiB): {Text.TrimEnd('.')}{Advice}");
+    public string Warning =>
+        string.Create(
+            CultureInfo.InvariantCulture,
+            $"{(Reason == QuarantineReason.Damaged ? "a damaged store" : "a store with lost writes")} is kept in the folder kept/{Name} of the data directory "
+                + $"({(StoreId == Guid.Empty ? "" : $"{Keys:N0} keys, ")}{Math.Max(1, Bytes >> 20):N0} MiB): {Text.TrimEnd('.')}{Advice}"
+        );
 
     private string Advice =>
         Reason != QuarantineReason.Damaged ? "; the runbook 'Acknowledged writes were lost' brings them back"
         : Repair is { IsComplete: false } ? Repair.Warning
-        : History == Guid.Empty ? "; check the disk; nothing shows whose data it is, so delete the folder yourself once two masters are in sync"
+        : History == Guid.Empty
+            ? "; check the disk; nothing shows whose data it is, so delete the folder yourself once two masters are in sync"
         : "; check the disk; unless an election was forced, delete the folder once two masters are in sync, or the node does so after a daily scrub";
 
     /// <summary>Describes a store that is about to be kept.</summary>
-    public static QuarantinedStore Of(QuarantineReason reason, string text, DateTimeOffset at, Guid storeId, StoreState state)
+    public static QuarantinedStore Of(
+        QuarantineReason reason,
+        string text,
+        DateTimeOffset at,
+        Guid storeId,
+        StoreState state
+    )
     {
         ArgumentNullException.ThrowIfNull(state);
-        return new QuarantinedStore("", reason, text, at, storeId, state.History, state.Applied, state.Last, state.Entries, Bytes: 0);
+        return new QuarantinedStore(
+            "",
+            reason,
+            text,
+            at,
+            storeId,
+            state.History,
+            state.Applied,
+            state.Last,
+            state.Entries,
+            Bytes: 0
+        );
     }
 }

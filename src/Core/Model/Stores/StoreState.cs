@@ -54,14 +54,30 @@ public sealed record StoreState(
     IdempotencyRange ShortIdempotency = default,
     long ShortIdempotencyBytes = 0,
     Guid ClusterIdentity = default,
-    long Digest = 0)
+    long Digest = 0
+)
 {
     // The epochs after a backup may have been used already. Skipping some ensures that none is used twice.
     private const int EpochsSkipped = 1000;
 
     /// <summary>The state of a new store.</summary>
-    public static StoreState Empty { get; } = new(
-        0, null, Guid.Empty, EpochHistory.Empty, LogPosition.Zero, ImmutableList<Batch>.Empty, 0, true, null, null, 0, 0, 0, 0);
+    public static StoreState Empty { get; } =
+        new(
+            0,
+            null,
+            Guid.Empty,
+            EpochHistory.Empty,
+            LogPosition.Zero,
+            ImmutableList<Batch>.Empty,
+            0,
+            true,
+            null,
+            null,
+            0,
+            0,
+            0,
+            0
+        );
 
     // Bytes on disk that an idempotency record needs besides its key and value: the head of its row, its row in the
     // change index, and what the engine adds to both.
@@ -76,7 +92,8 @@ public sealed record StoreState(
     /// <summary>
     /// The digest with the position of the data. In the middle of a sync, the data is of no single position.
     /// </summary>
-    public AppliedDigest AppliedDigest => IsFullySynced && SyncedThrough is null ? new AppliedDigest(Applied, Digest) : default;
+    public AppliedDigest AppliedDigest =>
+        IsFullySynced && SyncedThrough is null ? new AppliedDigest(Applied, Digest) : default;
 
     /// <summary>The position from which a sync can continue with changes; zero if a full sync is needed.</summary>
     public LogPosition SyncPosition => SyncedThrough ?? (IsFullySynced ? Applied : LogPosition.Zero);
@@ -96,11 +113,12 @@ public sealed record StoreState(
     }
 
     /// <summary>Returns the state after a local-only entry has changed its size; null stands for no entry.</summary>
-    public StoreState WithLocal(long? old, long? bytes) => this with
-    {
-        LocalEntries = LocalEntries + (bytes is null ? 0 : 1) - (old is null ? 0 : 1),
-        LocalBytes = LocalBytes + (bytes ?? 0) - (old ?? 0),
-    };
+    public StoreState WithLocal(long? old, long? bytes) =>
+        this with
+        {
+            LocalEntries = LocalEntries + (bytes is null ? 0 : 1) - (old is null ? 0 : 1),
+            LocalBytes = LocalBytes + (bytes ?? 0) - (old ?? 0),
+        };
 
     /// <summary>
     /// Decides whether a batch may be persisted. This check fences off a former primary: the request's
@@ -114,7 +132,10 @@ public sealed record StoreState(
             return AppendStatus.StaleEpoch;
         }
 
-        bool fits = batch.Before == Last || Epochs.Contains(batch.Last, Applied) || Pending.Exists(pending => pending.Last == batch.Last);
+        bool fits =
+            batch.Before == Last
+            || Epochs.Contains(batch.Last, Applied)
+            || Pending.Exists(pending => pending.Last == batch.Last);
         return IsFullySynced && fits ? AppendStatus.Persisted : AppendStatus.Gap;
     }
 
@@ -159,11 +180,15 @@ public sealed record StoreState(
         ImmutableList<Batch> applied = Pending.GetRange(0, count);
         StoreState next = this with
         {
-            Epochs = applied.Aggregate(Epochs, static (epochs, batch) => epochs.With(batch.First.Epoch, batch.First.Sequence)),
+            Epochs = applied.Aggregate(Epochs, static (epochs, batch) =>
+                epochs.With(batch.First.Epoch, batch.First.Sequence)
+            ),
             Applied = commit,
             Pending = Pending.RemoveRange(0, count),
             Idempotency = Idempotency.WithExpired(FindExpiredThrough(applied, InternalKeys.IdempotencyExpiredThrough)),
-            ShortIdempotency = ShortIdempotency.WithExpired(FindExpiredThrough(applied, InternalKeys.ShortIdempotencyExpiredThrough)),
+            ShortIdempotency = ShortIdempotency.WithExpired(
+                FindExpiredThrough(applied, InternalKeys.ShortIdempotencyExpiredThrough)
+            ),
         };
         return (applied, next);
     }
@@ -176,7 +201,8 @@ public sealed record StoreState(
         {
             foreach (Entry entry in batch.Entries)
             {
-                through = entry.Key == row ? Math.Max(through, InternalKeys.ReadIdempotencyExpiredThrough(entry)) : through;
+                through =
+                    entry.Key == row ? Math.Max(through, InternalKeys.ReadIdempotencyExpiredThrough(entry)) : through;
             }
         }
 
@@ -249,7 +275,9 @@ public sealed record StoreState(
             return (false, this);
         }
 
-        return after is not null && page.CompactedThrough > Cursor!.FirstSequence ? (false, this with { Cursor = null }) : (true, this);
+        return after is not null && page.CompactedThrough > Cursor!.FirstSequence
+            ? (false, this with { Cursor = null })
+            : (true, this);
     }
 
     /// <summary>Returns the state after a page was written.</summary>
@@ -270,18 +298,18 @@ public sealed record StoreState(
         ArgumentNullException.ThrowIfNull(page);
         return epoch < HighestEpoch ? null
             : page.IsComplete
-            ? this with
-            {
-                Applied = page.Applied,
-                Epochs = page.Epochs,
-                CompactedThrough = Math.Max(CompactedThrough, page.CompactedThrough),
-                IsFullySynced = true,
-                Cursor = null,
-                SyncedThrough = null,
-                Pending = PendingAfter(page.Applied),
-                Idempotency = Idempotency with { ExpiredThrough = page.IdempotencyExpiredThrough },
-                ShortIdempotency = ShortIdempotency with { ExpiredThrough = page.ShortIdempotencyExpiredThrough },
-            }
+                ? this with
+                {
+                    Applied = page.Applied,
+                    Epochs = page.Epochs,
+                    CompactedThrough = Math.Max(CompactedThrough, page.CompactedThrough),
+                    IsFullySynced = true,
+                    Cursor = null,
+                    SyncedThrough = null,
+                    Pending = PendingAfter(page.Applied),
+                    Idempotency = Idempotency with { ExpiredThrough = page.IdempotencyExpiredThrough },
+                    ShortIdempotency = ShortIdempotency with { ExpiredThrough = page.ShortIdempotencyExpiredThrough },
+                }
             : this with { SyncedThrough = page.Epochs.PositionAt(page.Through) ?? SyncedThrough };
     }
 
@@ -292,27 +320,44 @@ public sealed record StoreState(
     public long CompactsThrough(long keepFrom) => Math.Min(keepFrom - 1, Applied.Sequence);
 
     /// <summary>Returns the state after tombstones up to that sequence were removed.</summary>
-    public StoreState WithCompactedThrough(long through) => this with { CompactedThrough = Math.Max(CompactedThrough, through) };
+    public StoreState WithCompactedThrough(long through) =>
+        this with
+        {
+            CompactedThrough = Math.Max(CompactedThrough, through),
+        };
 
     /// <summary>
     /// The next removal of expired idempotency records; <see langword="null"/> if none have expired since the last one.
     /// </summary>
-    public IdempotencyPurge? NextPurge => PurgeOf(ShortIdempotency, isShort: true) ?? PurgeOf(Idempotency, isShort: false);
+    public IdempotencyPurge? NextPurge =>
+        PurgeOf(ShortIdempotency, isShort: true) ?? PurgeOf(Idempotency, isShort: false);
 
     /// <summary>Returns the state after the records of a purge were removed up to a sequence.</summary>
-    public StoreState WithPurged(IdempotencyPurge purge, long through) => purge.IsShort
-        ? this with { ShortIdempotency = Purged(ShortIdempotency, through) }
-        : this with { Idempotency = Purged(Idempotency, through) };
+    public StoreState WithPurged(IdempotencyPurge purge, long through) =>
+        purge.IsShort
+            ? this with
+            {
+                ShortIdempotency = Purged(ShortIdempotency, through),
+            }
+            : this with
+            {
+                Idempotency = Purged(Idempotency, through),
+            };
 
-    private IdempotencyPurge? PurgeOf(IdempotencyRange records, bool isShort) => records.PurgedThrough < PurgesThrough(records)
-        ? new IdempotencyPurge(isShort, records.PurgedThrough, PurgesThrough(records), records.Count == 0)
-        : null;
+    private IdempotencyPurge? PurgeOf(IdempotencyRange records, bool isShort) =>
+        records.PurgedThrough < PurgesThrough(records)
+            ? new IdempotencyPurge(isShort, records.PurgedThrough, PurgesThrough(records), records.Count == 0)
+            : null;
 
     private IdempotencyRange Purged(IdempotencyRange records, long through) =>
-        records with { PurgedThrough = Math.Max(records.PurgedThrough, Math.Min(through, PurgesThrough(records))) };
+        records with
+        {
+            PurgedThrough = Math.Max(records.PurgedThrough, Math.Min(through, PurgesThrough(records))),
+        };
 
     // Zero during a full sync, because its pages may still bring older records.
-    private long PurgesThrough(IdempotencyRange records) => IsFullySynced ? Math.Min(records.ExpiredThrough, Applied.Sequence) : 0;
+    private long PurgesThrough(IdempotencyRange records) =>
+        IsFullySynced ? Math.Min(records.ExpiredThrough, Applied.Sequence) : 0;
 
     /// <summary>
     /// Returns the state in which the data is the start of another history. After an unfinished sync, the store may
@@ -326,26 +371,35 @@ public sealed record StoreState(
     public StoreState StartHistory(MasterView view, LogPosition highest)
     {
         ArgumentNullException.ThrowIfNull(view);
-        StoreState started = this with { History = view.History, IsFullySynced = true, Cursor = null, SyncedThrough = null };
+        StoreState started = this with
+        {
+            History = view.History,
+            IsFullySynced = true,
+            Cursor = null,
+            SyncedThrough = null,
+        };
         ImmutableList<Batch> pending = PendingAfter(highest);
 
         // Batches that follow the highest entry keep their positions, so a watcher that has seen one of them can continue.
         LogPosition start = pending.Count > 0 ? highest : new LogPosition(view.Epoch, highest.Sequence + 1);
         bool isIncomplete = !IsFullySynced || highest.Sequence > Applied.Sequence;
-        started = highest.Sequence <= Applied.Sequence
+        started =
+            highest.Sequence <= Applied.Sequence
+                ? started
+                : started with
+                {
+                    Epochs = Epochs.With(start.Epoch, start.Sequence),
+                    Applied = start,
+                    Pending = pending,
+                    CompactedThrough = Math.Max(CompactedThrough, start.Sequence),
+                };
+        return !isIncomplete
             ? started
             : started with
             {
-                Epochs = Epochs.With(start.Epoch, start.Sequence),
-                Applied = start,
-                Pending = pending,
-                CompactedThrough = Math.Max(CompactedThrough, start.Sequence),
+                Idempotency = started.Idempotency with { ExpiredThrough = started.Last.Sequence },
+                ShortIdempotency = started.ShortIdempotency with { ExpiredThrough = started.Last.Sequence },
             };
-        return !isIncomplete ? started : started with
-        {
-            Idempotency = started.Idempotency with { ExpiredThrough = started.Last.Sequence },
-            ShortIdempotency = started.ShortIdempotency with { ExpiredThrough = started.Last.Sequence },
-        };
     }
 
     /// <summary>
@@ -388,18 +442,27 @@ public sealed record StoreState(
     public RepairedStore Repaired(Guid id, Guid newId, StoreState built, bool isLogIntact, bool isIndexIntact)
     {
         ArgumentNullException.ThrowIfNull(built);
-        bool isComplete = isLogIntact && IsFullySynced && built.Digest == Digest && built.Entries == Entries
-            && built.Idempotency.Count == Idempotency.Count && built.ShortIdempotency.Count == ShortIdempotency.Count;
-        return new RepairedStore(isComplete ? id : newId, isComplete, this with
-        {
-            CompactedThrough = isComplete && isIndexIntact ? CompactedThrough : Applied.Sequence,
-            IsFullySynced = isComplete,
-            Cursor = null,
-            SyncedThrough = null,
-            LocalEntries = 0,
-            LocalBytes = 0,
-            Digest = built.Digest,
-        });
+        bool isComplete =
+            isLogIntact
+            && IsFullySynced
+            && built.Digest == Digest
+            && built.Entries == Entries
+            && built.Idempotency.Count == Idempotency.Count
+            && built.ShortIdempotency.Count == ShortIdempotency.Count;
+        return new RepairedStore(
+            isComplete ? id : newId,
+            isComplete,
+            this with
+            {
+                CompactedThrough = isComplete && isIndexIntact ? CompactedThrough : Applied.Sequence,
+                IsFullySynced = isComplete,
+                Cursor = null,
+                SyncedThrough = null,
+                LocalEntries = 0,
+                LocalBytes = 0,
+                Digest = built.Digest,
+            }
+        );
     }
 
     /// <summary>
@@ -408,10 +471,23 @@ public sealed record StoreState(
     /// </summary>
     /// <param name="epoch">The highest epoch that the caller knows. A higher one in the store wins.</param>
     /// <param name="cluster">The identity of the new cluster, or empty to join any.</param>
-    public StoreState WithoutView(long epoch, Guid cluster) => epoch < HighestEpoch ? this
+    public StoreState WithoutView(long epoch, Guid cluster) =>
+        epoch < HighestEpoch ? this
         : Last == LogPosition.Zero && Entries == 0
-        ? Empty with { LocalEntries = LocalEntries, LocalBytes = LocalBytes, ClusterIdentity = cluster }
-        : this with { HighestEpoch = HighestEpoch + EpochsSkipped, View = null, Candidate = null, CandidateEpoch = 0, ClusterIdentity = cluster };
+            ? Empty with
+            {
+                LocalEntries = LocalEntries,
+                LocalBytes = LocalBytes,
+                ClusterIdentity = cluster,
+            }
+        : this with
+        {
+            HighestEpoch = HighestEpoch + EpochsSkipped,
+            View = null,
+            Candidate = null,
+            CandidateEpoch = 0,
+            ClusterIdentity = cluster,
+        };
 
     // Returns the pending batches that continue at a new applied position. Others may have arrived during the sync.
     private ImmutableList<Batch> PendingAfter(LogPosition applied)

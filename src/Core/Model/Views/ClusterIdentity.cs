@@ -12,9 +12,10 @@ internal static class ClusterIdentity
     public static bool Differ(Guid one, Guid other) => one != other && one != Guid.Empty && other != Guid.Empty;
 
     /// <summary>Returns the replies without those of nodes that belong to another cluster.</summary>
-    public static Dictionary<string, PingReply> ExcludeForeign(Guid cluster, IReadOnlyDictionary<string, PingReply> replies) => replies
-        .Where(reply => !Differ(cluster, reply.Value.ClusterIdentity))
-        .ToDictionary(StringComparer.Ordinal);
+    public static Dictionary<string, PingReply> ExcludeForeign(
+        Guid cluster,
+        IReadOnlyDictionary<string, PingReply> replies
+    ) => replies.Where(reply => !Differ(cluster, reply.Value.ClusterIdentity)).ToDictionary(StringComparer.Ordinal);
 
     /// <summary>
     /// Finds the cluster that the nodes belong to while no view is stored. Running masters decide. Without masters, the
@@ -27,17 +28,22 @@ internal static class ClusterIdentity
     {
         PingReply[] masters = [.. replies.Where(static reply => reply.Role != NodeRole.Copies)];
         PingReply[] holders = [.. replies.Where(static reply => reply.HasReplicatedData)];
-        PingReply[][] clusters = [.. (masters.Length > 0 ? masters : holders.Length > 0 ? holders : replies)
-            .Where(static reply => reply.ClusterIdentity != Guid.Empty)
-            .GroupBy(static reply => reply.ClusterIdentity)
-            .Select(static group => group.OrderBy(static reply => reply.Id.Name, StringComparer.Ordinal).ToArray())
-            .OrderBy(static group => group[0].Id.Name, StringComparer.Ordinal)];
-        conflict = clusters.Length < 2 ? null
-            : $"{string.Join(" and ", clusters.Select(Describe))} hold data of different clusters; "
-                + "decide which data to keep, and empty the other nodes (diststore restore --empty)";
+        PingReply[][] clusters = [.. (
+                masters.Length > 0 ? masters
+                : holders.Length > 0 ? holders
+                : replies
+            ).Where(static reply => reply.ClusterIdentity != Guid.Empty).GroupBy(static reply => reply.ClusterIdentity).Select(static group => group.OrderBy(static reply => reply.Id.Name, StringComparer.Ordinal).ToArray()).OrderBy(static group => group[0].Id.Name, StringComparer.Ordinal)];
+        conflict =
+            clusters.Length < 2
+                ? null
+                : $"{string.Join(" and ", clusters.Select(Describe))} hold data of different clusters; "
+                    + "decide which data to keep, and empty the other nodes (diststore restore --empty)";
         return clusters.Length == 1 ? clusters[0][0].ClusterIdentity : Guid.Empty;
     }
 
     private static string Describe(PingReply[] nodes) =>
-        string.Join(", ", nodes.Select(static node => $"{node.Id.Name} ({node.Keys} {(node.Keys == 1 ? "key" : "keys")})"));
+        string.Join(
+            ", ",
+            nodes.Select(static node => $"{node.Id.Name} ({node.Keys} {(node.Keys == 1 ? "key" : "keys")})")
+        );
 }

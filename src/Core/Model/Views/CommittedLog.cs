@@ -12,16 +12,31 @@ namespace Diststore.Core.Model.Views;
 /// <param name="Position">The newest position that a node has reported as applied.</param>
 /// <param name="At">When the registry saw the position move, by its wall clock.</param>
 [GenerateSerializer, Immutable, Alias("diststore.committedlog")]
-public sealed record CommittedLog([property: Id(0)] Guid History, [property: Id(1)] LogPosition Position, [property: Id(2)] DateTimeOffset At)
+public sealed record CommittedLog(
+    [property: Id(0)] Guid History,
+    [property: Id(1)] LogPosition Position,
+    [property: Id(2)] DateTimeOffset At
+)
 {
     /// <summary>Returns the known position if it is newer in that history than the stored one; otherwise the stored one.</summary>
     internal static CommittedLog? Newest(Guid history, CommittedLog? stored, CommittedLog? known) =>
-        known?.History == history && !(stored?.History == history && stored.Position >= known.Position) ? known : stored;
+        known?.History == history && !(stored?.History == history && stored.Position >= known.Position)
+            ? known
+            : stored;
 
     /// <summary>Returns the newest position after a round of pings.</summary>
-    internal static CommittedLog? After(CommittedLog? known, Guid history, IEnumerable<PingReply> replies, DateTimeOffset now)
+    internal static CommittedLog? After(
+        CommittedLog? known,
+        Guid history,
+        IEnumerable<PingReply> replies,
+        DateTimeOffset now
+    )
     {
-        LogPosition newest = replies.Where(reply => reply.View?.History == history).Select(static reply => reply.Committed).DefaultIfEmpty().Max();
+        LogPosition newest = replies
+            .Where(reply => reply.View?.History == history)
+            .Select(static reply => reply.Committed)
+            .DefaultIfEmpty()
+            .Max();
         return newest == LogPosition.Zero ? known : Newest(history, known, new CommittedLog(history, newest, now));
     }
 

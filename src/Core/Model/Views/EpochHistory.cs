@@ -40,17 +40,24 @@ public sealed record EpochHistory([property: Id(0)] ImmutableArray<EpochStart> S
 
     /// <summary>Returns this history after a batch of that epoch was appended.</summary>
     public EpochHistory With(long epoch, long firstSequence) =>
-        Starts.Length > 0 && Starts[^1].Epoch == epoch ? this
-        : new(Starts.RemoveRange(0, Math.Max(0, Starts.Length + 1 - MaxEpochs)).Add(new EpochStart(epoch, firstSequence)));
+        Starts.Length > 0 && Starts[^1].Epoch == epoch
+            ? this
+            : new(
+                Starts
+                    .RemoveRange(0, Math.Max(0, Starts.Length + 1 - MaxEpochs))
+                    .Add(new EpochStart(epoch, firstSequence))
+            );
 
     /// <summary>Returns whether the log up to <paramref name="last"/> contains a position.</summary>
     public bool Contains(LogPosition position, LogPosition last) =>
-        position == LogPosition.Zero || (position.Sequence <= last.Sequence && PositionAt(position.Sequence) == position);
+        position == LogPosition.Zero
+        || (position.Sequence <= last.Sequence && PositionAt(position.Sequence) == position);
 
     /// <summary>Decides whether the log up to <paramref name="last"/> has a position. Epochs that are not kept any more prove nothing.</summary>
     public LogPresence Find(LogPosition position, LogPosition last) =>
         Contains(position, last) ? LogPresence.Contained
-        : Starts.Length == MaxEpochs && position.Sequence < Starts[0].FirstSequence && position.Epoch < Starts[0].Epoch ? LogPresence.TooOld
+        : Starts.Length == MaxEpochs && position.Sequence < Starts[0].FirstSequence && position.Epoch < Starts[0].Epoch
+            ? LogPresence.TooOld
         : LogPresence.Missing;
 
     /// <summary>Returns the log position of a sequence, if its epoch is still known.</summary>

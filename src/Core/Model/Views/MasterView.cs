@@ -13,7 +13,8 @@ namespace Diststore.Core.Model.Views;
 public sealed record MasterId(
     [property: Id(0)] string Name,
     [property: Id(1)] Guid StoreId,
-    [property: Id(2)] Guid IncarnationId)
+    [property: Id(2)] Guid IncarnationId
+)
 {
     /// <inheritdoc/>
     public override string ToString() => $"{Name}/{StoreId.ToString()[..4]}/{IncarnationId.ToString()[..4]}";
@@ -47,7 +48,8 @@ public sealed record MasterView(
     [property: Id(6)] bool IsContested = false,
     [property: Id(7)] RestartReservation? Reservation = null,
     [property: Id(8)] Maintenance? Maintenance = null,
-    [property: Id(9)] Guid ClusterIdentity = default)
+    [property: Id(9)] Guid ClusterIdentity = default
+)
 {
     /// <summary>The masters that hold every acknowledged write, the primary first.</summary>
     public IEnumerable<MasterId> InSyncSet
@@ -63,7 +65,10 @@ public sealed record MasterView(
     }
 
     /// <summary>Returns the role of a node in this view. It may have restarted since then.</summary>
-    public NodeRole RoleOf(string node) => node == Primary.Name ? RoleOf(Primary) : node == Other?.Name ? RoleOf(Other) : NodeRole.Copies;
+    public NodeRole RoleOf(string node) =>
+        node == Primary.Name ? RoleOf(Primary)
+        : node == Other?.Name ? RoleOf(Other)
+        : NodeRole.Copies;
 
     /// <summary>Returns the role of that master in this view.</summary>
     public NodeRole RoleOf(MasterId id) =>
@@ -99,14 +104,22 @@ public sealed record MasterView(
 /// <param name="Duration">The longest wait, on the registry's clock.</param>
 [GenerateSerializer, Immutable, Alias("diststore.restartreservation")]
 public sealed record RestartReservation(
-    [property: Id(0)] string Name, [property: Id(1)] Guid StoreId, [property: Id(2)] LogPosition AppliedThrough, [property: Id(3)] TimeSpan Duration);
+    [property: Id(0)] string Name,
+    [property: Id(1)] Guid StoreId,
+    [property: Id(2)] LogPosition AppliedThrough,
+    [property: Id(3)] TimeSpan Duration
+);
 
 /// <summary>A maintenance that an operator announced: the master will soon be back. Items form a linked list.</summary>
 /// <param name="StoreId">The master's store.</param>
 /// <param name="Duration">The length of the maintenance, on the registry's clock.</param>
 /// <param name="Next">The maintenance of the other master, if any.</param>
 [GenerateSerializer, Immutable, Alias("diststore.maintenance")]
-public sealed record Maintenance([property: Id(0)] Guid StoreId, [property: Id(1)] TimeSpan Duration, [property: Id(2)] Maintenance? Next = null)
+public sealed record Maintenance(
+    [property: Id(0)] Guid StoreId,
+    [property: Id(1)] TimeSpan Duration,
+    [property: Id(2)] Maintenance? Next = null
+)
 {
     /// <summary>Returns the items of a list, which may be <see langword="null"/>.</summary>
     public static IEnumerable<Maintenance> All(Maintenance? list)
@@ -121,6 +134,9 @@ public sealed record Maintenance([property: Id(0)] Guid StoreId, [property: Id(1
     public static Maintenance? Where(Maintenance? list, Func<Maintenance, bool> matches)
     {
         ArgumentNullException.ThrowIfNull(matches);
-        return All(list).Where(matches).Reverse().Aggregate((Maintenance?)null, static (rest, one) => one with { Next = rest });
+        return All(list)
+            .Where(matches)
+            .Reverse()
+            .Aggregate((Maintenance?)null, static (rest, one) => one with { Next = rest });
     }
 }

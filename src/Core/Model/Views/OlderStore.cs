@@ -14,13 +14,15 @@ public sealed record OlderStore(
     [property: Id(1)] LogPosition Last,
     [property: Id(2)] LogPosition Committed,
     [property: Id(3)] string? Missing,
-    [property: Id(4)] bool IsBeingRepaired = false)
+    [property: Id(4)] bool IsBeingRepaired = false
+)
 {
     /// <summary>Returns a sentence for operators, without a full stop.</summary>
     public override string ToString()
     {
         string accept = $"or accept the loss with 'diststore force-election {Name}'";
-        string advice = IsBeingRepaired ? $"wait, the nodes try to repair the data of {Missing}, which may have the rest"
+        string advice =
+            IsBeingRepaired ? $"wait, the nodes try to repair the data of {Missing}, which may have the rest"
             : Missing is null ? $"restore a backup, {accept}"
             : $"start {Missing}, which may have the rest, {accept}";
         return $"the data of {Name} ends at {Last}, but writes up to {Committed} were acknowledged; {advice}";

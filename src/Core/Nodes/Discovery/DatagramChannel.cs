@@ -3,15 +3,28 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Core.Nodes.Discovery;
 
 /// <summary>Sends and reads the datagrams of a node. Thread-safe.</summary>
-internal sealed class DatagramChannel(string name, IReadOnlyList<ReadOnlyMemory<byte>> clusterKeys, ITransport transport)
+internal sealed class DatagramChannel(
+    string name,
+    IReadOnlyList<ReadOnlyMemory<byte>> clusterKeys,
+    ITransport transport
+)
 {
-    private readonly ReadOnlyMemory<byte>[] _keys = clusterKeys.Count == 0 ? [ReadOnlyMemory<byte>.Empty] : [.. clusterKeys];
+    private readonly ReadOnlyMemory<byte>[] _keys =
+        clusterKeys.Count == 0 ? [ReadOnlyMemory<byte>.Empty] : [.. clusterKeys];
     private readonly ulong _sender = DatagramCodec.SenderOf(name);
 
     public void SendWhoHas(ulong requestId, string key, bool includingLocalOnly, bool asksEveryNode)
     {
         Span<byte> datagram = stackalloc byte[DatagramCodec.MaxBytes];
-        int length = DatagramCodec.WriteWhoHas(datagram, _keys[0].Span, _sender, requestId, key, includingLocalOnly, asksEveryNode);
+        int length = DatagramCodec.WriteWhoHas(
+            datagram,
+            _keys[0].Span,
+            _sender,
+            requestId,
+            key,
+            includingLocalOnly,
+            asksEveryNode
+        );
         transport.Multicast(datagram[..length]);
     }
 
@@ -32,7 +45,7 @@ internal sealed class DatagramChannel(string name, IReadOnlyList<ReadOnlyMemory<
 
         Span<byte> datagram = stackalloc byte[DatagramCodec.MaxBytes];
         ChangedKey[] changes = [.. batch.Changes];
-        for (ReadOnlySpan<ChangedKey> rest = changes; !rest.IsEmpty;)
+        for (ReadOnlySpan<ChangedKey> rest = changes; !rest.IsEmpty; )
         {
             int length = DatagramCodec.WriteInvalidation(datagram, _keys[0].Span, _sender, 0, rest, out int written);
             transport.Multicast(datagram[..length]);

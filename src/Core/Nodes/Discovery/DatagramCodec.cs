@@ -46,7 +46,10 @@ internal static class DatagramCodec
     private const int QueryBytes = 3; // flags and key length
 
     // Throws on lone surrogates, which KeyRules reject.
-    private static readonly UTF8Encoding Strict = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
+    private static readonly UTF8Encoding Strict = new(
+        encoderShouldEmitUTF8Identifier: false,
+        throwOnInvalidBytes: true
+    );
 
     private static ReadOnlySpan<byte> Magic => "DSTO"u8;
 
@@ -73,7 +76,8 @@ internal static class DatagramCodec
         ulong requestId,
         string key,
         bool includingLocalOnly,
-        bool asksEveryNode = false)
+        bool asksEveryNode = false
+    )
     {
         Span<byte> body = WriteHeader(destination, DatagramType.WhoHas, sender, requestId);
         body[0] = (byte)((includingLocalOnly ? LocalOnlyFlag : 0) | (asksEveryNode ? EveryNodeFlag : 0));
@@ -81,7 +85,13 @@ internal static class DatagramCodec
     }
 
     /// <summary>Writes the response to a query. Its type says all.</summary>
-    public static int WriteResponse(Span<byte> destination, ReadOnlySpan<byte> clusterKey, ulong sender, ulong requestId, DatagramType type)
+    public static int WriteResponse(
+        Span<byte> destination,
+        ReadOnlySpan<byte> clusterKey,
+        ulong sender,
+        ulong requestId,
+        DatagramType type
+    )
     {
         WriteHeader(destination, type, sender, requestId);
         return AppendMac(destination, clusterKey, 0);
@@ -89,7 +99,13 @@ internal static class DatagramCodec
 
     /// <summary>Writes as many changes as fit, at least one. <paramref name="written"/> is their number.</summary>
     public static int WriteInvalidation(
-        Span<byte> destination, ReadOnlySpan<byte> clusterKey, ulong sender, ulong requestId, ReadOnlySpan<ChangedKey> changes, out int written)
+        Span<byte> destination,
+        ReadOnlySpan<byte> clusterKey,
+        ulong sender,
+        ulong requestId,
+        ReadOnlySpan<ChangedKey> changes,
+        out int written
+    )
     {
         ArgumentOutOfRangeException.ThrowIfZero(changes.Length);
         Span<byte> body = WriteHeader(destination, DatagramType.Invalidation, sender, requestId);
@@ -121,8 +137,13 @@ internal static class DatagramCodec
     public static bool TryRead(ReadOnlySpan<byte> source, ReadOnlySpan<byte> clusterKey, out Datagram datagram)
     {
         datagram = default;
-        if (source.Length > MaxBytes || !source.StartsWith(Magic) || !TryRemoveMac(ref source, clusterKey)
-            || source.Length < HeaderBytes || source[Magic.Length] != Format)
+        if (
+            source.Length > MaxBytes
+            || !source.StartsWith(Magic)
+            || !TryRemoveMac(ref source, clusterKey)
+            || source.Length < HeaderBytes
+            || source[Magic.Length] != Format
+        )
         {
             return false;
         }
@@ -130,7 +151,8 @@ internal static class DatagramCodec
         var header = new Datagram(
             (DatagramType)source[TypeAt],
             BinaryPrimitives.ReadUInt64BigEndian(source[SenderAt..]),
-            BinaryPrimitives.ReadUInt64BigEndian(source[RequestAt..]));
+            BinaryPrimitives.ReadUInt64BigEndian(source[RequestAt..])
+        );
         ReadOnlySpan<byte> body = source[HeaderBytes..];
         bool isRead = header.Type switch
         {
@@ -156,7 +178,12 @@ internal static class DatagramCodec
             return false;
         }
 
-        datagram = datagram with { Key = key, IncludingLocalOnly = (body[0] & LocalOnlyFlag) != 0, AsksEveryNode = (body[0] & EveryNodeFlag) != 0 };
+        datagram = datagram with
+        {
+            Key = key,
+            IncludingLocalOnly = (body[0] & LocalOnlyFlag) != 0,
+            AsksEveryNode = (body[0] & EveryNodeFlag) != 0,
+        };
         return true;
     }
 
@@ -252,8 +279,11 @@ internal static class DatagramCodec
     private static bool TryReadKey(ref ReadOnlySpan<byte> source, [NotNullWhen(true)] out string? key)
     {
         key = null;
-        if (!BinaryPrimitives.TryReadUInt16BigEndian(source, out ushort length)
-            || length > KeyRules.MaxBytes || length > source.Length - sizeof(ushort))
+        if (
+            !BinaryPrimitives.TryReadUInt16BigEndian(source, out ushort length)
+            || length > KeyRules.MaxBytes
+            || length > source.Length - sizeof(ushort)
+        )
         {
             return false;
         }
@@ -277,7 +307,10 @@ internal static class DatagramCodec
             return false;
         }
 
-        position = new LogPosition(BinaryPrimitives.ReadInt64BigEndian(source), BinaryPrimitives.ReadInt64BigEndian(source[sizeof(long)..]));
+        position = new LogPosition(
+            BinaryPrimitives.ReadInt64BigEndian(source),
+            BinaryPrimitives.ReadInt64BigEndian(source[sizeof(long)..])
+        );
         source = source[PositionBytes..];
         return position is { Epoch: >= 0, Sequence: >= 0 };
     }

@@ -7,7 +7,13 @@ namespace Diststore.Core.Nodes.Discovery;
 
 /// <summary>Checks the datagrams of other nodes, and passes each to the part that handles it. Thread-safe.</summary>
 internal sealed class DatagramReceiver(
-    NodeContext context, DatagramChannel channel, RoleManager roleManager, WhoHasResponder responder, PendingQueries queries, GatewayInvalidationFeed gatewayFeed)
+    NodeContext context,
+    DatagramChannel channel,
+    RoleManager roleManager,
+    WhoHasResponder responder,
+    PendingQueries queries,
+    GatewayInvalidationFeed gatewayFeed
+)
 {
     // Datagrams in progress. Queries read the store, the others wait for the scheduler. Excess ones are dropped.
     private const int MaxActiveQueries = 512;
@@ -34,7 +40,9 @@ internal sealed class DatagramReceiver(
         }
 
         Interlocked.Increment(ref active.Value);
-        ValueTask handling = isQuery ? responder.HandleAsync(sender, message) : new ValueTask(HandleAsync(sender, message));
+        ValueTask handling = isQuery
+            ? responder.HandleAsync(sender, message)
+            : new ValueTask(HandleAsync(sender, message));
         if (handling.IsCompletedSuccessfully)
         {
             // Most queries complete at once: the key is in memory, or not on this node.
@@ -49,11 +57,14 @@ internal sealed class DatagramReceiver(
             active,
             CancellationToken.None,
             TaskContinuationOptions.ExecuteSynchronously,
-            TaskScheduler.Default);
+            TaskScheduler.Default
+        );
     }
 
     private Task<bool> HandleAsync(string sender, Datagram datagram) =>
-        context.OnSchedulerAsync(() => datagram.Type == DatagramType.Invalidation ? OnInvalidation(datagram) : OnQueryAnswer(sender, datagram));
+        context.OnSchedulerAsync(() =>
+            datagram.Type == DatagramType.Invalidation ? OnInvalidation(datagram) : OnQueryAnswer(sender, datagram)
+        );
 
     private Task<bool> OnInvalidation(Datagram invalidation)
     {

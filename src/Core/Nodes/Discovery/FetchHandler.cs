@@ -18,13 +18,26 @@ internal sealed class FetchHandler(RoleManager roleManager, LocalLookup localLoo
         }
 
         IReadOnlyList<LookupResult> found = await localLookup.FindManyAsync(
-            [.. requests.Select(static request => request.Key)], BatchLimits.MaxResponseBytes);
+            [.. requests.Select(static request => request.Key)],
+            BatchLimits.MaxResponseBytes
+        );
         return [.. requests.Select((request, i) => i < found.Count ? ToReply(request, found[i]) : null)];
     }
 
     // The remaining time to live comes from the lookup: this node cannot compare its clock with the primary's.
     private FetchReply ToReply(FetchRequest request, LookupResult found) =>
-        !request.IsStrong && found.Entry is not null && found.Age <= request.MaxAge && found.CompleteThrough.Sequence >= request.MinSequence
-            ? new FetchReply(FetchStatus.Found, found.Entry, null, found.RemainingTimeToLive, found.CompleteThrough, found.Age, History: found.History)
+        !request.IsStrong
+        && found.Entry is not null
+        && found.Age <= request.MaxAge
+        && found.CompleteThrough.Sequence >= request.MinSequence
+            ? new FetchReply(
+                FetchStatus.Found,
+                found.Entry,
+                null,
+                found.RemainingTimeToLive,
+                found.CompleteThrough,
+                found.Age,
+                History: found.History
+            )
             : new FetchReply(FetchStatus.Unknown, View: roleManager.Views.Newest);
 }

@@ -33,7 +33,10 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
             return new LocalSearchResult(own);
         }
 
-        List<string> silent = [.. (candidates ?? context.Transport.Members).Where(node => node != context.Settings.Name)];
+        List<string> silent =
+        [
+            .. (candidates ?? context.Transport.Members).Where(node => node != context.Settings.Name),
+        ];
         return query is not null && await FindByQueryAsync(key, query, silent) is { } found
             ? new LocalSearchResult(found)
             : await FindByCallsAsync(key, silent);
@@ -42,7 +45,7 @@ internal sealed class LocalSearch(NodeContext context, PrimaryLocator locator)
     // Removes the nodes that respond from the silent ones.
     private async Task<Entry?> FindByQueryAsync(string key, WhoHasQuery query, List<string> silent)
     {
-        for (int next = 0; ;)
+        for (int next = 0; ; )
         {
             silent.RemoveAll(query.HasNoneLocal);
             if (next < query.LocalHolders.Count)

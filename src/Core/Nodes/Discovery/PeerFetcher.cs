@@ -32,7 +32,12 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
     // The node was called, but its replies to other requests filled the message.
     private static readonly PeerReply Truncated = new(new FetchReply(FetchStatus.Unknown), default);
 
-    private readonly ConcurrencyLimiter _limiter = new(MaxCalls, MaxWaitingCalls, context.Settings.ReplyTimeout, context.Time);
+    private readonly ConcurrencyLimiter _limiter = new(
+        MaxCalls,
+        MaxWaitingCalls,
+        context.Settings.ReplyTimeout,
+        context.Time
+    );
     private readonly Dictionary<Lane, RequestBatcher<FetchRequest, PeerReply?>> _lanes = [];
 
     /// <summary>Fetches a key. Returns <see langword="null"/> without a timely reply, or Throttled.</summary>
@@ -46,13 +51,20 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
     /// Fetches up to <see cref="BatchLimits.MaxRequests"/> keys from a node in one call. Returns the first replies that
     /// fit into one message. <c>WasCalled</c> is false if too many calls were waiting.
     /// </summary>
-    public async Task<(IReadOnlyList<PeerReply> Fetched, bool WasCalled)> AskManyAsync(string node, FetchRequest[] requests)
+    public async Task<(IReadOnlyList<PeerReply> Fetched, bool WasCalled)> AskManyAsync(
+        string node,
+        FetchRequest[] requests
+    )
     {
         PeerReply?[] fetched = await CallAsync(node, requests);
-        return ([.. fetched.TakeWhile(IsReply).Select(static reply => reply!)], !ReferenceEquals(fetched[0], Throttled));
+        return (
+            [.. fetched.TakeWhile(IsReply).Select(static reply => reply!)],
+            !ReferenceEquals(fetched[0], Throttled)
+        );
 
         // The two markers are equal by value.
-        static bool IsReply(PeerReply? reply) => reply is not null && !ReferenceEquals(reply, Truncated) && !ReferenceEquals(reply, Throttled);
+        static bool IsReply(PeerReply? reply) =>
+            reply is not null && !ReferenceEquals(reply, Truncated) && !ReferenceEquals(reply, Throttled);
     }
 
     private RequestBatcher<FetchRequest, PeerReply?> GetLane(string node, FetchRequest request)
@@ -62,14 +74,23 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
         {
             if (_lanes.Count >= MaxLanes)
             {
-                foreach (Lane idle in _lanes.Where(static pair => pair.Value.IsIdle).Select(static pair => pair.Key).ToArray())
+                foreach (
+                    Lane idle in _lanes
+                        .Where(static pair => pair.Value.IsIdle)
+                        .Select(static pair => pair.Key)
+                        .ToArray()
+                )
                 {
                     _lanes.Remove(idle);
                 }
             }
 
             batcher = new RequestBatcher<FetchRequest, PeerReply?>(
-                requests => CallAsync(node, requests), Throttled, context.Settings.ReplyTimeout, context.Time);
+                requests => CallAsync(node, requests),
+                Throttled,
+                context.Settings.ReplyTimeout,
+                context.Time
+            );
             _lanes.Add(lane, batcher);
         }
 
@@ -90,10 +111,20 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
             FreshnessTimestamp asked = FreshnessTimestamp.Now(context.Time);
             FetchReply?[]? replies = isOwn
                 ? await HandleOwnAsync(requests)
-                : await context.CallAsync<FetchReply?[]>(node, peer => peer.FetchAsync(requests)!, context.Settings.ReplyTimeout);
+                : await context.CallAsync<FetchReply?[]>(
+                    node,
+                    peer => peer.FetchAsync(requests)!,
+                    context.Settings.ReplyTimeout
+                );
             return replies is null
                 ? new PeerReply?[requests.Length]
-                : [.. requests.Select((_, i) => i < replies.Length && replies[i] is { } reply ? new PeerReply(reply, asked) : Truncated)];
+                :
+                [
+                    .. requests.Select(
+                        (_, i) =>
+                            i < replies.Length && replies[i] is { } reply ? new PeerReply(reply, asked) : Truncated
+                    ),
+                ];
         }
         finally
         {
@@ -108,7 +139,9 @@ internal sealed class PeerFetcher(NodeContext context, FetchHandler handler)
     {
         try
         {
-            return await handler.HandleAsync(requests).WaitAsync(context.Settings.ReplyTimeout, context.Time, context.Stopping);
+            return await handler
+                .HandleAsync(requests)
+                .WaitAsync(context.Settings.ReplyTimeout, context.Time, context.Stopping);
         }
         catch (TimeoutException)
         {

@@ -22,7 +22,11 @@ internal sealed class PendingQueries(NodeContext context, DatagramChannel channe
         }
 
         var query = new WhoHasQuery(
-            (ulong)context.Random.NextInt64(long.MinValue, long.MaxValue), key, includingLocalOnly, context.Time.GetTimestamp());
+            (ulong)context.Random.NextInt64(long.MinValue, long.MaxValue),
+            key,
+            includingLocalOnly,
+            context.Time.GetTimestamp()
+        );
         _pending[query.Id] = query;
         channel.SendWhoHas(query.Id, key, includingLocalOnly, asksEveryNode: false);
         context.Instruments.QuerySent();

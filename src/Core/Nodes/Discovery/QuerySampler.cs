@@ -17,7 +17,11 @@ internal readonly record struct QuerySampler(ulong Self, uint MaxHash, bool Hold
 
     /// <summary>Creates the sampler of a node.</summary>
     public static QuerySampler Of(ulong self, int members, bool isMaster, bool holdsLocalOnly) =>
-        new(self, isMaster || !IsSampling(members) ? uint.MaxValue : (uint)(((ulong)SampleSize << 32) / (ulong)members), holdsLocalOnly);
+        new(
+            self,
+            isMaster || !IsSampling(members) ? uint.MaxValue : (uint)(((ulong)SampleSize << 32) / (ulong)members),
+            holdsLocalOnly
+        );
 
     /// <summary>Returns whether the node is in the sample of a query. Masters always are.</summary>
     public bool IsSampled(ulong requestId)

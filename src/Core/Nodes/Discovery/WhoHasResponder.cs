@@ -4,7 +4,12 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Discovery;
 
 /// <summary>Responds to the who-has queries of other nodes. Thread-safe.</summary>
-internal sealed class WhoHasResponder(DatagramChannel channel, RoleManager roleManager, LocalLookup localLookup, NodeContext context)
+internal sealed class WhoHasResponder(
+    DatagramChannel channel,
+    RoleManager roleManager,
+    LocalLookup localLookup,
+    NodeContext context
+)
 {
     private readonly ulong _self = DatagramCodec.SenderOf(context.Settings.Name);
 
@@ -18,7 +23,8 @@ internal sealed class WhoHasResponder(DatagramChannel channel, RoleManager roleM
             _self,
             context.Transport.Members.Count,
             isMaster: roleManager.ReadSource.IsFromStore,
-            holdsLocalOnly: context.Store.State.LocalEntries > 0);
+            holdsLocalOnly: context.Store.State.LocalEntries > 0
+        );
         if (!sampler.Accepts(query))
         {
             return;

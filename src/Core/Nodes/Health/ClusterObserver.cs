@@ -16,7 +16,12 @@ namespace Diststore.Core.Nodes.Health;
 /// <param name="views">The views that this node knows.</param>
 /// <param name="locator">Requests the election of the first masters.</param>
 /// <param name="ping">Pings a node, including this one. Gives <see langword="null"/> without a reply.</param>
-internal sealed class ClusterObserver(NodeContext context, ViewTracker views, PrimaryLocator locator, Func<string, Task<PingReply?>> ping)
+internal sealed class ClusterObserver(
+    NodeContext context,
+    ViewTracker views,
+    PrimaryLocator locator,
+    Func<string, Task<PingReply?>> ping
+)
 {
     // Rounds without a possible primary before an outage is logged. A busy master may miss one ping.
     private const int RoundsBeforeOutage = 2;
@@ -69,9 +74,10 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
         {
             // After a failed election this loop tries again, so that requests need not.
             MasterView? view = locator.HasFailedToElect ? await locator.CurrentAsync(writer: null) : views.Newest;
-            IEnumerable<string> names = view is null || _isViewMissing
-                ? context.Transport.Members
-                : view.InSyncSet.Select(static master => master.Name);
+            IEnumerable<string> names =
+                view is null || _isViewMissing
+                    ? context.Transport.Members
+                    : view.InSyncSet.Select(static master => master.Name);
             long startedAt = context.Time.GetTimestamp();
             string? relayed = context.Relay?.Primary;
             Task<PingReply?[]> pings = Task.WhenAll(names.Select(ping));
@@ -112,53 +118,67 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
         bool isViewLost = view?.Epoch <= _checkedEpoch && (_isViewMissing || _awaited is not null);
         LogConflict(conflict);
         _primary = replies.FirstOrDefault(reply => reply.Id == view?.Primary);
-        VoterReport[] voters = [.. replies.Select(static reply => reply.Voters).Append(context.Settings.Voters()).OfType<VoterReport>()];
-        PingReply? damaged = replies.Where(static reply => reply.DamagedStores.Any()).MaxBy(static reply => reply.LostByDamage is not null);
+        VoterReport[] voters =
+        [
+            .. replies.Select(static reply => reply.Voters).Append(context.Settings.Voters()).OfType<VoterReport>(),
+        ];
+        PingReply? damaged = replies
+            .Where(static reply => reply.DamagedStores.Any())
+            .MaxBy(static reply => reply.LostByDamage is not null);
 
         // A busy primary may miss one ping. An isolated primary answers itself, but the others replace it.
         bool isPrimarySilent = view is not null && _primary is null;
         bool hasLostPrimary = (isPrimarySilent && _wasPrimarySilent) || (view is not null && IsIsolated);
         _wasPrimarySilent = isPrimarySilent;
-        _now = Availability.Of(new ClusterObservation
-        {
-            View = view,
-            Registry = _registry,
-            Conflict = conflict,
-            HasFailedToElect = locator.HasFailedToElect,
-            InSync = [.. members.Where(master => replies.Any(reply => reply.Id == master))],
-            HasLiveMasterStore = members.Any(master => stores.Contains(master.StoreId)),
-            DamagedAt = damaged?.Id.Name,
-            LostByDamage = damaged?.LostByDamage,
-            IsViewLost = isViewLost,
-            MissingMaster = isViewLost ? _awaited : null,
-            OlderStore = _older,
-            Primary = _primary is { } primary ? primary.Problems ?? PrimaryProblems.Changing : null,
-            Voters = VoterReport.Merge(voters).Voters,
-            HasLostPrimary = hasLostPrimary,
-            PrimaryVoter = _primary?.Voters?.Own,
-        });
+        _now = Availability.Of(
+            new ClusterObservation
+            {
+                View = view,
+                Registry = _registry,
+                Conflict = conflict,
+                HasFailedToElect = locator.HasFailedToElect,
+                InSync = [.. members.Where(master => replies.Any(reply => reply.Id == master))],
+                HasLiveMasterStore = members.Any(master => stores.Contains(master.StoreId)),
+                DamagedAt = damaged?.Id.Name,
+                LostByDamage = damaged?.LostByDamage,
+                IsViewLost = isViewLost,
+                MissingMaster = isViewLost ? _awaited : null,
+                OlderStore = _older,
+                Primary = _primary is { } primary ? primary.Problems ?? PrimaryProblems.Changing : null,
+                Voters = VoterReport.Merge(voters).Voters,
+                HasLostPrimary = hasLostPrimary,
+                PrimaryVoter = _primary?.Voters?.Own,
+            }
+        );
         _missing = FindMissing(view, stores);
         return view is null ? null : new MastersStatus(view, [.. _missing.Values]);
     }
 
     private FrozenDictionary<Guid, MissingMaster> FindMissing(MasterView? view, HashSet<Guid> stores)
     {
-        IEnumerable<(string Name, Guid StoreId)> expected = view?.InSyncSet.Select(static member => (member.Name, member.StoreId)) ?? [];
+        IEnumerable<(string Name, Guid StoreId)> expected = view?.InSyncSet.Select(static member =>
+            (member.Name, member.StoreId)
+        ) ?? [];
         if (view?.Reservation is { } reservation)
         {
             expected = expected.Append((reservation.Name, reservation.StoreId));
         }
 
         DateTimeOffset now = context.Time.GetUtcNow();
-        return expected.Where(member => !stores.Contains(member.StoreId)).ToFrozenDictionary(
-            static member => member.StoreId,
-            member => new MissingMaster(
-                member.Name,
-                _missing.GetValueOrDefault(member.StoreId)?.Since ?? now,
-                IsInMaintenance(member.StoreId)));
+        return expected
+            .Where(member => !stores.Contains(member.StoreId))
+            .ToFrozenDictionary(
+                static member => member.StoreId,
+                member => new MissingMaster(
+                    member.Name,
+                    _missing.GetValueOrDefault(member.StoreId)?.Since ?? now,
+                    IsInMaintenance(member.StoreId)
+                )
+            );
 
         // Only after an orderly stop. A master that is cut off or killed is a failure, even while its maintenance is announced.
-        bool IsInMaintenance(Guid store) => view!.Reservation?.StoreId == store && Maintenance.All(view.Maintenance).Any(one => one.StoreId == store);
+        bool IsInMaintenance(Guid store) =>
+            view!.Reservation?.StoreId == store && Maintenance.All(view.Maintenance).Any(one => one.StoreId == store);
     }
 
     private async Task CheckRegistryAsync()
@@ -179,7 +199,11 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
             if (ClusterIdentity.Differ(context.Store.State.ClusterIdentity, stored.ClusterIdentity))
             {
                 // After a restart the node checks its cluster again before it joins.
-                context.Fail(new InvalidOperationException($"the registry belongs to another cluster than this node's data ({stored})"));
+                context.Fail(
+                    new InvalidOperationException(
+                        $"the registry belongs to another cluster than this node's data ({stored})"
+                    )
+                );
                 return;
             }
 
@@ -236,7 +260,8 @@ internal sealed class ClusterObserver(NodeContext context, ViewTracker views, Pr
     private void LogOutage()
     {
         int before = _outageRounds;
-        bool isOutage = _now.Refusal == WriteRefusal.MastersMissing
+        bool isOutage =
+            _now.Refusal == WriteRefusal.MastersMissing
             || (_now.Refusal == WriteRefusal.PrimarySilent && !_now.IsRegistryReachable);
         _outageRounds = isOutage ? Math.Min(before + 1, RoundsBeforeOutage) : 0;
         if (_outageRounds == RoundsBeforeOutage && before < RoundsBeforeOutage && views.Newest is { } view)

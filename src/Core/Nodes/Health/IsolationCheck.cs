@@ -37,9 +37,10 @@ internal sealed class IsolationCheck(NodeContext context)
     }
 
     // The only master in sync serves all requests without other nodes. The only member can elect itself.
-    private bool ServesAlone(MasterView? view) => view is null
-        ? context.Transport.Members.Count == 1
-        : !view.OtherInSync && view.Primary.StoreId == context.Self.StoreId;
+    private bool ServesAlone(MasterView? view) =>
+        view is null
+            ? context.Transport.Members.Count == 1
+            : !view.OtherInSync && view.Primary.StoreId == context.Self.StoreId;
 
     private async Task PingAllAsync()
     {

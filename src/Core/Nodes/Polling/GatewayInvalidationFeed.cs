@@ -25,10 +25,12 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
 
     // How old the data is that this node serves; null if it serves none. A master's recent changes include every write
     // that was acknowledged before the moment from which its age counts.
-    private TimeSpan? Age => roleManager.ReadSource is { IsFromStore: true } master ? master.Age(context.Time)
-        : roleManager is { ReadSource.Kind: ReadSourceKind.Copies, Copies.CurrentState: { CompleteThrough: not null } copies }
+    private TimeSpan? Age =>
+        roleManager.ReadSource is { IsFromStore: true } master ? master.Age(context.Time)
+        : roleManager
+            is { ReadSource.Kind: ReadSourceKind.Copies, Copies.CurrentState: { CompleteThrough: not null } copies }
             ? copies.CurrentAsOf.Age(context.Time)
-            : null;
+        : null;
 
     /// <summary>Wakes all waiting polls. The node's data may have changed.</summary>
     public void OnChanged() => _changed.NotifyAll();
@@ -56,8 +58,10 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
     /// </summary>
     public async Task<GatewayInvalidationReply?> HandleAsync(GatewayInvalidationRequest request)
     {
-        TimeSpan wait = request.Wait < GatewayInvalidationRequest.MaxWait ? request.Wait : GatewayInvalidationRequest.MaxWait;
-        bool isUpToDate = Age is not null && SinceOf(request)?.Sequence >= roleManager.Changes.End.Sequence && MissedBy(request) == 0;
+        TimeSpan wait =
+            request.Wait < GatewayInvalidationRequest.MaxWait ? request.Wait : GatewayInvalidationRequest.MaxWait;
+        bool isUpToDate =
+            Age is not null && SinceOf(request)?.Sequence >= roleManager.Changes.End.Sequence && MissedBy(request) == 0;
         bool mayWait = wait > TimeSpan.Zero && isUpToDate;
         bool isBusy = mayWait && _waiting >= MaxWaiting;
         if (mayWait && !isBusy)
@@ -77,7 +81,10 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
         {
             // The gateway allows about MaxAge for the response. A stale response is better than a timeout, after which
             // the gateway would poll another node.
-            TimeSpan patience = request.MaxAge < GatewayInvalidationRequest.MaxWait ? request.MaxAge / 2 : GatewayInvalidationRequest.MaxWait / 2;
+            TimeSpan patience =
+                request.MaxAge < GatewayInvalidationRequest.MaxWait
+                    ? request.MaxAge / 2
+                    : GatewayInvalidationRequest.MaxWait / 2;
             await Task.WhenAny(poller.RefreshAsync(), Task.Delay(patience, context.Time));
         }
 
@@ -88,14 +95,25 @@ internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager r
 
         InvalidationPage page = roleManager.Changes.PageAfter(SinceOf(request), age);
         return new GatewayInvalidationReply(
-            page with { Changes = [.. page.Changes, .. _invalidations.TakeLast((int)Math.Min(MissedBy(request), MaxInvalidations))] },
+            page with
+            {
+                Changes =
+                [
+                    .. page.Changes,
+                    .. _invalidations.TakeLast((int)Math.Min(MissedBy(request), MaxInvalidations)),
+                ],
+            },
             new InvalidationNumber(context.Self.IncarnationId, _lastNumber),
-            isBusy);
+            isBusy
+        );
     }
 
-    private LogPosition? SinceOf(GatewayInvalidationRequest request) => request.History == roleManager.Changes.History ? request.Since : null;
+    private LogPosition? SinceOf(GatewayInvalidationRequest request) =>
+        request.History == roleManager.Changes.History ? request.Since : null;
 
     // The number of relayed invalidations since the gateway's last poll here.
     private long MissedBy(GatewayInvalidationRequest request) =>
-        request.LastInvalidation.IncarnationId == context.Self.IncarnationId ? _lastNumber - request.LastInvalidation.Number : 0;
+        request.LastInvalidation.IncarnationId == context.Self.IncarnationId
+            ? _lastNumber - request.LastInvalidation.Number
+            : 0;
 }

@@ -13,8 +13,12 @@ namespace Diststore.Core.Nodes.Polling;
 /// <param name="bound">The maximum age of a copy.</param>
 /// <param name="time">The clock.</param>
 /// <param name="poll">Polls a node, with a timeout. Returns <see langword="null"/> if the node fails.</param>
-internal sealed class GatewayInvalidationPoller(LocalCache copies, TimeSpan bound, TimeProvider time,
-    Func<GatewayInvalidationRequest, TimeSpan, Task<GatewayInvalidationReply?>> poll)
+internal sealed class GatewayInvalidationPoller(
+    LocalCache copies,
+    TimeSpan bound,
+    TimeProvider time,
+    Func<GatewayInvalidationRequest, TimeSpan, Task<GatewayInvalidationReply?>> poll
+)
 {
     // Copies are at most 1/4 + 1/3 + 1/4 = 0.83 of the bound old: the wait of one poll, the age of the node's data, and
     // the wait of the next poll. The rest is for the network.
@@ -32,14 +36,19 @@ internal sealed class GatewayInvalidationPoller(LocalCache copies, TimeSpan boun
 
     private InvalidationNumber _lastInvalidation;
 
-    private TimeSpan Wait => bound / WaitDivisor < GatewayInvalidationRequest.MaxWait ? bound / WaitDivisor : GatewayInvalidationRequest.MaxWait;
+    private TimeSpan Wait =>
+        bound / WaitDivisor < GatewayInvalidationRequest.MaxWait
+            ? bound / WaitDivisor
+            : GatewayInvalidationRequest.MaxWait;
 
     private TimeSpan ReplyTimeout
     {
         get
         {
             TimeSpan third = bound / AgeDivisor;
-            return third < MinReplyTimeout ? MinReplyTimeout : third > MaxReplyTimeout ? MaxReplyTimeout : third;
+            return third < MinReplyTimeout ? MinReplyTimeout
+                : third > MaxReplyTimeout ? MaxReplyTimeout
+                : third;
         }
     }
 
@@ -73,7 +82,13 @@ internal sealed class GatewayInvalidationPoller(LocalCache copies, TimeSpan boun
     {
         LocalCache.CopyState state = copies.CurrentState;
         TimeSpan wait = mayWait ? Wait : TimeSpan.Zero;
-        var request = new GatewayInvalidationRequest(state.History, state.CompleteThrough, wait, bound / AgeDivisor, _lastInvalidation);
+        var request = new GatewayInvalidationRequest(
+            state.History,
+            state.CompleteThrough,
+            wait,
+            bound / AgeDivisor,
+            _lastInvalidation
+        );
         FreshnessTimestamp sent = FreshnessTimestamp.Now(time);
         if (await poll(request, wait + ReplyTimeout) is not { } reply)
         {

@@ -45,7 +45,9 @@ internal sealed class InvalidationPoller
         get
         {
             TimeSpan third = _context.Settings.MaxStaleness / 3;
-            return third < MinReplyTimeout ? MinReplyTimeout : third < _context.Settings.ReplyTimeout ? third : _context.Settings.ReplyTimeout;
+            return third < MinReplyTimeout ? MinReplyTimeout
+                : third < _context.Settings.ReplyTimeout ? third
+                : _context.Settings.ReplyTimeout;
         }
     }
 
@@ -85,7 +87,11 @@ internal sealed class InvalidationPoller
             LocalCache.CopyState copies = _roleManager.Copies.CurrentState;
             var request = new InvalidationRequest(view.Epoch, isMaster, copies.History, copies.CompleteThrough, local);
             FreshnessTimestamp sent = FreshnessTimestamp.Now(_context.Time);
-            InvalidationReply? reply = await _context.CallAsync(view.Primary.Name, peer => peer.GetInvalidationsAsync(request), ReplyTimeout);
+            InvalidationReply? reply = await _context.CallAsync(
+                view.Primary.Name,
+                peer => peer.GetInvalidationsAsync(request),
+                ReplyTimeout
+            );
             if (reply is not { Page: { } page })
             {
                 _locator.OnPrimaryFailed(view, reply?.View);

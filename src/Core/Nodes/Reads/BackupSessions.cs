@@ -133,6 +133,7 @@ internal sealed class BackupSessions(NodeContext context)
 
         public CancellationTokenSource Ended { get; } = new();
 
-        public Pipe Pipe { get; } = new(new PipeOptions(pauseWriterThreshold: 4 * PartBytes, resumeWriterThreshold: 2 * PartBytes));
+        public Pipe Pipe { get; } =
+            new(new PipeOptions(pauseWriterThreshold: 4 * PartBytes, resumeWriterThreshold: 2 * PartBytes));
     }
 }

@@ -15,8 +15,14 @@ namespace Diststore.Core.Nodes.Reads;
 /// <param name="time">The clock.</param>
 /// <param name="fetch">Reads a key from the cluster.</param>
 /// <param name="fetchMany">Reads the first of at most <see cref="BatchLimits.MaxRequests"/> keys, at least one.</param>
-internal sealed class CachedReads(LocalCache? copies, string name, TimeSpan bound, TimeProvider time,
-    Func<string, ReadOptions, ValueTask<ReadResult>> fetch, Func<MultiGetRequest, Task<ReadResult[]>> fetchMany)
+internal sealed class CachedReads(
+    LocalCache? copies,
+    string name,
+    TimeSpan bound,
+    TimeProvider time,
+    Func<string, ReadOptions, ValueTask<ReadResult>> fetch,
+    Func<MultiGetRequest, Task<ReadResult[]>> fetchMany
+)
 {
     /// <summary>Concurrent reads of many keys that call a node. Each holds the values of one response.</summary>
     public const int MaxMultiGets = 64;
@@ -24,8 +30,16 @@ internal sealed class CachedReads(LocalCache? copies, string name, TimeSpan boun
     private static readonly TimeSpan MaxMultiGetWait = TimeSpan.FromSeconds(1);
 
     private readonly SingleFlight<(string Key, ReadScope Scope, bool NoStore), ReadResult> _misses = new();
-    private readonly MultiGet _multiGet = new(name, new ConcurrencyLimiter(
-        MaxMultiGets, MultiGet.MaxWaiting, MaxMultiGetWait, time, TaskCreationOptions.RunContinuationsAsynchronously));
+    private readonly MultiGet _multiGet = new(
+        name,
+        new ConcurrencyLimiter(
+            MaxMultiGets,
+            MultiGet.MaxWaiting,
+            MaxMultiGetWait,
+            time,
+            TaskCreationOptions.RunContinuationsAsynchronously
+        )
+    );
 
     /// <summary>Reads a key.</summary>
     public ValueTask<ReadResult> GetAsync(string key, ReadOptions options)
@@ -47,24 +61,41 @@ internal sealed class CachedReads(LocalCache? copies, string name, TimeSpan boun
     public async ValueTask<MultiGetResult> GetManyAsync(MultiGetRequest query)
     {
         ReadResult[] results = FindMany(query);
-        if (!results.All(static result => MultiGetResult.IsKnown(result)) && (copies is null || !query.Options.OnlyIfCached))
+        if (
+            !results.All(static result => MultiGetResult.IsKnown(result))
+            && (copies is null || !query.Options.OnlyIfCached)
+        )
         {
             // Looks again after the wait, because another read may have fetched the same keys.
-            results = await _multiGet.FillAsync(query, MultiGetRequest.MaxValueBytes, () => FindMany(query), keys =>
-                FetchAsync(query.Options, options => fetchMany(new MultiGetRequest(keys, options))));
+            results = await _multiGet.FillAsync(
+                query,
+                MultiGetRequest.MaxValueBytes,
+                () => FindMany(query),
+                keys => FetchAsync(query.Options, options => fetchMany(new MultiGetRequest(keys, options)))
+            );
         }
 
         return MultiGetResult.Of(results, name, query.Keys.Length);
     }
 
-    private ReadResult[] FindMany(MultiGetRequest query) => [.. query.Keys.Select(key =>
-    {
-        LookupResult found = copies?.Find(key) ?? default;
-        return found.ToResult(query.Options, bound, name) is { } hit && !MultiGet.LacksExpiry(hit) ? hit : NotCached(found);
-    })];
+    private ReadResult[] FindMany(MultiGetRequest query) =>
+        [
+            .. query.Keys.Select(key =>
+            {
+                LookupResult found = copies?.Find(key) ?? default;
+                return found.ToResult(query.Options, bound, name) is { } hit && !MultiGet.LacksExpiry(hit)
+                    ? hit
+                    : NotCached(found);
+            }),
+        ];
 
-    private ReadResult NotCached(in LookupResult found) => new(
-        ReadOutcome.NotCached, null, name, found.Entry is null ? "this gateway does not have this key" : "this gateway's copy is too old");
+    private ReadResult NotCached(in LookupResult found) =>
+        new(
+            ReadOutcome.NotCached,
+            null,
+            name,
+            found.Entry is null ? "this gateway does not have this key" : "this gateway's copy is too old"
+        );
 
     private async Task<ReadResult> MissAsync(string key, ReadOptions options)
     {
@@ -83,12 +114,15 @@ internal sealed class CachedReads(LocalCache? copies, string name, TimeSpan boun
         return isJoined && result.Age > bound ? await FetchAsync(key, options) : result;
     }
 
-    private Task<ReadResult> ShareAsync(string key, ReadOptions options, out bool isJoined) => _misses.JoinAsync(
-        (key, options.Scope, options.NoStore),
-        () => FetchAsync(key, new ReadOptions(options.Scope, NoStore: options.NoStore, IncludesOrigin: true)),
-        out isJoined);
+    private Task<ReadResult> ShareAsync(string key, ReadOptions options, out bool isJoined) =>
+        _misses.JoinAsync(
+            (key, options.Scope, options.NoStore),
+            () => FetchAsync(key, new ReadOptions(options.Scope, NoStore: options.NoStore, IncludesOrigin: true)),
+            out isJoined
+        );
 
-    private static bool IsReplicated(in ReadResult result) => result.Outcome == ReadOutcome.Found && result.Entry!.Version != LogPosition.Zero;
+    private static bool IsReplicated(in ReadResult result) =>
+        result.Outcome == ReadOutcome.Found && result.Entry!.Version != LogPosition.Zero;
 
     private async Task<ReadResult> FetchAsync(string key, ReadOptions options) =>
         (await FetchAsync(options, async fresher => [await fetch(key, fresher)]))[0];
@@ -98,8 +132,13 @@ internal sealed class CachedReads(LocalCache? copies, string name, TimeSpan boun
     {
         long sent = time.GetTimestamp();
         ReadResult[] results = await read(options);
-        if (options.AcceptsAnyCopy
-            && results.Min(result => IsReplicated(result) ? copies?.NeedsFresher(result, options.EffectiveBound(bound)) : null) is { } fresher)
+        if (
+            options.AcceptsAnyCopy
+            && results.Min(result =>
+                IsReplicated(result) ? copies?.NeedsFresher(result, options.EffectiveBound(bound)) : null
+            )
+                is { } fresher
+        )
         {
             sent = time.GetTimestamp();
             results = await read(options with { MaxAge = fresher < bound ? fresher : bound });
@@ -118,6 +157,10 @@ internal sealed class CachedReads(LocalCache? copies, string name, TimeSpan boun
             copies?.TryAdd(entry, origin.History, origin.CompleteThrough, timeToLive);
         }
 
-        return result with { Age = FreshnessTimestamp.Sum(result.Age, elapsed), RemainingTimeToLive = timeToLive };
+        return result with
+        {
+            Age = FreshnessTimestamp.Sum(result.Age, elapsed),
+            RemainingTimeToLive = timeToLive,
+        };
     }
 }

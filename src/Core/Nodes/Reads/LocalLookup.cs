@@ -94,13 +94,15 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
     }
 
     private bool IsLive(EntryHead? head, ReadSource source) =>
-        head is { IsTombstone: false } && (head.ExpiresAt is not { } at || RemainingTimeToLiveOf(at, source) > TimeSpan.Zero);
+        head is { IsTombstone: false }
+        && (head.ExpiresAt is not { } at || RemainingTimeToLiveOf(at, source) > TimeSpan.Zero);
 
     private async ValueTask<LookupResult> FindAsync(ValueTask<Entry?> read, ReadSource source, LogPosition applied) =>
         ToResult(await read, source, applied);
 
     // Returns null if this node has no estimate of the primary's clock, which decides about expiry.
-    private TimeSpan? RemainingTimeToLiveOf(DateTimeOffset expiresAt, ReadSource source) => expiresAt - source.PrimaryNow(context.Time);
+    private TimeSpan? RemainingTimeToLiveOf(DateTimeOffset expiresAt, ReadSource source) =>
+        expiresAt - source.PrimaryNow(context.Time);
 
     private LookupResult ToResult(Entry? entry, ReadSource source, LogPosition applied)
     {

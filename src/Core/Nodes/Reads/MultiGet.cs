@@ -16,10 +16,12 @@ internal sealed class MultiGet(string name, ConcurrencyLimiter limiter)
     public const int MaxWaiting = 1024;
 
     /// <summary>The result of a read that the limiter rejected.</summary>
-    public static ReadResult TooMany(string name) => new(ReadOutcome.Busy, null, name, "too many reads of many keys are waiting");
+    public static ReadResult TooMany(string name) =>
+        new(ReadOutcome.Busy, null, name, "too many reads of many keys are waiting");
 
     /// <summary>Whether only the primary knows when the entry expires, as after a write through this process.</summary>
-    public static bool LacksExpiry(in ReadResult read) => read is { RemainingTimeToLive: not null, Entry.ExpiresAt: null };
+    public static bool LacksExpiry(in ReadResult read) =>
+        read is { RemainingTimeToLive: not null, Entry.ExpiresAt: null };
 
     /// <summary>Completes a read.</summary>
     /// <param name="query">The read.</param>
@@ -31,36 +33,52 @@ internal sealed class MultiGet(string name, ConcurrencyLimiter limiter)
     /// <param name="fetch">Reads the first of the given keys, at least one.</param>
     /// <returns>The first results, which fill the answer. All are known, except perhaps the last.</returns>
     public Task<ReadResult[]> FillAsync(
-        MultiGetRequest query, long maxValueBytes, Func<ReadResult[]> find, Func<string[], Task<ReadResult[]>> fetch) => limiter.RunAsync(
-        async () =>
-        {
-            ReadResult[] results = find();
-            long bytes = 0;
-            int known = 0, fetched = 0;
-            while (known < results.Length && bytes <= maxValueBytes)
+        MultiGetRequest query,
+        long maxValueBytes,
+        Func<ReadResult[]> find,
+        Func<string[], Task<ReadResult[]>> fetch
+    ) =>
+        limiter.RunAsync(
+            async () =>
             {
-                if (known >= fetched && results[known].Outcome == ReadOutcome.NotCached)
+                ReadResult[] results = find();
+                long bytes = 0;
+                int known = 0,
+                    fetched = 0;
+                while (known < results.Length && bytes <= maxValueBytes)
                 {
-                    int[] missing = [.. Enumerable.Range(known, results.Length - known)
-                        .Where(i => results[i].Outcome == ReadOutcome.NotCached).Take(BatchLimits.MaxRequests)];
-                    foreach ((int index, ReadResult result) in missing.Zip(await fetch([.. missing.Select(i => query.Keys[i])])))
+                    if (known >= fetched && results[known].Outcome == ReadOutcome.NotCached)
                     {
-                        Forwarding reason = results[index].Forwarding;
-                        results[index] = reason == Forwarding.None ? result : result with { Forwarding = reason };
-                        fetched = index + 1;
+                        int[] missing =
+                        [
+                            .. Enumerable
+                                .Range(known, results.Length - known)
+                                .Where(i => results[i].Outcome == ReadOutcome.NotCached)
+                                .Take(BatchLimits.MaxRequests),
+                        ];
+                        foreach (
+                            (int index, ReadResult result) in missing.Zip(
+                                await fetch([.. missing.Select(i => query.Keys[i])])
+                            )
+                        )
+                        {
+                            Forwarding reason = results[index].Forwarding;
+                            results[index] = reason == Forwarding.None ? result : result with { Forwarding = reason };
+                            fetched = index + 1;
+                        }
                     }
+
+                    ReadResult next = results[known++];
+                    if (!MultiGetResult.IsKnown(next))
+                    {
+                        break;
+                    }
+
+                    bytes += next.Entry?.Value?.Length ?? 0;
                 }
 
-                ReadResult next = results[known++];
-                if (!MultiGetResult.IsKnown(next))
-                {
-                    break;
-                }
-
-                bytes += next.Entry?.Value?.Length ?? 0;
-            }
-
-            return results[..known];
-        },
-        () => [TooMany(name)]);
+                return results[..known];
+            },
+            () => [TooMany(name)]
+        );
 }

@@ -26,7 +26,9 @@ internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, Loc
     // Keys that are scanned, in about 0.1 ms, before other work can run on this scheduler.
     private const int KeysPerYield = 1024;
 
-    private static readonly Comparer<string> LargestFirst = Comparer<string>.Create(static (x, y) => KeyOrder.Instance.Compare(y, x));
+    private static readonly Comparer<string> LargestFirst = Comparer<string>.Create(
+        static (x, y) => KeyOrder.Instance.Compare(y, x)
+    );
 
     private int _activePages; // any thread
 
@@ -37,7 +39,13 @@ internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, Loc
         {
             return Interlocked.Increment(ref _activePages) <= MaxConcurrent
                 ? await ReadPageAsync(after)
-                : new KeysResult(KeysOutcome.Busy, [], null, context.Settings.Name, $"this node is already building {MaxConcurrent} pages of keys");
+                : new KeysResult(
+                    KeysOutcome.Busy,
+                    [],
+                    null,
+                    context.Settings.Name,
+                    $"this node is already building {MaxConcurrent} pages of keys"
+                );
         }
         finally
         {
@@ -51,14 +59,18 @@ internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, Loc
     /// </summary>
     public static (string[] Keys, string? Next) Merge(KeySlice left, KeySlice right, int maxBytes = MaxPageBytes)
     {
-        string? end = left.End is null ? right.End
+        string? end =
+            left.End is null ? right.End
             : right.End is null || KeyOrder.Instance.Compare(left.End, right.End) <= 0 ? left.End
             : right.End;
         var keys = new List<string>(Math.Min(left.Keys.Count + right.Keys.Count, MaxPageKeys));
         long bytes = 0;
-        for (int l = 0, r = 0; l < left.Keys.Count || r < right.Keys.Count;)
+        for (int l = 0, r = 0; l < left.Keys.Count || r < right.Keys.Count; )
         {
-            int order = l == left.Keys.Count ? 1 : r == right.Keys.Count ? -1 : KeyOrder.Instance.Compare(left.Keys[l], right.Keys[r]);
+            int order =
+                l == left.Keys.Count ? 1
+                : r == right.Keys.Count ? -1
+                : KeyOrder.Instance.Compare(left.Keys[l], right.Keys[r]);
             string key = order <= 0 ? left.Keys[l] : right.Keys[r];
             l += order <= 0 ? 1 : 0;
             r += order >= 0 ? 1 : 0;
@@ -97,8 +109,10 @@ internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, Loc
             }
 
             // After the first key that did not fit, larger keys belong to the next page.
-            if ((after is not null && KeyOrder.Instance.Compare(key, after) <= 0)
-                || (more && KeyOrder.Instance.Compare(key, smallest.Peek()) > 0))
+            if (
+                (after is not null && KeyOrder.Instance.Compare(key, after) <= 0)
+                || (more && KeyOrder.Instance.Compare(key, smallest.Peek()) > 0)
+            )
             {
                 continue;
             }
@@ -125,7 +139,10 @@ internal sealed class NodeKeys(NodeContext context, RoleManager roleManager, Loc
             ? await StoredAsync(after, source.PrimaryNow(context.Time))
             : await SmallestAsync(copies.Keys, after);
         LocalKeysPage local = await context.Store.ScanLocalOnlyAsync(after, replicated.End, MaxPageBytes);
-        (string[] keys, string? next) = Merge(replicated, new KeySlice(local.Keys, local.HasMore ? local.Keys[^1] : null));
+        (string[] keys, string? next) = Merge(
+            replicated,
+            new KeySlice(local.Keys, local.HasMore ? local.Keys[^1] : null)
+        );
         return new KeysResult(KeysOutcome.Page, keys, next, context.Settings.Name);
     }
 

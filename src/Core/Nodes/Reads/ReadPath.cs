@@ -23,7 +23,13 @@ namespace Diststore.Core.Nodes.Reads;
 /// Strong reads and reads with a minimum position skip the search and go to the primary.
 /// </remarks>
 internal sealed class ReadPath(
-    NodeContext context, RoleManager roleManager, PrimaryLocator locator, ClusterObserver observer, PendingQueries queries, PeerFetcher fetcher)
+    NodeContext context,
+    RoleManager roleManager,
+    PrimaryLocator locator,
+    ClusterObserver observer,
+    PendingQueries queries,
+    PeerFetcher fetcher
+)
 {
     // Keys of a multi-get that are read one by one at the same time. Each may have a value of the largest size.
     private const int MaxSingleReads = 4;
@@ -57,12 +63,21 @@ internal sealed class ReadPath(
         }
 
         // The result of a shared search may be older than this read allows.
-        if (asksPrimary || (result.Outcome is ReadOutcome.Found or ReadOutcome.NotFound && result.Age > options.EffectiveBound(Bound)))
+        if (
+            asksPrimary
+            || (
+                result.Outcome is ReadOutcome.Found or ReadOutcome.NotFound
+                && result.Age > options.EffectiveBound(Bound)
+            )
+        )
         {
             result = await AskPrimaryAsync(key, options);
         }
 
-        return result with { Forwarding = reason };
+        return result with
+        {
+            Forwarding = reason,
+        };
     }
 
     /// <summary>
@@ -76,7 +91,9 @@ internal sealed class ReadPath(
             return fetched;
         }
 
-        ReadResult[] results = await Task.WhenAll(keys.Take(MaxSingleReads).Select(key => GetAsync(key, options, Forwarding.Miss)));
+        ReadResult[] results = await Task.WhenAll(
+            keys.Take(MaxSingleReads).Select(key => GetAsync(key, options, Forwarding.Miss))
+        );
         for (int i = 0; i < results.Length; i++)
         {
             if (MultiGet.LacksExpiry(results[i]))
@@ -102,7 +119,8 @@ internal sealed class ReadPath(
 
     private async Task<ReadResult> AnswerOnlyIfCachedAsync(string key, ReadOptions options, Forwarding reason)
     {
-        Entry? local = options.Scope == ReadScope.IncludingLocalOnly ? await context.Store.ReadLocalOnlyAsync(key) : null;
+        Entry? local =
+            options.Scope == ReadScope.IncludingLocalOnly ? await context.Store.ReadLocalOnlyAsync(key) : null;
         return local is not null ? new ReadResult(ReadOutcome.Found, local, Name) : NotCached(Name, reason);
     }
 
@@ -121,8 +139,12 @@ internal sealed class ReadPath(
         {
             PeerReply? fetched = !searchesHolders || query is null ? null : await FetchFromHoldersAsync(query);
             fetched ??= await FetchFromPrimaryAsync(
-                new FetchRequest(key, localOnly ? MaxHolderListAge : Bound, IncludesLocalHolders: localOnly), searchesHolders ? query : null);
-            return fetched?.Reply.Entry is null ? await NotFoundAsync(fetched, key, options, query) : Found(fetched, options);
+                new FetchRequest(key, localOnly ? MaxHolderListAge : Bound, IncludesLocalHolders: localOnly),
+                searchesHolders ? query : null
+            );
+            return fetched?.Reply.Entry is null
+                ? await NotFoundAsync(fetched, key, options, query)
+                : Found(fetched, options);
         }
         finally
         {
@@ -136,7 +158,13 @@ internal sealed class ReadPath(
         TimeSpan bound = options.EffectiveBound(Bound);
         bool localOnly = options.Scope == ReadScope.IncludingLocalOnly;
         TimeSpan standard = localOnly ? MaxHolderListAge : Bound;
-        return new FetchRequest(key, bound < standard ? bound : standard, options.IsStrong || bound < Bound, options.MinSequence, localOnly);
+        return new FetchRequest(
+            key,
+            bound < standard ? bound : standard,
+            options.IsStrong || bound < Bound,
+            options.MinSequence,
+            localOnly
+        );
     }
 
     // Returns the first results that fit into one message; none if the primary gave no answer.
@@ -148,8 +176,13 @@ internal sealed class ReadPath(
         }
 
         (IReadOnlyList<PeerReply> fetched, bool wasCalled) = await fetcher.AskManyAsync(
-            view.Primary.Name, [.. keys.Select(key => RequestOf(key, options))]);
-        PeerReply[] replies = [.. fetched.TakeWhile(static reply => reply.Reply.Status is FetchStatus.Found or FetchStatus.NotFound)];
+            view.Primary.Name,
+            [.. keys.Select(key => RequestOf(key, options))]
+        );
+        PeerReply[] replies =
+        [
+            .. fetched.TakeWhile(static reply => reply.Reply.Status is FetchStatus.Found or FetchStatus.NotFound),
+        ];
         if (replies.Length == 0 && wasCalled)
         {
             locator.OnPrimaryFailed(view, fetched.Count > 0 ? fetched[0].Reply.View : null);
@@ -181,11 +214,21 @@ internal sealed class ReadPath(
     }
 
     // No entry was fetched: nobody answered, or the masters do not have the key. A node that the primary names may hold it local-only.
-    private async Task<ReadResult> NotFoundAsync(PeerReply? fetched, string key, ReadOptions options, WhoHasQuery? query)
+    private async Task<ReadResult> NotFoundAsync(
+        PeerReply? fetched,
+        string key,
+        ReadOptions options,
+        WhoHasQuery? query
+    )
     {
         if (fetched is null)
         {
-            return new ReadResult(ReadOutcome.Unavailable, null, Name, $"the current value is unknown: {observer.Now.NoAnswerReason}");
+            return new ReadResult(
+                ReadOutcome.Unavailable,
+                null,
+                Name,
+                $"the current value is unknown: {observer.Now.NoAnswerReason}"
+            );
         }
 
         ReadResult none = NotFound(fetched);
@@ -198,22 +241,37 @@ internal sealed class ReadPath(
         return find.Entry is not null ? new ReadResult(ReadOutcome.Found, find.Entry, Name)
             : find.Silent is null ? none
             : new ReadResult(
-                ReadOutcome.Unavailable, null, Name, $"the masters do not have this key; {find.Silent} may have it, but does not answer");
+                ReadOutcome.Unavailable,
+                null,
+                Name,
+                $"the masters do not have this key; {find.Silent} may have it, but does not answer"
+            );
     }
 
-    private ReadResult NotFound(PeerReply fetched) => new(ReadOutcome.NotFound, null, Name, "no node has this key", fetched.Age(context.Time));
+    private ReadResult NotFound(PeerReply fetched) =>
+        new(ReadOutcome.NotFound, null, Name, "no node has this key", fetched.Age(context.Time));
 
     private ReadResult Found(PeerReply fetched, ReadOptions options)
     {
         FetchReply reply = fetched.Reply;
         TimeSpan? timeToLive = reply.RemainingTimeToLive - fetched.Asked.Age(context.Time);
-        bool isKept = !options.NoStore && roleManager.Copies.TryAdd(reply.Entry!, reply.History, reply.CompleteThrough, timeToLive);
+        bool isKept =
+            !options.NoStore
+            && roleManager.Copies.TryAdd(reply.Entry!, reply.History, reply.CompleteThrough, timeToLive);
         var origin = new Origin(reply.History, reply.CompleteThrough);
-        return new ReadResult(ReadOutcome.Found, reply.Entry, Name, Age: fetched.Age(context.Time),
-            IsStored: isKept, Origin: origin, RemainingTimeToLive: timeToLive);
+        return new ReadResult(
+            ReadOutcome.Found,
+            reply.Entry,
+            Name,
+            Age: fetched.Age(context.Time),
+            IsStored: isKept,
+            Origin: origin,
+            RemainingTimeToLive: timeToLive
+        );
     }
 
-    private static bool MayHaveMissedLocalOnly(ReadOptions options, in ReadResult result) => options.Scope == ReadScope.IncludingLocalOnly
+    private static bool MayHaveMissedLocalOnly(ReadOptions options, in ReadResult result) =>
+        options.Scope == ReadScope.IncludingLocalOnly
         && (result.Outcome == ReadOutcome.NotFound || result.Entry?.Version == LogPosition.Zero);
 
     // Fetches from the holders in the order of their answers. Returns null if none has a fresh value in time.
@@ -238,7 +296,11 @@ internal sealed class ReadPath(
             else if (!await query.WaitAsync(context.Settings.WhoHasTimeout, context.Time, context.Stopping))
             {
                 context.Instruments.QueryTimedOut();
-                if (query.IsAnswered || query.AsksEveryNode || !QuerySampler.IsSampling(context.Transport.Members.Count))
+                if (
+                    query.IsAnswered
+                    || query.AsksEveryNode
+                    || !QuerySampler.IsSampling(context.Transport.Members.Count)
+                )
                 {
                     return null;
                 }
@@ -251,37 +313,39 @@ internal sealed class ReadPath(
 
     // Returns null if neither the primary nor the secondary answers for a while. If the primary fails, the who-has
     // query goes out once more, to all nodes.
-    private Task<PeerReply?> FetchFromPrimaryAsync(
-        FetchRequest request, WhoHasQuery? query = null) => locator.CallPrimaryAsync<PeerReply>(async view =>
-    {
-        PeerReply? fetched = await FetchAsync("ask primary", view.Primary.Name, request);
-        if (fetched is { Reply.Status: FetchStatus.Found or FetchStatus.NotFound })
+    private Task<PeerReply?> FetchFromPrimaryAsync(FetchRequest request, WhoHasQuery? query = null) =>
+        locator.CallPrimaryAsync<PeerReply>(async view =>
         {
-            // A new primary may know other local-only holders, so an old reply does not count.
-            bool isTooOld = request.IncludesLocalHolders && fetched.Reply.Entry is null
-                && fetched.Age(context.Time) > context.Settings.LocalOnlyBound;
-            return isTooOld ? PrimaryAttempt<PeerReply>.Again : fetched;
-        }
-
-        if (!ReferenceEquals(fetched, PeerFetcher.Throttled))
-        {
-            locator.OnPrimaryFailed(view, fetched?.Reply.View);
-        }
-
-        PeerReply? found = request.IsStrong ? null : await FetchFromSecondaryAsync(view, request);
-        if (found is null && query is not null && !ReferenceEquals(fetched, PeerFetcher.Throttled))
-        {
-            if (!query.AsksEveryNode)
+            PeerReply? fetched = await FetchAsync("ask primary", view.Primary.Name, request);
+            if (fetched is { Reply.Status: FetchStatus.Found or FetchStatus.NotFound })
             {
-                queries.SendToAll(query);
+                // A new primary may know other local-only holders, so an old reply does not count.
+                bool isTooOld =
+                    request.IncludesLocalHolders
+                    && fetched.Reply.Entry is null
+                    && fetched.Age(context.Time) > context.Settings.LocalOnlyBound;
+                return isTooOld ? PrimaryAttempt<PeerReply>.Again : fetched;
             }
 
-            found = await FetchFromHoldersAsync(query);
-            query = null;
-        }
+            if (!ReferenceEquals(fetched, PeerFetcher.Throttled))
+            {
+                locator.OnPrimaryFailed(view, fetched?.Reply.View);
+            }
 
-        return found ?? PrimaryAttempt<PeerReply>.Again;
-    });
+            PeerReply? found = request.IsStrong ? null : await FetchFromSecondaryAsync(view, request);
+            if (found is null && query is not null && !ReferenceEquals(fetched, PeerFetcher.Throttled))
+            {
+                if (!query.AsksEveryNode)
+                {
+                    queries.SendToAll(query);
+                }
+
+                found = await FetchFromHoldersAsync(query);
+                query = null;
+            }
+
+            return found ?? PrimaryAttempt<PeerReply>.Again;
+        });
 
     // The secondary cannot confirm that a key is missing, but it can return an entry.
     private async Task<PeerReply?> FetchFromSecondaryAsync(MasterView view, FetchRequest request)

@@ -19,11 +19,20 @@ internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, Clus
             async view =>
             {
                 ListResult? answer = await context.CallAsync(
-                    view.Primary.Name, peer => peer.ListFromPrimaryAsync(query), context.Settings.ReplyTimeout);
+                    view.Primary.Name,
+                    peer => peer.ListFromPrimaryAsync(query),
+                    context.Settings.ReplyTimeout
+                );
                 return answer ?? PrimaryAttempt<ListResult>.Failed(null);
             },
-            cancellationToken: cancellationToken);
-        return page is null ? new ListResult(false, [], null, default, Name, observer.Now.NoAnswerReason) : page with { Node = Name };
+            cancellationToken: cancellationToken
+        );
+        return page is null
+            ? new ListResult(false, [], null, default, Name, observer.Now.NoAnswerReason)
+            : page with
+            {
+                Node = Name,
+            };
     }
 
     /// <summary>Reads a page of the change feed. Stops trying when the caller cancels.</summary>
@@ -33,20 +42,32 @@ internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, Clus
             async view =>
             {
                 WatchReply? answer = await context.CallAsync(
-                    view.Primary.Name, peer => peer.WatchAsync(query), ChangesQuery.MaxWait + context.Settings.ReplyTimeout);
+                    view.Primary.Name,
+                    peer => peer.WatchAsync(query),
+                    ChangesQuery.MaxWait + context.Settings.ReplyTimeout
+                );
                 return answer is { Page: not null } or { IsGone: true } or { IsBusy: true }
                     ? answer
                     : PrimaryAttempt<WatchReply>.Failed(answer?.View);
             },
             atLeast: query.Since.HistoryBound.Epoch,
-            cancellationToken: cancellationToken);
+            cancellationToken: cancellationToken
+        );
         return reply switch
         {
             { Page: { } page } => page with { Node = Name },
             { IsGone: true } => new ChangesResult(
-                ChangesOutcome.Gone, [], Name, "the resume token is too old or belongs to another history; list the keys again"),
+                ChangesOutcome.Gone,
+                [],
+                Name,
+                "the resume token is too old or belongs to another history; list the keys again"
+            ),
             { IsBusy: true } => new ChangesResult(
-                ChangesOutcome.Busy, [], Name, "the primary serves its maximum number of change readers; try again later"),
+                ChangesOutcome.Busy,
+                [],
+                Name,
+                "the primary serves its maximum number of change readers; try again later"
+            ),
             _ => new ChangesResult(ChangesOutcome.Unavailable, [], Name, observer.Now.NoAnswerReason),
         };
     }
@@ -58,7 +79,10 @@ internal sealed class ScanPath(NodeContext context, PrimaryLocator locator, Clus
         foreach (MasterId master in view?.InSyncSet.Reverse() ?? [])
         {
             BackupStart? start = await context.CallAsync(
-                master.Name, static peer => peer.StartBackupAsync(), context.Settings.ReplyTimeout);
+                master.Name,
+                static peer => peer.StartBackupAsync(),
+                context.Settings.ReplyTimeout
+            );
             if (start is { Outcome: not BackupOutcome.Unavailable })
             {
                 return start;

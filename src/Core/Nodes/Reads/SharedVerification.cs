@@ -27,11 +27,17 @@ internal sealed class SharedVerification(NodeContext context, RoleManager roleMa
 
         _ = context.OnSchedulerAsync(async () =>
         {
-            await _verifying.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+            await _verifying.ConfigureAwait(
+                ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
+            );
             Volatile.Write(ref _nextVerification, null); // later callers need a later one
-            Task<bool> verified = roleManager.Primary is { IsReady: true } primary ? primary.Verifier.VerifyAsync() : Task.FromResult(false);
+            Task<bool> verified = roleManager.Primary is { IsReady: true } primary
+                ? primary.Verifier.VerifyAsync()
+                : Task.FromResult(false);
             _verifying = verified;
-            await ((Task)verified).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+            await ((Task)verified).ConfigureAwait(
+                ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
+            );
             created.SetResult(verified is { IsCompletedSuccessfully: true, Result: true });
             return true;
         });

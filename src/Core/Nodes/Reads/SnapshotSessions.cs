@@ -22,17 +22,25 @@ internal sealed class SnapshotSessions(NodeContext context, RoleManager roleMana
     public const int MaxHeld = 16;
 
     private readonly Dictionary<Guid, Held> _held = [];
-    private readonly ConcurrencyLimiter _limiter = new(MaxReading, MaxWaiting, context.Settings.ReplyTimeout, context.Time);
+    private readonly ConcurrencyLimiter _limiter = new(
+        MaxReading,
+        MaxWaiting,
+        context.Settings.ReplyTimeout,
+        context.Time
+    );
 
     // How long the remaining parts are held after the last request for one. A caller that waits longer has given up.
     private TimeSpan IdleLimit => 4 * context.Settings.ReplyTimeout;
 
     /// <summary>Reads a complete snapshot, for a read on this node.</summary>
-    public Task<SnapshotReply> ReadAsync(MultiGetRequest query) => _limiter.RunAsync(
-        async () => roleManager.Primary is { } primary
-            ? await primary.Reads.ReadSnapshotAsync(query)
-            : SnapshotReply.Without(SnapshotStatus.Unknown, context.Settings.Name, roleManager.Views.Newest),
-        () => SnapshotReply.Without(SnapshotStatus.Busy, context.Settings.Name));
+    public Task<SnapshotReply> ReadAsync(MultiGetRequest query) =>
+        _limiter.RunAsync(
+            async () =>
+                roleManager.Primary is { } primary
+                    ? await primary.Reads.ReadSnapshotAsync(query)
+                    : SnapshotReply.Without(SnapshotStatus.Unknown, context.Settings.Name, roleManager.Views.Newest),
+            () => SnapshotReply.Without(SnapshotStatus.Busy, context.Settings.Name)
+        );
 
     /// <summary>Reads a snapshot, returns its first part and holds the rest.</summary>
     public async Task<SnapshotReply> HandleAsync(MultiGetRequest query)
@@ -49,7 +57,10 @@ internal sealed class SnapshotSessions(NodeContext context, RoleManager roleMana
             return SnapshotReply.Without(SnapshotStatus.Busy, context.Settings.Name);
         }
 
-        var held = new Held(RandomIds.Create(context.Random), snapshot.Entries) { AskedAt = context.Time.GetTimestamp() };
+        var held = new Held(RandomIds.Create(context.Random), snapshot.Entries)
+        {
+            AskedAt = context.Time.GetTimestamp(),
+        };
         _held.Add(held.Id, held);
         context.RunInBackground(RemoveWhenIdleAsync(held.Id));
         return snapshot with { Entries = first, ContinuationId = held.Id };
@@ -76,7 +87,12 @@ internal sealed class SnapshotSessions(NodeContext context, RoleManager roleMana
     private static Entry?[] TakePart(Entry?[] entries, int from)
     {
         long bytes = 0;
-        return [.. entries.Skip(from).TakeWhile((entry, i) => (bytes += entry?.SizeBytes ?? 0) <= BatchLimits.MaxResponseBytes || i == 0)];
+        return
+        [
+            .. entries
+                .Skip(from)
+                .TakeWhile((entry, i) => (bytes += entry?.SizeBytes ?? 0) <= BatchLimits.MaxResponseBytes || i == 0),
+        ];
     }
 
     // Captures only the id. Otherwise the entries would stay in memory while this method waits.

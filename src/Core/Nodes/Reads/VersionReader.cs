@@ -33,7 +33,8 @@ internal sealed class VersionReader(NodeContext context, LocalCache copies)
     }
 
     /// <summary>Reads the change indexes of the kept stores, see <see cref="IQuarantine.ReadIndexAsync"/>.</summary>
-    public async Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after) => await context.Quarantine.ReadIndexAsync(after);
+    public async Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after) =>
+        await context.Quarantine.ReadIndexAsync(after);
 
     private async Task<Entry?> FindAsync(KeyVersion wanted)
     {
@@ -44,8 +45,11 @@ internal sealed class VersionReader(NodeContext context, LocalCache copies)
         }
 
         Entry? copy = copies.Find(wanted.Key).Entry;
-        return wanted.Matches(copy) ? copy
-            : context.Store.State.Pending.SelectMany(static batch => batch.Entries).FirstOrDefault(entry => wanted.Matches(entry))
-            ?? await context.Quarantine.ReadVersionAsync(wanted);
+        return wanted.Matches(copy)
+            ? copy
+            : context
+                .Store.State.Pending.SelectMany(static batch => batch.Entries)
+                .FirstOrDefault(entry => wanted.Matches(entry))
+                ?? await context.Quarantine.ReadVersionAsync(wanted);
     }
 }

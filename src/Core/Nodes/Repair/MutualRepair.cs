@@ -12,7 +12,12 @@ namespace Diststore.Core.Nodes.Repair;
 /// Repairs a damaged store that this node keeps, if no whole master is left. So masters whose disks are damaged at different places repair
 /// each other. The node then starts again with the repaired store. Node scheduler only.
 /// </summary>
-internal sealed class MutualRepair(NodeContext context, ViewTracker views, ClusterObserver observer, VersionReader versions)
+internal sealed class MutualRepair(
+    NodeContext context,
+    ViewTracker views,
+    ClusterObserver observer,
+    VersionReader versions
+)
 {
     private static readonly TimeSpan Period = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan IntactMasterWait = TimeSpan.FromSeconds(5);
@@ -44,15 +49,20 @@ internal sealed class MutualRepair(NodeContext context, ViewTracker views, Clust
     }
 
     // A store whose id cannot be read is that of this node. Without a view, as after the restart of a lone node, the store remembers it.
-    private QuarantinedStore? FindDamaged() => context.Quarantine.All.LastOrDefault(store =>
-        store is { HasDamagedData: true, Repair: not { IsComplete: true } }
-        && views.Newest?.InSyncSet.Any(master => store.StoreId == Guid.Empty ? master.Name == context.Self.Name : master.StoreId == store.StoreId) != false);
+    private QuarantinedStore? FindDamaged() =>
+        context.Quarantine.All.LastOrDefault(store =>
+            store is { HasDamagedData: true, Repair: not { IsComplete: true } }
+            && views.Newest?.InSyncSet.Any(master =>
+                store.StoreId == Guid.Empty ? master.Name == context.Self.Name : master.StoreId == store.StoreId
+            ) != false
+        );
 
     // Returns the names of all nodes; null if one of them is a whole master, or does not answer.
     private async Task<string[]?> FindHelpersAsync(QuarantinedStore damaged)
     {
         PingReply?[] replies = await context.PingOthersAsync();
-        return replies.Contains(null) || HasIntactMaster(damaged, replies) ? null
+        return replies.Contains(null) || HasIntactMaster(damaged, replies)
+            ? null
             : [context.Self.Name, .. replies.Select(static reply => reply!.Id.Name).Order(StringComparer.Ordinal)];
     }
 
@@ -71,7 +81,10 @@ internal sealed class MutualRepair(NodeContext context, ViewTracker views, Clust
         context.Events.Repairing();
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(context.Stopping);
         Task<(RepairAttempt Attempt, bool IsUsed)> repair = context.Quarantine.RepairAsync(
-            damaged, new RepairSource(context, versions, nodes, stop.Token), stop.Token);
+            damaged,
+            new RepairSource(context, versions, nodes, stop.Token),
+            stop.Token
+        );
         while (await Task.WhenAny(repair, Task.Delay(Period, context.Time)) != repair)
         {
             // A whole master may come back. Then this node syncs from it.
@@ -98,12 +111,17 @@ internal sealed class MutualRepair(NodeContext context, ViewTracker views, Clust
 
             if (isUsed)
             {
-                context.Fail(new StoreQuarantinedException($"the repaired store of {damaged.Name} replaces its empty one"));
+                context.Fail(
+                    new StoreQuarantinedException($"the repaired store of {damaged.Name} replaces its empty one")
+                );
             }
         }
         catch (Exception e) when (!context.Stopping.IsCancellationRequested)
         {
-            context.Log.RepairEnded(damaged.Name, e is OperationCanceledException ? "a whole master is back" : e.Message);
+            context.Log.RepairEnded(
+                damaged.Name,
+                e is OperationCanceledException ? "a whole master is back" : e.Message
+            );
             if (e is not (OperationCanceledException or TimeoutException))
             {
                 await context.Delay(ErrorPause);

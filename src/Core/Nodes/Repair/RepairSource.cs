@@ -13,18 +13,35 @@ namespace Diststore.Core.Nodes.Repair;
 /// <param name="versions">Searches this node.</param>
 /// <param name="nodes">The names of the nodes, this one included.</param>
 /// <param name="cancellationToken">Stops all questions.</param>
-internal sealed class RepairSource(NodeContext context, VersionReader versions, string[] nodes, CancellationToken cancellationToken) : IRepairSource
+internal sealed class RepairSource(
+    NodeContext context,
+    VersionReader versions,
+    string[] nodes,
+    CancellationToken cancellationToken
+) : IRepairSource
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(1);
 
-    private readonly TaskFactory _onScheduler = new(cancellationToken, TaskCreationOptions.None, TaskContinuationOptions.None, TaskScheduler.Current);
+    private readonly TaskFactory _onScheduler = new(
+        cancellationToken,
+        TaskCreationOptions.None,
+        TaskContinuationOptions.None,
+        TaskScheduler.Current
+    );
 
     public IReadOnlyList<string> Nodes => nodes;
 
-    public Task<IReadOnlyList<Entry?>> ReadVersionsAsync(IReadOnlyList<KeyVersion> wanted) => _onScheduler.StartNew(() => SearchAsync(wanted)).Unwrap();
+    public Task<IReadOnlyList<Entry?>> ReadVersionsAsync(IReadOnlyList<KeyVersion> wanted) =>
+        _onScheduler.StartNew(() => SearchAsync(wanted)).Unwrap();
 
-    public Task<KeyVersion[]> ReadIndexAsync(string node, long after) => _onScheduler.StartNew(() =>
-        node == context.Self.Name ? versions.ReadQuarantinedIndexAsync(after) : AskAsync(node, peer => peer.ReadQuarantinedIndexAsync(after))).Unwrap();
+    public Task<KeyVersion[]> ReadIndexAsync(string node, long after) =>
+        _onScheduler
+            .StartNew(() =>
+                node == context.Self.Name
+                    ? versions.ReadQuarantinedIndexAsync(after)
+                    : AskAsync(node, peer => peer.ReadQuarantinedIndexAsync(after))
+            )
+            .Unwrap();
 
     // Asks one node after the other for what is still missing. Each answer may be shorter than the question, and so is the result.
     private async Task<IReadOnlyList<Entry?>> SearchAsync(IReadOnlyList<KeyVersion> wanted)
@@ -39,9 +56,10 @@ internal sealed class RepairSource(NodeContext context, VersionReader versions, 
             }
 
             KeyVersion[] asked = [.. open.Select(i => wanted[i])];
-            Entry?[] answer = node == context.Self.Name
-                ? await versions.ReadAsync(asked)
-                : await AskAsync(node, peer => peer.ReadVersionsAsync(asked));
+            Entry?[] answer =
+                node == context.Self.Name
+                    ? await versions.ReadAsync(asked)
+                    : await AskAsync(node, peer => peer.ReadVersionsAsync(asked));
             for (int i = 0; i < answer.Length; i++)
             {
                 found[open[i]] = asked[i].Matches(answer[i]) ? answer[i] : null;

@@ -16,7 +16,13 @@ namespace Diststore.Core.Nodes.Writes;
 /// harmless, so a failed page is retried.
 /// </remarks>
 internal sealed class PrefixDeletes(
-    NodeContext context, RoleManager roleManager, PrimaryLocator locator, ClusterObserver observer, InvalidationPoller poller, TimeSpan answerTimeout)
+    NodeContext context,
+    RoleManager roleManager,
+    PrimaryLocator locator,
+    ClusterObserver observer,
+    InvalidationPoller poller,
+    TimeSpan answerTimeout
+)
 {
     private string Name => context.Settings.Name;
 
@@ -35,7 +41,11 @@ internal sealed class PrefixDeletes(
             if (reply is { Status: WriteOutcome.Busy } && deleted > 0 && progress is { } previous)
             {
                 // The earlier pages are done and nothing of this one was started: report success, with more keys.
-                return await FinishAsync(new DeletedKeys(request.Prefix, after, previous.Began), deleted, previous.Last);
+                return await FinishAsync(
+                    new DeletedKeys(request.Prefix, after, previous.Began),
+                    deleted,
+                    previous.Last
+                );
             }
 
             if (reply is not { Status: WriteOutcome.Done })
@@ -71,7 +81,10 @@ internal sealed class PrefixDeletes(
         {
             // Count the keys that an attempt deleted before it failed.
             int limit = (int)Math.Min(request.Limit - deleted, PrimaryDeletes.MaxKeys);
-            PrefixDeleteReply? reply = await SendAsync(view, new PrefixDeleteRequest(view.Epoch, request.Prefix, after, limit));
+            PrefixDeleteReply? reply = await SendAsync(
+                view,
+                new PrefixDeleteRequest(view.Epoch, request.Prefix, after, limit)
+            );
             if (reply is null)
             {
                 locator.OnPrimaryFailed(view, null);
@@ -79,7 +92,9 @@ internal sealed class PrefixDeletes(
             }
 
             deleted += reply.Status == WriteOutcome.Done ? 0 : reply.Deleted;
-            return reply.Status == WriteOutcome.NotPrimary ? PrimaryAttempt<PrefixDeleteReply>.Failed(reply.View) : reply;
+            return reply.Status == WriteOutcome.NotPrimary
+                ? PrimaryAttempt<PrefixDeleteReply>.Failed(reply.View)
+                : reply;
         }
     }
 
@@ -89,7 +104,14 @@ internal sealed class PrefixDeletes(
     {
         await poller.RefreshAsync();
         await roleManager.Copies.OnDeletedAsync(deletedKeys, last);
-        return new PrefixDeleteResult(WriteOutcome.Done, deleted, deletedKeys.Through is not null, Name, DeletedRange: deletedKeys, Last: last);
+        return new PrefixDeleteResult(
+            WriteOutcome.Done,
+            deleted,
+            deletedKeys.Through is not null,
+            Name,
+            DeletedRange: deletedKeys,
+            Last: last
+        );
     }
 
     private PrefixDeleteResult Failed(PrefixDeleteReply? reply, long deleted)
@@ -97,12 +119,20 @@ internal sealed class PrefixDeletes(
         WriteOutcome outcome = reply?.Status switch
         {
             // After a successful page, "nothing was done" would be wrong.
-            null or WriteOutcome.Unavailable or WriteOutcome.NotPrimary => deleted > 0 ? WriteOutcome.Unknown : WriteOutcome.Unavailable,
+            null or WriteOutcome.Unavailable or WriteOutcome.NotPrimary => deleted > 0
+                ? WriteOutcome.Unknown
+                : WriteOutcome.Unavailable,
             WriteOutcome.Busy => deleted > 0 ? WriteOutcome.Unknown : WriteOutcome.Busy,
             _ => WriteOutcome.Unknown,
         };
         string reason = reply?.Detail ?? observer.Now.NoAnswerReason;
-        return new PrefixDeleteResult(outcome, deleted, true, Name, $"{reason}; {deleted} keys were deleted before; try again");
+        return new PrefixDeleteResult(
+            outcome,
+            deleted,
+            true,
+            Name,
+            $"{reason}; {deleted} keys were deleted before; try again"
+        );
     }
 
     // Returns null if the outcome is unknown.
@@ -115,7 +145,11 @@ internal sealed class PrefixDeletes(
 
         try
         {
-            return await context.CallAsync(view.Primary.Name, peer => peer.DeletePrefixPageAsync(request), answerTimeout);
+            return await context.CallAsync(
+                view.Primary.Name,
+                peer => peer.DeletePrefixPageAsync(request),
+                answerTimeout
+            );
         }
         catch (OperationCanceledException)
         {

@@ -11,7 +11,11 @@ namespace Diststore.Core.Nodes.Writes;
 /// <param name="timeout">The maximum wait of a write.</param>
 /// <param name="time">The clock.</param>
 /// <param name="options">See <see cref="ConcurrencyLimiter"/>.</param>
-public sealed class WriteForwardingLimiter(TimeSpan timeout, TimeProvider time, TaskCreationOptions options = TaskCreationOptions.None)
+public sealed class WriteForwardingLimiter(
+    TimeSpan timeout,
+    TimeProvider time,
+    TaskCreationOptions options = TaskCreationOptions.None
+)
 {
     /// <summary>The message for a rejected write.</summary>
     public const string RejectionMessage = "too many writes are in progress";

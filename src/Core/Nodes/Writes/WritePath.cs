@@ -22,7 +22,12 @@ namespace Diststore.Core.Nodes.Writes;
 /// <item>When all required masters have persisted it, the loop applies the batch and acknowledges the write.</item>
 /// </list>
 /// </remarks>
-internal sealed class WritePath(NodeContext context, RoleManager roleManager, PrimaryLocator locator, ClusterObserver observer)
+internal sealed class WritePath(
+    NodeContext context,
+    RoleManager roleManager,
+    PrimaryLocator locator,
+    ClusterObserver observer
+)
 {
     private readonly WriteForwardingLimiter _limiter = new(2 * context.Settings.ReplyTimeout, context.Time);
 
@@ -46,7 +51,11 @@ internal sealed class WritePath(NodeContext context, RoleManager roleManager, Pr
         WriteReply? last;
         try
         {
-            last = await locator.CallPrimaryAsync<WriteReply>(TryOnceAsync, writer: Name, cancellationToken: clientGone);
+            last = await locator.CallPrimaryAsync<WriteReply>(
+                TryOnceAsync,
+                writer: Name,
+                cancellationToken: clientGone
+            );
         }
         catch (Exception e) when (unknown is not null && e is (OperationCanceledException or StoreFailedException))
         {
@@ -76,11 +85,20 @@ internal sealed class WritePath(NodeContext context, RoleManager roleManager, Pr
             if (reply is null)
             {
                 locator.OnPrimaryFailed(view, null);
-                reply = new WriteReply(WriteOutcome.Unknown, default, roleManager.Views.Newest, observer.Now.NoAnswerReason);
+                reply = new WriteReply(
+                    WriteOutcome.Unknown,
+                    default,
+                    roleManager.Views.Newest,
+                    observer.Now.NoAnswerReason
+                );
             }
 
-            if (reply.Status == WriteOutcome.Unknown && transaction.IdempotencyToken is not null
-                && reply.View?.History == view.History && reply.View.Primary != view.Primary)
+            if (
+                reply.Status == WriteOutcome.Unknown
+                && transaction.IdempotencyToken is not null
+                && reply.View?.History == view.History
+                && reply.View.Primary != view.Primary
+            )
             {
                 // No primary accepts a token without a position.
                 unknown = transaction.IdempotencyToken.Position is null ? null : reply;
@@ -111,7 +129,10 @@ internal sealed class WritePath(NodeContext context, RoleManager roleManager, Pr
             return roleManager.Views.Newest?.Primary != view.Primary
                 ? new WriteReply(WriteOutcome.NotPrimary, default, roleManager.Views.Newest)
                 : await CallAsync(
-                    view, () => context.Peer(view.Primary.Name).WriteOnPrimaryAsync(request, clientGone), clientGone);
+                    view,
+                    () => context.Peer(view.Primary.Name).WriteOnPrimaryAsync(request, clientGone),
+                    clientGone
+                );
         }
         finally
         {
@@ -119,7 +140,11 @@ internal sealed class WritePath(NodeContext context, RoleManager roleManager, Pr
         }
     }
 
-    private async Task<WriteReply?> CallAsync(MasterView view, Func<Task<WriteReply>> write, CancellationToken clientGone)
+    private async Task<WriteReply?> CallAsync(
+        MasterView view,
+        Func<Task<WriteReply>> write,
+        CancellationToken clientGone
+    )
     {
         if (clientGone.IsCancellationRequested)
         {
@@ -164,9 +189,12 @@ internal sealed class WritePath(NodeContext context, RoleManager roleManager, Pr
         roleManager.Copies.OnWritten(transaction, result, context.Time.GetElapsedTime(sentAt));
         if (result.IsAcknowledged && roleManager.Role == NodeRole.Secondary)
         {
-            await roleManager.Replication.OnAcknowledgedAsync(result.Version)
+            await roleManager
+                .Replication.OnAcknowledgedAsync(result.Version)
                 .WaitAsync(context.Settings.ReplyTimeout, context.Time, context.Stopping)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+                .ConfigureAwait(
+                    ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
+                );
         }
 
         return result;
@@ -184,5 +212,6 @@ internal sealed class WritePath(NodeContext context, RoleManager roleManager, Pr
             reply.Failed,
             reply.IsReplay,
             reply.Run,
-            reply.Committed);
+            reply.Committed
+        );
 }

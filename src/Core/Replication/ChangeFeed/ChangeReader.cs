@@ -22,7 +22,8 @@ internal sealed record ChangeScan(
     LogPosition Applied,
     LogPosition ReadAt,
     EpochHistory Epochs,
-    long CompactedThrough)
+    long CompactedThrough
+)
 {
     /// <summary>Returns the last scanned position, for a watcher that was at <paramref name="from"/>.</summary>
     public LogPosition ThroughPosition(LogPosition from)
@@ -34,7 +35,10 @@ internal sealed record ChangeScan(
 
         // An epoch is unknown only in a watcher's first pass, over compacted changes. An earlier epoch is harmless
         // there, because all following positions are higher.
-        LogPosition last = Heads is { Length: > 0 } ? Heads[^1].Version : Entries.Length > 0 ? Entries[^1].Version : from;
+        LogPosition last =
+            Heads is { Length: > 0 } ? Heads[^1].Version
+            : Entries.Length > 0 ? Entries[^1].Version
+            : from;
         return new LogPosition(Math.Max(from.Epoch, last.Epoch), Through);
     }
 }
@@ -89,16 +93,31 @@ internal sealed class ChangeReader
     {
         ChangePage page = await _context.Store.ReadChangesAsync(since, ChangesQuery.MaxBytes);
         Entry[] shown = [.. page.Entries.Where(static entry => !InternalKeys.Is(entry.Key))];
-        return new ChangeScan(shown, null, page.Through, page.IsComplete, page.Applied, page.Applied, page.Epochs, page.CompactedThrough);
+        return new ChangeScan(
+            shown,
+            null,
+            page.Through,
+            page.IsComplete,
+            page.Applied,
+            page.Applied,
+            page.Epochs,
+            page.CompactedThrough
+        );
     }
 
     private async Task<ChangeScan?> SearchAsync(long since, ChangeFilter filter)
     {
         IndexPageSearch? index = await _indexes.JoinAsync(
             since,
-            () => _scans.RunAsync(
-                async () => (IndexPageSearch?)new IndexPageSearch(await _context.Store.ReadChangeIndexAsync(since, MaxRows)), static () => null),
-            out _);
+            () =>
+                _scans.RunAsync(
+                    async () =>
+                        (IndexPageSearch?)
+                            new IndexPageSearch(await _context.Store.ReadChangeIndexAsync(since, MaxRows)),
+                    static () => null
+                ),
+            out _
+        );
         if (index is null)
         {
             return null;
@@ -108,10 +127,17 @@ internal sealed class ChangeReader
         return found.Count == 0
             ? CreateScan(index.Page, [], null, default, index.Page.Through)
             : await _found.JoinAsync(
-                (since, filter), () => _reads.RunAsync(() => ReadFoundAsync(index.Page, found, filter), static () => null), out _);
+                (since, filter),
+                () => _reads.RunAsync(() => ReadFoundAsync(index.Page, found, filter), static () => null),
+                out _
+            );
     }
 
-    private async Task<ChangeScan?> ReadFoundAsync(ChangeIndexPage page, IReadOnlyList<IndexedChange> found, ChangeFilter filter)
+    private async Task<ChangeScan?> ReadFoundAsync(
+        ChangeIndexPage page,
+        IReadOnlyList<IndexedChange> found,
+        ChangeFilter filter
+    )
     {
         string[] keys = [.. found.Take(filter.OmitsValues ? MaxRows : MaxFound).Select(static row => row.Key)];
         if (filter.OmitsValues)
@@ -123,13 +149,22 @@ internal sealed class ChangeReader
 
         IReadOnlyList<Entry?> entries = (await _context.Store.ReadManyAsync(keys, ChangesQuery.MaxBytes)).Entries;
         (Entry[] matches, LaterChanges laterChanges) = SelectUnchanged(found, entries, static entry => entry.Version);
-        return CreateScan(page, matches, null, laterChanges, entries.Count < found.Count ? found[entries.Count - 1].Sequence : page.Through);
+        return CreateScan(
+            page,
+            matches,
+            null,
+            laterChanges,
+            entries.Count < found.Count ? found[entries.Count - 1].Sequence : page.Through
+        );
     }
 
     // The entries are read after the index, so they may be newer. Omit a key that has changed again: its change comes
     // later. If an entry is missing, its tombstone was purged.
     private static (T[] Shown, LaterChanges Later) SelectUnchanged<T>(
-        IReadOnlyList<IndexedChange> found, IReadOnlyList<T?> read, Func<T, LogPosition> versionOf)
+        IReadOnlyList<IndexedChange> found,
+        IReadOnlyList<T?> read,
+        Func<T, LogPosition> versionOf
+    )
         where T : class
     {
         var shown = new List<T>(read.Count);
@@ -153,15 +188,23 @@ internal sealed class ChangeReader
         return ([.. shown], later);
     }
 
-    private static ChangeScan CreateScan(ChangeIndexPage page, Entry[] entries, EntryHead[]? heads, LaterChanges later, long through) => new(
-        entries,
-        heads,
-        through,
-        page.IsComplete && through == page.Through,
-        page.Applied,
-        later.Latest > page.Applied ? later.Latest : page.Applied,
-        page.Epochs,
-        Math.Max(page.CompactedThrough, later.PurgedThrough));
+    private static ChangeScan CreateScan(
+        ChangeIndexPage page,
+        Entry[] entries,
+        EntryHead[]? heads,
+        LaterChanges later,
+        long through
+    ) =>
+        new(
+            entries,
+            heads,
+            through,
+            page.IsComplete && through == page.Through,
+            page.Applied,
+            later.Latest > page.Applied ? later.Latest : page.Applied,
+            page.Epochs,
+            Math.Max(page.CompactedThrough, later.PurgedThrough)
+        );
 
     /// <summary>Changes that the reads have seen after the scan of the index.</summary>
     /// <param name="Latest">The latest version among them.</param>

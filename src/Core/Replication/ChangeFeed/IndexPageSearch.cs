@@ -47,11 +47,13 @@ internal sealed class IndexPageSearch(ChangeIndexPage page)
     // Returns the index of the first key that is not less than the text.
     private int FindFirst(int[] byKey, string text)
     {
-        int low = 0, high = byKey.Length;
+        int low = 0,
+            high = byKey.Length;
         while (low < high)
         {
             int middle = (low + high) / 2;
-            (low, high) = string.CompareOrdinal(page.Rows[byKey[middle]].Key, text) < 0 ? (middle + 1, high) : (low, middle);
+            (low, high) =
+                string.CompareOrdinal(page.Rows[byKey[middle]].Key, text) < 0 ? (middle + 1, high) : (low, middle);
         }
 
         return low;

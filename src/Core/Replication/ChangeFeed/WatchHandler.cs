@@ -77,9 +77,11 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
 
     private async Task<WatchReply> ScanAsync(ResumeToken since, ChangeFilter filter, Func<TimeSpan> getRemaining)
     {
-        while (!primary.HasEnded && context.Store.State.Applied.Sequence <= since.Position.Sequence && await WaitForChangeAsync(getRemaining()))
-        {
-        }
+        while (
+            !primary.HasEnded
+            && context.Store.State.Applied.Sequence <= since.Position.Sequence
+            && await WaitForChangeAsync(getRemaining())
+        ) { }
 
         StoreState state = context.Store.State;
         if (primary.HasEnded)
@@ -111,28 +113,42 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
     {
         bool isAhead = since.HistoryBound.Sequence > state.Applied.Sequence;
         bool isOver = isAhead && since.HistoryBound.Epoch < primary.View.Epoch;
-        bool isForeign = since.Position != since.HistoryBound
-            && state.Epochs.PositionAt(since.Position.Sequence) is { } position && position != since.Position;
-        bool isKnown = since.CompactionBound.Sequence >= state.CompactedThrough && state.Epochs.Contains(since.HistoryBound, state.Applied);
+        bool isForeign =
+            since.Position != since.HistoryBound
+            && state.Epochs.PositionAt(since.Position.Sequence) is { } position
+            && position != since.Position;
+        bool isKnown =
+            since.CompactionBound.Sequence >= state.CompactedThrough
+            && state.Epochs.Contains(since.HistoryBound, state.Applied);
         return isOver || isForeign || (!isAhead && !since.IsStart && !isKnown);
     }
 
     // Starts a common pause, or joins the current one.
-    private Task PauseAsync() => _pause = _pause.IsCompleted ? Task.Delay(ScanPause, context.Time, context.Stopping) : _pause;
+    private Task PauseAsync() =>
+        _pause = _pause.IsCompleted ? Task.Delay(ScanPause, context.Time, context.Stopping) : _pause;
 
     private WatchReply NotPrimary() => new(null, false, primary.Newest);
 
     private static WatchReply Page(ChangesResult page) => new(page, false, null);
 
-    private ChangesResult EmptyPage(ResumeToken scanned) => new(
-        ChangesOutcome.Page, [], context.Settings.Name, Through: scanned.Position, SnapshotThrough: scanned.SnapshotThrough, ReadAt: scanned.ReadAt);
+    private ChangesResult EmptyPage(ResumeToken scanned) =>
+        new(
+            ChangesOutcome.Page,
+            [],
+            context.Settings.Name,
+            Through: scanned.Position,
+            SnapshotThrough: scanned.SnapshotThrough,
+            ReadAt: scanned.ReadAt
+        );
 
-    private ChangesResult ResultOf(ChangeScan scan, ResumeToken since) => new(
-        ChangesOutcome.Page,
-        scan.Entries,
-        context.Settings.Name,
-        Through: scan.ThroughPosition(since.Position),
-        SnapshotThrough: since.IsStart ? scan.Applied : since.SnapshotThrough,
-        ReadAt: scan.ReadAt,
-        Heads: scan.Heads);
+    private ChangesResult ResultOf(ChangeScan scan, ResumeToken since) =>
+        new(
+            ChangesOutcome.Page,
+            scan.Entries,
+            context.Settings.Name,
+            Through: scan.ThroughPosition(since.Position),
+            SnapshotThrough: since.IsStart ? scan.Applied : since.SnapshotThrough,
+            ReadAt: scan.ReadAt,
+            Heads: scan.Heads
+        );
 }

@@ -27,20 +27,29 @@ internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryRole pr
     private bool _hasNewRecords = true; // since the last note; at first, the records of a former primary
     private long _expiredThrough; // by age; the row may not be written yet
 
-    private TimeSpan Retention => isShort ? context.Settings.ShortIdempotencyRetention : context.Settings.IdempotencyRetention;
+    private TimeSpan Retention =>
+        isShort ? context.Settings.ShortIdempotencyRetention : context.Settings.IdempotencyRetention;
 
-    private IdempotencyRange Records => isShort ? context.Store.State.ShortIdempotency : context.Store.State.Idempotency;
+    private IdempotencyRange Records =>
+        isShort ? context.Store.State.ShortIdempotency : context.Store.State.Idempotency;
 
     /// <summary>Records that a batch is applied.</summary>
-    public void OnApplied(Batch batch) => _hasNewRecords = _hasNewRecords || batch.Entries.Any(
-        entry => isShort ? InternalKeys.IsShortIdempotencyRecord(entry.Key) : InternalKeys.IsIdempotencyRecord(entry.Key));
+    public void OnApplied(Batch batch) =>
+        _hasNewRecords =
+            _hasNewRecords
+            || batch.Entries.Any(entry =>
+                isShort ? InternalKeys.IsShortIdempotencyRecord(entry.Key) : InternalKeys.IsIdempotencyRecord(entry.Key)
+            );
 
     /// <summary>Notes the applied position, and expires the records that were applied for the retention time.</summary>
     public async Task ExpireAsync()
     {
         NoteApplied();
         long through = 0;
-        while (_applied.TryPeek(out (long Sequence, long Timestamp) oldest) && context.Time.GetElapsedTime(oldest.Timestamp) >= Retention)
+        while (
+            _applied.TryPeek(out (long Sequence, long Timestamp) oldest)
+            && context.Time.GetElapsedTime(oldest.Timestamp) >= Retention
+        )
         {
             through = _applied.Dequeue().Sequence;
         }

@@ -28,7 +28,9 @@ internal static class IdempotencyRecord
         int[] failed = evaluation.Failed ?? [];
         byte version = isShort ? ShortFormatVersion : FormatVersion;
         ReadOnlySpan<byte> storedFingerprint = fingerprint.AsSpan(0, FingerprintBytesOf(version));
-        byte[] record = new byte[HeaderBytes + storedFingerprint.Length + (results.Length * ResultBytes) + failed.Length];
+        byte[] record = new byte[
+            HeaderBytes + storedFingerprint.Length + (results.Length * ResultBytes) + failed.Length
+        ];
         Span<byte> rest = record;
         Put(ref rest, version);
         storedFingerprint.CopyTo(rest);
@@ -60,7 +62,10 @@ internal static class IdempotencyRecord
         int fingerprintBytes = record is [byte formatVersion, ..] ? FingerprintBytesOf(formatVersion) : 0;
         if (fingerprintBytes == 0 || record.Length < HeaderBytes + fingerprintBytes)
         {
-            return new WriteEvaluation(WriteOutcome.Unavailable, Detail: "this release cannot read the record of this Idempotency-Key; upgrade the node");
+            return new WriteEvaluation(
+                WriteOutcome.Unavailable,
+                Detail: "this release cannot read the record of this Idempotency-Key; upgrade the node"
+            );
         }
 
         ReadOnlySpan<byte> rest = record.AsSpan(1);
@@ -80,7 +85,11 @@ internal static class IdempotencyRecord
             var outcome = (WriteOutcome)Take(ref rest);
             LogPosition written = TakePosition(ref rest);
             bool hasNumber = Take(ref rest) != 0;
-            results![i] = new OperationResult(outcome, written, hasNumber ? BinaryPrimitives.ReadInt64LittleEndian(rest) : null);
+            results![i] = new OperationResult(
+                outcome,
+                written,
+                hasNumber ? BinaryPrimitives.ReadInt64LittleEndian(rest) : null
+            );
             rest = rest[8..];
         }
 
@@ -128,7 +137,8 @@ internal static class IdempotencyRecord
         ReadOnlySpan<byte> rest = record.AsSpan(1 + sizeof(int));
         for (int i = 0; !rest.IsEmpty; i++)
         {
-            byte[] reply = replies[i] = rest.Slice(sizeof(ushort), BinaryPrimitives.ReadUInt16LittleEndian(rest)).ToArray();
+            byte[] reply = replies[i] = rest.Slice(sizeof(ushort), BinaryPrimitives.ReadUInt16LittleEndian(rest))
+                .ToArray();
             rest = rest[(sizeof(ushort) + reply.Length)..];
         }
 
@@ -136,12 +146,13 @@ internal static class IdempotencyRecord
     }
 
     // Returns 0 for an unknown version.
-    private static int FingerprintBytesOf(byte version) => version switch
-    {
-        FormatVersion => FingerprintBytes,
-        ShortFormatVersion => FingerprintBytes / 2,
-        _ => 0,
-    };
+    private static int FingerprintBytesOf(byte version) =>
+        version switch
+        {
+            FormatVersion => FingerprintBytes,
+            ShortFormatVersion => FingerprintBytes / 2,
+            _ => 0,
+        };
 
     private static void Put(ref Span<byte> rest, byte value)
     {
@@ -165,7 +176,10 @@ internal static class IdempotencyRecord
 
     private static LogPosition TakePosition(ref ReadOnlySpan<byte> rest)
     {
-        var position = new LogPosition(BinaryPrimitives.ReadInt64LittleEndian(rest), BinaryPrimitives.ReadInt64LittleEndian(rest[8..]));
+        var position = new LogPosition(
+            BinaryPrimitives.ReadInt64LittleEndian(rest),
+            BinaryPrimitives.ReadInt64LittleEndian(rest[8..])
+        );
         rest = rest[PositionBytes..];
         return position;
     }

@@ -16,7 +16,13 @@ namespace Diststore.Core.Replication.Primary;
 /// <param name="limits">The limits that are reached.</param>
 /// <param name="evaluator">Evaluates commands.</param>
 internal sealed class BatchBuilder(
-    Dictionary<string, KeyState> states, LogPosition before, long epoch, DateTimeOffset now, WriteLimits limits, ICommandEvaluator? evaluator = null)
+    Dictionary<string, KeyState> states,
+    LogPosition before,
+    long epoch,
+    DateTimeOffset now,
+    WriteLimits limits,
+    ICommandEvaluator? evaluator = null
+)
 {
     private const string NumberType = "text/plain";
 
@@ -44,12 +50,18 @@ internal sealed class BatchBuilder(
             return Expire(request.Operations[0].Key, version);
         }
 
-        if (request.IdempotencyToken is { } token
+        if (
+            request.IdempotencyToken is { } token
             && states[waiting.RecordKey!] is { Value: { } record, Live: { } head }
-            && head.Version.Sequence > limits.Of(token).ExpiredThrough)
+            && head.Version.Sequence > limits.Of(token).ExpiredThrough
+        )
         {
             return request.Commands is null ? IdempotencyRecord.Replay(record, token.Fingerprint)
-                : IdempotencyRecord.RepliesOf(record) is { } replies ? Done(request.Commands, replies, wrote: false) with { IsReplay = true }
+                : IdempotencyRecord.RepliesOf(record) is { } replies
+                    ? Done(request.Commands, replies, wrote: false) with
+                    {
+                        IsReplay = true,
+                    }
                 : new WriteEvaluation(WriteOutcome.IdempotencyKeyReused);
         }
 
@@ -72,7 +84,8 @@ internal sealed class BatchBuilder(
             return WriteOrRefuse(request, waiting.RecordKey);
         }
 
-        return evaluator is null ? new WriteEvaluation(WriteOutcome.ConditionFailed, Failed: [0])
+        return evaluator is null
+            ? new WriteEvaluation(WriteOutcome.ConditionFailed, Failed: [0])
             : RecordRefusal(request) ?? Run(request, waiting.RecordKey);
     }
 
@@ -107,7 +120,10 @@ internal sealed class BatchBuilder(
         var replies = new List<byte[]?>(request.Commands!.Length);
         foreach (Command command in request.Commands)
         {
-            if (replies.Count > 0 && (_commandBytes + keys.UsedBytes >= Command.MaxBytes || !keys.HasValuesFor(command)))
+            if (
+                replies.Count > 0
+                && (_commandBytes + keys.UsedBytes >= Command.MaxBytes || !keys.HasValuesFor(command))
+            )
             {
                 break;
             }
@@ -124,10 +140,19 @@ internal sealed class BatchBuilder(
             Add(key, state.Value, state.Head!.ContentType, state.Head.ExpiresAt);
         }
 
-        WriteEvaluation evaluation = Done(request.Commands, [.. replies], wrote: keys.Changes.Count > 0 || request.IsRepeat);
+        WriteEvaluation evaluation = Done(
+            request.Commands,
+            [.. replies],
+            wrote: keys.Changes.Count > 0 || request.IsRepeat
+        );
         if (evaluation.Wrote && recordKey is not null)
         {
-            Add(recordKey, IdempotencyRecord.OfRun(evaluation.Run!.Replies, keepsReplies: !limits.ShortIdempotency.IsHalfFull), null, null);
+            Add(
+                recordKey,
+                IdempotencyRecord.OfRun(evaluation.Run!.Replies, keepsReplies: !limits.ShortIdempotency.IsHalfFull),
+                null,
+                null
+            );
         }
 
         return evaluation;
@@ -136,13 +161,17 @@ internal sealed class BatchBuilder(
     private WriteEvaluation Done(Command[] commands, byte[]?[] replies, bool wrote)
     {
         IEnumerable<string> keys = commands.Take(replies.Length).SelectMany(static command => command.AllKeys);
-        KeyVersion[] versions = [.. keys.Select(key => new KeyVersion(key, states[key].Head?.Version ?? LogPosition.Zero))];
+        KeyVersion[] versions =
+        [
+            .. keys.Select(key => new KeyVersion(key, states[key].Head?.Version ?? LogPosition.Zero)),
+        ];
         return new WriteEvaluation(WriteOutcome.Done, Last, wrote, Run: new RunResult(replies, versions));
     }
 
-    private WriteEvaluation Expire(string key, LogPosition version) => states[key].Head is { } head && head.Version == version && head.HasExpired(now)
-        ? new WriteEvaluation(WriteOutcome.Deleted, Add(key, null, null, null), Wrote: true)
-        : new WriteEvaluation(WriteOutcome.NotFound);
+    private WriteEvaluation Expire(string key, LogPosition version) =>
+        states[key].Head is { } head && head.Version == version && head.HasExpired(now)
+            ? new WriteEvaluation(WriteOutcome.Deleted, Add(key, null, null, null), Wrote: true)
+            : new WriteEvaluation(WriteOutcome.NotFound);
 
     // Returns the reason to refuse the request, or null.
     private WriteEvaluation? Refusal(Transaction request)
@@ -158,24 +187,37 @@ internal sealed class BatchBuilder(
             Write operation = request.Operations[i];
             if (GetProblem(operation) is { } problem)
             {
-                return !request.IsSingleKey ? new WriteEvaluation(WriteOutcome.Conflict, Detail: $"operation {i} ('{operation.Key}'): {problem}")
-                    : new WriteEvaluation(operation.Kind == WriteKind.Add ? WriteOutcome.Conflict : WriteOutcome.NotFound, Detail: problem);
+                return !request.IsSingleKey
+                    ? new WriteEvaluation(
+                        WriteOutcome.Conflict,
+                        Detail: $"operation {i} ('{operation.Key}'): {problem}"
+                    )
+                    : new WriteEvaluation(
+                        operation.Kind == WriteKind.Add ? WriteOutcome.Conflict : WriteOutcome.NotFound,
+                        Detail: problem
+                    );
             }
 
-            storesMore |= operation is { Kind: WriteKind.Add } or { Kind: WriteKind.PutOrDelete, Value: not null } && !InternalKeys.Is(operation.Key);
+            storesMore |=
+                operation is { Kind: WriteKind.Add } or { Kind: WriteKind.PutOrDelete, Value: not null }
+                && !InternalKeys.Is(operation.Key);
         }
 
         long bytes = BatchPlanner.ValueBytes(request, states);
         return bytes > request.MaxBytes
-                ? new WriteEvaluation(WriteOutcome.TooLarge, Detail: $"its values come to {bytes} bytes, more than the limit of {request.MaxBytes}")
+                ? new WriteEvaluation(
+                    WriteOutcome.TooLarge,
+                    Detail: $"its values come to {bytes} bytes, more than the limit of {request.MaxBytes}"
+                )
             : limits.IsFull && storesMore
                 ? new WriteEvaluation(WriteOutcome.OverQuota, Detail: RefusalText.QuotaReached)
             : RecordRefusal(request);
     }
 
-    private WriteEvaluation? RecordRefusal(Transaction request) => request.IdempotencyToken is { } token && limits.Of(token).IsFull
-        ? new WriteEvaluation(WriteOutcome.Busy, Detail: RefusalText.IdempotencyFull)
-        : null;
+    private WriteEvaluation? RecordRefusal(Transaction request) =>
+        request.IdempotencyToken is { } token && limits.Of(token).IsFull
+            ? new WriteEvaluation(WriteOutcome.Busy, Detail: RefusalText.IdempotencyFull)
+            : null;
 
     // Returns the indexes of conditions that do not hold: null if all hold, empty if only an operation's does not.
     private int[]? FailedConditions(Transaction request)
@@ -201,19 +243,21 @@ internal sealed class BatchBuilder(
     }
 
     // The planner reads a stored value only if its length matches.
-    private bool Holds(KeyCondition condition) => condition.Value is { } value
-        ? states[condition.Key].Value is { } current && current.AsSpan().SequenceEqual(value)
-        : Holds(condition.Key, condition.Condition);
+    private bool Holds(KeyCondition condition) =>
+        condition.Value is { } value
+            ? states[condition.Key].Value is { } current && current.AsSpan().SequenceEqual(value)
+            : Holds(condition.Key, condition.Condition);
 
     private bool Holds(string key, Condition condition) => condition.Holds(states[key].Live?.Version);
 
     // Returns why an operation is impossible, as a text for the caller, or null.
-    private string? GetProblem(Write operation) => operation.Kind switch
-    {
-        WriteKind.Touch when states[operation.Key].Live is null => "there is no such key",
-        WriteKind.Add => IntegerValue.TryAdd(states[operation.Key], operation.Increment, out _),
-        _ => null,
-    };
+    private string? GetProblem(Write operation) =>
+        operation.Kind switch
+        {
+            WriteKind.Touch when states[operation.Key].Live is null => "there is no such key",
+            WriteKind.Add => IntegerValue.TryAdd(states[operation.Key], operation.Increment, out _),
+            _ => null,
+        };
 
     private WriteEvaluation Write(Transaction request)
     {
@@ -239,7 +283,10 @@ internal sealed class BatchBuilder(
         switch (operation.Kind)
         {
             case WriteKind.Touch:
-                return new OperationResult(stored, Add(operation.Key, state.Value, live!.ContentType, operation.ExpiryFrom(now)));
+                return new OperationResult(
+                    stored,
+                    Add(operation.Key, state.Value, live!.ContentType, operation.ExpiryFrom(now))
+                );
             case WriteKind.Add:
                 _ = IntegerValue.TryAdd(state, operation.Increment, out long number);
                 byte[] text = IntegerValue.Text(number);
@@ -248,7 +295,10 @@ internal sealed class BatchBuilder(
                     : Add(operation.Key, text, live.ContentType, live.ExpiresAt);
                 return new OperationResult(stored, version, number);
             case WriteKind.PutOrDelete when operation.Value is not null:
-                return new OperationResult(stored, Add(operation.Key, operation.Value, operation.ContentType, operation.ExpiryFrom(now)));
+                return new OperationResult(
+                    stored,
+                    Add(operation.Key, operation.Value, operation.ContentType, operation.ExpiryFrom(now))
+                );
             default:
                 return live is null
                     ? new OperationResult(WriteOutcome.NotFound, default)
@@ -258,7 +308,13 @@ internal sealed class BatchBuilder(
 
     private LogPosition Add(string key, byte[]? value, string? contentType, DateTimeOffset? expiresAt)
     {
-        var entry = new Entry(key, value, contentType, new LogPosition(epoch, before.Sequence + _entries.Count + 1), expiresAt);
+        var entry = new Entry(
+            key,
+            value,
+            contentType,
+            new LogPosition(epoch, before.Sequence + _entries.Count + 1),
+            expiresAt
+        );
         _entries.Add(entry);
         states[key] = KeyState.Of(entry);
         return entry.Version;
@@ -270,7 +326,12 @@ internal sealed class BatchBuilder(
 /// <param name="Idempotency">The limits of idempotency records.</param>
 /// <param name="ShortIdempotency">The limits of short-lived idempotency records.</param>
 /// <param name="IsNearlyFull">The stored data has reached 90 % of its quota.</param>
-internal readonly record struct WriteLimits(bool IsFull, IdempotencyLimits Idempotency, IdempotencyLimits ShortIdempotency, bool IsNearlyFull = false)
+internal readonly record struct WriteLimits(
+    bool IsFull,
+    IdempotencyLimits Idempotency,
+    IdempotencyLimits ShortIdempotency,
+    bool IsNearlyFull = false
+)
 {
     public IdempotencyLimits Of(IdempotencyToken token) => token.IsShortLived ? ShortIdempotency : Idempotency;
 }

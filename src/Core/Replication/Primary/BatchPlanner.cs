@@ -14,7 +14,11 @@ internal static class BatchPlanner
 
     /// <summary>Reads what the evaluation needs. Returns the state of the keys, and how many requests fit into the batch.</summary>
     /// <exception cref="StoreFailedException">The store cannot be read.</exception>
-    public static async ValueTask<(Dictionary<string, KeyState> States, int Fitting)> ReadAsync(IStore store, List<WaitingWrite> writes, DateTimeOffset now)
+    public static async ValueTask<(Dictionary<string, KeyState> States, int Fitting)> ReadAsync(
+        IStore store,
+        List<WaitingWrite> writes,
+        DateTimeOffset now
+    )
     {
         var states = new Dictionary<string, KeyState>(StringComparer.Ordinal);
         string[] keys = [.. writes.SelectMany(static write => write.Keys).Where(key => states.TryAdd(key, default))];
@@ -25,8 +29,13 @@ internal static class BatchPlanner
         }
 
         int fitting = CountFitting(writes, states, now);
-        keys = [.. KeysOfValues(writes[..fitting], states).Where(key => states[key].Live is not null).Distinct(StringComparer.Ordinal)];
-        for (int index = 0; index < keys.Length;)
+        keys =
+        [
+            .. KeysOfValues(writes[..fitting], states)
+                .Where(key => states[key].Live is not null)
+                .Distinct(StringComparer.Ordinal),
+        ];
+        for (int index = 0; index < keys.Length; )
         {
             ManyEntries read = await store.ReadManyAsync(keys[index..], WriteQueue.MaxBatchBytes);
             index += read.Entries.Count;
@@ -42,7 +51,11 @@ internal static class BatchPlanner
     }
 
     /// <summary>Returns how many requests, from the first one on, fit into one batch.</summary>
-    public static int CountFitting(IReadOnlyList<WaitingWrite> writes, Dictionary<string, KeyState> states, DateTimeOffset now)
+    public static int CountFitting(
+        IReadOnlyList<WaitingWrite> writes,
+        Dictionary<string, KeyState> states,
+        DateTimeOffset now
+    )
     {
         if (IsFarBelowLimits(writes))
         {
@@ -93,8 +106,10 @@ internal static class BatchPlanner
         {
             bytes += write.SizeBytes;
             keys += write.KeyCount;
-            if (Array.Exists(write.Transaction.Operations, static operation => operation.Kind == WriteKind.Touch)
-                || Array.Exists(write.Transaction.Commands ?? [], static command => command.ValueKeys.Any()))
+            if (
+                Array.Exists(write.Transaction.Operations, static operation => operation.Kind == WriteKind.Touch)
+                || Array.Exists(write.Transaction.Commands ?? [], static command => command.ValueKeys.Any())
+            )
             {
                 return false;
             }
@@ -124,7 +139,10 @@ internal static class BatchPlanner
     }
 
     /// <summary>Returns the keys whose values are needed: compared or touched ones, numbers and idempotency records.</summary>
-    public static IEnumerable<string> KeysOfValues(IReadOnlyCollection<WaitingWrite> writes, Dictionary<string, KeyState> states)
+    public static IEnumerable<string> KeysOfValues(
+        IReadOnlyCollection<WaitingWrite> writes,
+        Dictionary<string, KeyState> states
+    )
     {
         foreach (WaitingWrite write in writes)
         {
@@ -135,8 +153,13 @@ internal static class BatchPlanner
             bool isTooLarge = writes.Count == 1 && ValueBytes(request, states) > request.MaxBytes;
             foreach (Write operation in isTooLarge ? [] : request.Operations)
             {
-                if (operation.Kind == WriteKind.Touch
-                    || (operation.Kind == WriteKind.Add && states[operation.Key].Live?.ValueBytes <= IntegerValue.MaxBytes))
+                if (
+                    operation.Kind == WriteKind.Touch
+                    || (
+                        operation.Kind == WriteKind.Add
+                        && states[operation.Key].Live?.ValueBytes <= IntegerValue.MaxBytes
+                    )
+                )
                 {
                     yield return operation.Key;
                 }

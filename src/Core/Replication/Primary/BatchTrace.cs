@@ -35,7 +35,8 @@ internal sealed class BatchTrace
         DateTimeOffset now = _context.Time.GetUtcNow();
         string self = _context.Self.Name;
         DateTimeOffset persistedAt = _persistedAt ?? now;
-        DateTimeOffset committedAt = other is not null && _persistedByOtherAt > persistedAt ? _persistedByOtherAt.Value : persistedAt;
+        DateTimeOffset committedAt =
+            other is not null && _persistedByOtherAt > persistedAt ? _persistedByOtherAt.Value : persistedAt;
         foreach (WaitingWrite write in _writes)
         {
             if (write.Trace is not { } trace)

@@ -38,8 +38,13 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryRole primary)
             return false;
         }
 
-        WriteReply[] replies = await Task.WhenAll(expired.Select(entry =>
-            primary.Writes.EnqueueAsync(new WaitingWrite(Transaction.Of(new Write(entry.Key, null)), context.Instruments, entry.Version))));
+        WriteReply[] replies = await Task.WhenAll(
+            expired.Select(entry =>
+                primary.Writes.EnqueueAsync(
+                    new WaitingWrite(Transaction.Of(new Write(entry.Key, null)), context.Instruments, entry.Version)
+                )
+            )
+        );
         return replies.All(static reply => reply.Status is WriteOutcome.Deleted or WriteOutcome.NotFound);
     }
 }

@@ -20,7 +20,11 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
 
     /// <summary>Returns the nodes that may hold local-only entries; <see langword="null"/> if too many.</summary>
     public string[]? NameLocalHolders() =>
-        _localHolders.GetPossibleHolders(context.Transport.Members, context.Settings.Name, roleManager.LocalEntries.CreateReport(default).HasAny);
+        _localHolders.GetPossibleHolders(
+            context.Transport.Members,
+            context.Settings.Name,
+            roleManager.LocalEntries.CreateReport(default).HasAny
+        );
 
     /// <summary>Returns the changes since a node's last poll, and their freshness.</summary>
     public async Task<InvalidationReply> HandleAsync(InvalidationRequest request)
@@ -35,15 +39,23 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
 
     private async Task<InvalidationReply> ReadChangesAsync(InvalidationRequest request)
     {
-        if (!IsAddressed() || !await primary.Verifier.IsCurrentAsync(context.Settings.MaxStaleness / 3) || !IsAddressed())
+        if (
+            !IsAddressed()
+            || !await primary.Verifier.IsCurrentAsync(context.Settings.MaxStaleness / 3)
+            || !IsAddressed()
+        )
         {
             return Refused();
         }
 
         // The secondary needs only the committed position.
         LogPosition end = roleManager.Changes.End;
-        LogPosition? since = request.IsMaster ? end
-            : request.History == primary.View.History && request.Since is { } known && primary.Log.Epochs.Contains(known, end) ? known
+        LogPosition? since =
+            request.IsMaster ? end
+            : request.History == primary.View.History
+            && request.Since is { } known
+            && primary.Log.Epochs.Contains(known, end)
+                ? known
             : null;
         InvalidationPage page = roleManager.Changes.PageAfter(since, roleManager.ReadSource.Age(context.Time));
         if (page.RequiresReset && since is { } old)
@@ -61,7 +73,9 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
             }
         }
 
-        return primary.HasEnded ? Refused() : new InvalidationReply(primary.View, page, PrimaryClock: context.Time.GetUtcNow());
+        return primary.HasEnded
+            ? Refused()
+            : new InvalidationReply(primary.View, page, PrimaryClock: context.Time.GetUtcNow());
 
         // The committed position is valid only within one view.
         bool IsAddressed() => !request.IsMaster || request.Epoch == primary.View.Epoch;

@@ -33,8 +33,15 @@ internal sealed class LocalEntriesDirectory(long id, TimeProvider time, TimeSpan
             return;
         }
 
-        long? noneSince = !report.HasAny && isSame && report.LastTimestamp.DirectoryId == id ? report.LastTimestamp.At : null;
-        _reports[report.Node] = new Report(report.IncarnationId, report.Number, report.HasAny, noneSince, time.GetTimestamp());
+        long? noneSince =
+            !report.HasAny && isSame && report.LastTimestamp.DirectoryId == id ? report.LastTimestamp.At : null;
+        _reports[report.Node] = new Report(
+            report.IncarnationId,
+            report.Number,
+            report.HasAny,
+            noneSince,
+            time.GetTimestamp()
+        );
     }
 
     /// <summary>
@@ -52,14 +59,18 @@ internal sealed class LocalEntriesDirectory(long id, TimeProvider time, TimeSpan
             }
         }
 
-        named.AddRange(_reports
-            .Where(report => report.Value.HasAny && IsRecent(report.Value) && !members.Contains(report.Key))
-            .Select(static report => report.Key));
+        named.AddRange(
+            _reports
+                .Where(report => report.Value.HasAny && IsRecent(report.Value) && !members.Contains(report.Key))
+                .Select(static report => report.Key)
+        );
         return named.Count <= MaxNamed ? [.. named] : null;
     }
 
     private bool HasNone(string node) =>
-        _reports.TryGetValue(node, out Report report) && report.NoneSince is { } since && time.GetElapsedTime(since) <= bound;
+        _reports.TryGetValue(node, out Report report)
+        && report.NoneSince is { } since
+        && time.GetElapsedTime(since) <= bound;
 
     private bool IsRecent(in Report report) => time.GetElapsedTime(report.ReceivedAt) <= bound;
 
@@ -81,5 +92,11 @@ internal sealed class LocalEntriesDirectory(long id, TimeProvider time, TimeSpan
         return _reports.Count < MaxReports;
     }
 
-    private readonly record struct Report(Guid IncarnationId, long Number, bool HasAny, long? NoneSince, long ReceivedAt);
+    private readonly record struct Report(
+        Guid IncarnationId,
+        long Number,
+        bool HasAny,
+        long? NoneSince,
+        long ReceivedAt
+    );
 }

@@ -56,7 +56,11 @@ internal sealed class LogTail
     {
         // Callers need a batch near the end, so search from there.
         LinkedListNode<Batch>? found = null;
-        for (LinkedListNode<Batch>? node = _batches.Last; node is not null && node.Value.Last.Sequence > sequence; node = node.Previous)
+        for (
+            LinkedListNode<Batch>? node = _batches.Last;
+            node is not null && node.Value.Last.Sequence > sequence;
+            node = node.Previous
+        )
         {
             found = node;
         }

@@ -62,7 +62,10 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
         StoreState state = context.Store.State;
         var request = new ReplicateRequest(view, peer, batch, state.Applied, state.AppliedDigest);
         ReplicateReply? reply = await context.CallAsync(
-            peer.Name, (ITransport transport) => transport.ReplicateAsync(peer.Name, request), context.Settings.ReplyTimeout);
+            peer.Name,
+            (ITransport transport) => transport.ReplicateAsync(peer.Name, request),
+            context.Settings.ReplyTimeout
+        );
         if (!owner.IsCurrent(this))
         {
             return;

@@ -35,7 +35,12 @@ internal sealed class PrimaryDeletes(NodeContext context, PrimaryRole primary)
         if (_activePages >= MaxPages)
         {
             return new PrefixDeleteReply(
-                WriteOutcome.Busy, 0, request.After, primary.View, $"the primary is already deleting {MaxPages} pages of keys; try again later");
+                WriteOutcome.Busy,
+                0,
+                request.After,
+                primary.View,
+                $"the primary is already deleting {MaxPages} pages of keys; try again later"
+            );
         }
 
         _activePages++;
@@ -51,15 +56,35 @@ internal sealed class PrimaryDeletes(NodeContext context, PrimaryRole primary)
 
     private async Task<PrefixDeleteReply> DeletePageAsync(PrefixDeleteRequest request)
     {
-        var scan = new HeadScan(request.Prefix, request.After, Math.Clamp(request.Limit, 1, MaxKeys), ListQuery.MaxBytes, context.Time.GetUtcNow());
+        var scan = new HeadScan(
+            request.Prefix,
+            request.After,
+            Math.Clamp(request.Limit, 1, MaxKeys),
+            ListQuery.MaxBytes,
+            context.Time.GetUtcNow()
+        );
         HeadPage page = await context.Store.ScanHeadsAsync(scan);
-        WriteReply[] replies = await Task.WhenAll(page.Heads.Select(head =>
-            primary.Writes.EnqueueAsync(new WaitingWrite(Transaction.Of(new Write(head.Key, null)), context.Instruments))));
+        WriteReply[] replies = await Task.WhenAll(
+            page.Heads.Select(head =>
+                primary.Writes.EnqueueAsync(
+                    new WaitingWrite(Transaction.Of(new Write(head.Key, null)), context.Instruments)
+                )
+            )
+        );
         int deleted = replies.Count(static reply => reply.Status == WriteOutcome.Deleted);
-        WriteReply? failure = Array.Find(replies, static reply => reply.Status is not (WriteOutcome.Deleted or WriteOutcome.NotFound));
+        WriteReply? failure = Array.Find(replies, static reply =>
+            reply.Status is not (WriteOutcome.Deleted or WriteOutcome.NotFound)
+        );
         LogPosition last = replies.Select(static reply => reply.Version).Append(page.Applied).Max();
         return failure is null
-            ? new PrefixDeleteReply(WriteOutcome.Done, deleted, page.Next, primary.View, DeletedThrough: page.Applied, Last: last)
+            ? new PrefixDeleteReply(
+                WriteOutcome.Done,
+                deleted,
+                page.Next,
+                primary.View,
+                DeletedThrough: page.Applied,
+                Last: last
+            )
             : new PrefixDeleteReply(failure.Status, deleted, request.After, failure.View, failure.Detail);
     }
 }

@@ -46,13 +46,15 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
                 return null;
             }
 
-            ListResult page = await (query.Fields switch
-            {
-                _ when query.Cursor is { } cursor => ContinueAsync(query, cursor),
-                ListFields.Values => ListValuesAsync(query),
-                ListFields.Count => CountAsync(query),
-                _ => ListKeysAsync(query),
-            });
+            ListResult page = await (
+                query.Fields switch
+                {
+                    _ when query.Cursor is { } cursor => ContinueAsync(query, cursor),
+                    ListFields.Values => ListValuesAsync(query),
+                    ListFields.Count => CountAsync(query),
+                    _ => ListKeysAsync(query),
+                }
+            );
             return primary.HasEnded ? null : page;
         }
         finally
@@ -87,11 +89,15 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
     private async Task<ListResult> ListValuesAsync(ListQuery query)
     {
         HeadPage page = await ScanPageAsync(query);
-        ManyEntries read = await context.Store.ReadManyAsync([.. page.Heads.Select(static head => head.Key)], ListQuery.MaxBytes);
+        ManyEntries read = await context.Store.ReadManyAsync(
+            [.. page.Heads.Select(static head => head.Key)],
+            ListQuery.MaxBytes
+        );
         DateTimeOffset now = context.Time.GetUtcNow();
         ListedKey[] keys =
         [
-            .. read.Entries.OfType<Entry>()
+            .. read
+                .Entries.OfType<Entry>()
                 .Where(entry => !entry.IsTombstone && !entry.HasExpired(now))
                 .Select(static entry => ToListedKey(EntryHead.Of(entry), entry.Value)),
         ];
@@ -101,7 +107,8 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
 
     private async Task<ListResult> CountAsync(ListQuery query)
     {
-        long count = 0, bytes = 0;
+        long count = 0,
+            bytes = 0;
         HeadPage page = new([], query.After, default);
         for (int scan = 0; scan < MaxCountScans && (scan == 0 || page.Next is not null); scan++)
         {
@@ -110,7 +117,11 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
             bytes += page.Heads.Sum(static head => (long)head.ValueBytes);
         }
 
-        return Page(page, []) with { Count = count, ValueBytes = bytes };
+        return Page(page, []) with
+        {
+            Count = count,
+            ValueBytes = bytes,
+        };
     }
 
     private ValueTask<HeadPage> ScanAsync(ListQuery query, string? after, int limit, int maxBytes)
@@ -127,5 +138,6 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
     private static ListedKey ToListedKey(EntryHead head, byte[]? value = null) =>
         new(head.Key, head.Version, head.ValueBytes, head.ContentType, head.ExpiresAt, value);
 
-    private ListResult Page(HeadPage page, ListedKey[] keys) => new(true, keys, page.Next, page.Applied, context.Settings.Name);
+    private ListResult Page(HeadPage page, ListedKey[] keys) =>
+        new(true, keys, page.Next, page.Applied, context.Settings.Name);
 }

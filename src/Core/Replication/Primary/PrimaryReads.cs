@@ -20,7 +20,9 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
     {
         for (int round = 0; round < MaxFetchRounds; round++)
         {
-            bool isCurrent = requests.Any(request => request.IsStrong || context.Store.State.Applied.Sequence < request.MinSequence)
+            bool isCurrent = requests.Any(request =>
+                request.IsStrong || context.Store.State.Applied.Sequence < request.MinSequence
+            )
                 ? primary.IsReady && await primary.Verifier.VerifyAsync()
                 : await primary.Verifier.IsCurrentAsync(requests.Min(static request => request.MaxAge));
             ReadSource source = roleManager.ReadSource;
@@ -35,11 +37,16 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             var shown = new ReadState(history, applied, source.Age(context.Time), context.Time.GetUtcNow());
             EntryHead[] expired =
             [
-                .. entries.Where((entry, i) => requests[i].IsStrong && shown.HasExpired(entry)).Select(static entry => EntryHead.Of(entry!)),
+                .. entries
+                    .Where((entry, i) => requests[i].IsStrong && shown.HasExpired(entry))
+                    .Select(static entry => EntryHead.Of(entry!)),
             ];
             if (expired.Length == 0)
             {
-                return [.. requests.Select((request, i) => i < entries.Count ? Reply(request, entries[i], shown) : null)];
+                return
+                [
+                    .. requests.Select((request, i) => i < entries.Count ? Reply(request, entries[i], shown) : null),
+                ];
             }
 
             // Write tombstones first. A later primary with a slower clock would otherwise see these entries as live.
@@ -64,7 +71,10 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             }
 
             ReadSource source = roleManager.ReadSource;
-            ManyEntries read = await context.Store.ReadSnapshotAsync(query.Keys, query.EntryBytes(MultiGetRequest.MaxValueBytes));
+            ManyEntries read = await context.Store.ReadSnapshotAsync(
+                query.Keys,
+                query.EntryBytes(MultiGetRequest.MaxValueBytes)
+            );
             if (primary.HasEnded)
             {
                 return SnapshotReply.Without(SnapshotStatus.Unknown, name, primary.Newest);
@@ -73,7 +83,13 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             DateTimeOffset now = context.Time.GetUtcNow();
             Entry?[] shown = [.. read.Entries.Select(static entry => entry is { IsTombstone: false } ? entry : null)];
             EntryHead[] expired =
-                [.. shown.OfType<Entry>().Where(entry => entry.HasExpired(now)).Select(EntryHead.Of).DistinctBy(static head => head.Key)];
+            [
+                .. shown
+                    .OfType<Entry>()
+                    .Where(entry => entry.HasExpired(now))
+                    .Select(EntryHead.Of)
+                    .DistinctBy(static head => head.Key),
+            ];
             if (expired.Length == 0)
             {
                 shown = shown[..MultiGetResult.Fit(shown, MultiGetRequest.MaxValueBytes)];
@@ -86,17 +102,33 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
         return SnapshotReply.Without(SnapshotStatus.WritesPending, name);
     }
 
-    private async ValueTask<IReadOnlyList<Entry?>> ReadAsync(FetchRequest[] requests) => requests.Length == 1
-        ? [await context.Store.ReadAsync(requests[0].Key)]
-        : (await context.Store.ReadManyAsync([.. requests.Select(static request => request.Key)], BatchLimits.MaxResponseBytes)).Entries;
+    private async ValueTask<IReadOnlyList<Entry?>> ReadAsync(FetchRequest[] requests) =>
+        requests.Length == 1
+            ? [await context.Store.ReadAsync(requests[0].Key)]
+            : (
+                await context.Store.ReadManyAsync(
+                    [.. requests.Select(static request => request.Key)],
+                    BatchLimits.MaxResponseBytes
+                )
+            ).Entries;
 
-    private FetchReply Reply(FetchRequest request, Entry? entry, in ReadState shown) => entry is { IsTombstone: false } && !shown.HasExpired(entry)
-        ? new FetchReply(FetchStatus.Found, entry, null, entry.ExpiresAt - shown.Now, shown.Applied, shown.Age, History: shown.History)
-        : new FetchReply(
-            FetchStatus.NotFound,
-            CompleteThrough: shown.Applied,
-            Age: shown.Age,
-            LocalHolders: request.IncludesLocalHolders ? primary.Invalidations.NameLocalHolders() : null);
+    private FetchReply Reply(FetchRequest request, Entry? entry, in ReadState shown) =>
+        entry is { IsTombstone: false } && !shown.HasExpired(entry)
+            ? new FetchReply(
+                FetchStatus.Found,
+                entry,
+                null,
+                entry.ExpiresAt - shown.Now,
+                shown.Applied,
+                shown.Age,
+                History: shown.History
+            )
+            : new FetchReply(
+                FetchStatus.NotFound,
+                CompleteThrough: shown.Applied,
+                Age: shown.Age,
+                LocalHolders: request.IncludesLocalHolders ? primary.Invalidations.NameLocalHolders() : null
+            );
 
     // The state from which all entries of one reply come.
     private readonly record struct ReadState(Guid History, LogPosition Applied, TimeSpan Age, DateTimeOffset Now)

@@ -93,10 +93,16 @@ internal sealed class PrimaryRole
     public bool CanAcknowledgeWrites => MayOrder && HasEnoughInSync;
 
     /// <summary>Why it refuses new writes, or <see langword="null"/>.</summary>
-    public string? WriteRefusal => HasStoreFailed ? RefusalText.DiskFailed : View.IsContested ? RefusalText.Contested : null;
+    public string? WriteRefusal =>
+        HasStoreFailed ? RefusalText.DiskFailed
+        : View.IsContested ? RefusalText.Contested
+        : null;
 
     /// <summary>Why it does not acknowledge committed writes, or <see langword="null"/>.</summary>
-    public string? AcknowledgementRefusal => View.IsContested ? RefusalText.Contested : HasEnoughInSync ? null : RefusalText.TooFewInSync;
+    public string? AcknowledgementRefusal =>
+        View.IsContested ? RefusalText.Contested
+        : HasEnoughInSync ? null
+        : RefusalText.TooFewInSync;
 
     /// <summary>Why it cannot acknowledge writes now.</summary>
     public PrimaryProblems Problems =>
@@ -177,7 +183,11 @@ internal sealed class PrimaryRole
             return false;
         }
 
-        await UntilHigherEpochAsync(view, static () => true, r => r.HandOverAsync(view.Epoch, _context.Self, _context.Store.State.Last.Sequence));
+        await UntilHigherEpochAsync(
+            view,
+            static () => true,
+            r => r.HandOverAsync(view.Epoch, _context.Self, _context.Store.State.Last.Sequence)
+        );
         return true;
 
         bool IsUnchanged() => !HasEnded && View == view;
@@ -202,7 +212,11 @@ internal sealed class PrimaryRole
     /// Repeats a request to the registry until this node sees a higher epoch, or <paramref name="isWanted"/> returns
     /// false. A reply alone is no proof: a request without a reply may still be carried out.
     /// </summary>
-    public async Task UntilHigherEpochAsync(MasterView current, Func<bool> isWanted, Func<IRegistry, Task<MasterView?>> ask)
+    public async Task UntilHigherEpochAsync(
+        MasterView current,
+        Func<bool> isWanted,
+        Func<IRegistry, Task<MasterView?>> ask
+    )
     {
         while (!HasEnded && !HasStoreFailed && View == current && Newest == current && isWanted())
         {

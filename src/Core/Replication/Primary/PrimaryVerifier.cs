@@ -63,7 +63,8 @@ internal sealed class PrimaryVerifier
         }
 
         // A primary that is alone in the in-sync set cannot be deposed without its own store.
-        bool isConfirmed = _primary.OtherMaster.RequiredAcknowledger is not { } peer
+        bool isConfirmed =
+            _primary.OtherMaster.RequiredAcknowledger is not { } peer
             || await _primary.OtherMaster.ConfirmAsync(view, peer);
         if (!isConfirmed || _primary.HasEnded || _primary.View != view)
         {
@@ -73,7 +74,9 @@ internal sealed class PrimaryVerifier
         // Before that, acknowledged writes of earlier primaries may be missing here.
         if (_primary.IsReady)
         {
-            _roleManager.SetFreshAsOf(_primary.OtherMaster.RequiredAcknowledger is not null ? sent : FreshnessTimestamp.Always);
+            _roleManager.SetFreshAsOf(
+                _primary.OtherMaster.RequiredAcknowledger is not null ? sent : FreshnessTimestamp.Always
+            );
         }
 
         return true;

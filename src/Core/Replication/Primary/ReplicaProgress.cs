@@ -27,7 +27,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     /// The master that must acknowledge every batch and every verification, besides this node. It is in the in-sync
     /// set, may be in it already, or is a learner that receives the stream.
     /// </summary>
-    public MasterId? RequiredAcknowledger => State is ReplicaState.None or ReplicaState.Syncing ? null : primary.View.Other;
+    public MasterId? RequiredAcknowledger =>
+        State is ReplicaState.None or ReplicaState.Syncing ? null : primary.View.Other;
 
     /// <summary>What it has persisted; -1 if unknown, <see cref="long.MaxValue"/> if not required.</summary>
     public long Acknowledged => RequiredAcknowledger is null ? long.MaxValue : _link?.Acknowledged ?? -1;
@@ -83,7 +84,10 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         PeerLink? link = _link;
         var request = new ConfirmRequest(view, peer);
         MasterReply? reply = await context.CallAsync(
-            peer.Name, (ITransport transport) => transport.ConfirmEpochAsync(peer.Name, request), context.Settings.ReplyTimeout);
+            peer.Name,
+            (ITransport transport) => transport.ConfirmEpochAsync(peer.Name, request),
+            context.Settings.ReplyTimeout
+        );
         if (reply is { Granted: true })
         {
             return true;
@@ -112,7 +116,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         _attempt = request.Attempt;
         primary.Writes.Wake();
         StoreState state = context.Store.State;
-        bool continues = request.SyncedThrough != LogPosition.Zero
+        bool continues =
+            request.SyncedThrough != LogPosition.Zero
             && request.History == View.History
             && request.SyncedThrough.Sequence >= state.CompactedThrough
             && state.Epochs.Contains(request.SyncedThrough, state.Applied);
@@ -129,7 +134,9 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         }
 
         KeepTombstonesAfter = request.After is null ? context.Store.State.Applied.Sequence : request.FirstSequence;
-        KeyPage page = await context.Store.ScanAsync(new KeyScan("", request.After, int.MaxValue, SyncPageBytes, Tombstones: true));
+        KeyPage page = await context.Store.ScanAsync(
+            new KeyScan("", request.After, int.MaxValue, SyncPageBytes, Tombstones: true)
+        );
         return new SyncPageReply(page, null);
     }
 
@@ -148,7 +155,9 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
 
         KeepTombstonesAfter = request.Since;
         ChangePage page = await context.Store.ReadChangesAsync(request.Since, SyncPageBytes);
-        return request.Since < page.CompactedThrough ? new SyncChangesReply(null, true, null) : new SyncChangesReply(page, false, null);
+        return request.Since < page.CompactedThrough
+            ? new SyncChangesReply(null, true, null)
+            : new SyncChangesReply(page, false, null);
     }
 
     /// <summary>
@@ -157,7 +166,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     /// </summary>
     public MasterReply StartStream(StreamRequest request)
     {
-        bool canStream = IsLearnerOfThisView(request.View, request.From)
+        bool canStream =
+            IsLearnerOfThisView(request.View, request.From)
             && State is ReplicaState.Syncing or ReplicaState.Streaming
             && request.Attempt == _attempt
             && primary.Log.Epochs.Contains(request.Applied, primary.Log.Last)
@@ -179,7 +189,10 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
 
     /// <summary>Whether batches are still sent to the learner.</summary>
     public bool IsStreamingTo(StreamRequest request) =>
-        !primary.HasEnded && request.View.Epoch == View.Epoch && _link?.Peer == request.From && request.Attempt == _attempt;
+        !primary.HasEnded
+        && request.View.Epoch == View.Epoch
+        && _link?.Peer == request.From
+        && request.Attempt == _attempt;
 
     /// <summary>Whether a link is the one of this view.</summary>
     public bool IsCurrent(PeerLink link) => !primary.HasEnded && link == _link;
@@ -261,8 +274,12 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     }
 
     private bool IsLearnerOfThisView(MasterView view, MasterId from) =>
-        primary.IsReady && !primary.HasStoreFailed && view.Epoch == View.Epoch
-        && !View.OtherInSync && !View.IsContested && View.Other == from;
+        primary.IsReady
+        && !primary.HasStoreFailed
+        && view.Epoch == View.Epoch
+        && !View.OtherInSync
+        && !View.IsContested
+        && View.Other == from;
 
     // On a new view, the other in-sync master drops entries that are not in this log, and reports its last position.
     private async Task AlignAsync(PeerLink link, MasterView view)
@@ -271,7 +288,8 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         ReplicateReply? reply = await context.CallAsync(
             link.Peer.Name,
             transport => transport.Peer(link.Peer.Name).AlignAsync(request),
-            context.Settings.ReplyTimeout);
+            context.Settings.ReplyTimeout
+        );
         if (!IsCurrent(link))
         {
             return;
@@ -294,7 +312,12 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
 
     private void AdmitIfCaughtUp()
     {
-        if (State == ReplicaState.Streaming && !primary.HasEnded && !primary.HasStoreFailed && _link!.Acknowledged >= _admissionSequence)
+        if (
+            State == ReplicaState.Streaming
+            && !primary.HasEnded
+            && !primary.HasStoreFailed
+            && _link!.Acknowledged >= _admissionSequence
+        )
         {
             TransitionTo(ReplicaState.Admitting);
             context.Log.Admitting(_link.Peer, _admissionSequence);
@@ -306,9 +329,16 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     {
         await context.Store.RememberCandidateAsync(view.Epoch, learner);
         await primary.UntilHigherEpochAsync(
-            view, () => State == ReplicaState.Admitting, r => r.AddToInSyncAsync(view.Epoch, context.Self, learner, _admissionSequence));
+            view,
+            () => State == ReplicaState.Admitting,
+            r => r.AddToInSyncAsync(view.Epoch, context.Self, learner, _admissionSequence)
+        );
     }
 
     private Task DropAsync(MasterView view) =>
-        primary.UntilHigherEpochAsync(view, () => State == ReplicaState.Dropping, r => r.RemoveFromInSyncAsync(view.Epoch, context.Self));
+        primary.UntilHigherEpochAsync(
+            view,
+            () => State == ReplicaState.Dropping,
+            r => r.RemoveFromInSyncAsync(view.Epoch, context.Self)
+        );
 }

@@ -36,7 +36,8 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
     public int SizeBytes { get; } = transaction.SizeBytes;
 
     /// <summary>The key of its idempotency record; <see langword="null"/> if it has none.</summary>
-    public string? RecordKey { get; } = transaction.IdempotencyToken is not { } token ? null
+    public string? RecordKey { get; } =
+        transaction.IdempotencyToken is not { } token ? null
         : token.IsShortLived ? InternalKeys.ShortIdempotencyRecord(token.Key)
         : token.Key;
 
@@ -78,16 +79,19 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
     public void AnswerAsEvaluated(MasterView? view, CommittedPosition committed)
     {
         WriteEvaluation evaluation = Evaluation!;
-        Answer(new WriteReply(
-            evaluation.Status,
-            evaluation.IsAcknowledged ? evaluation.Version : default,
-            view,
-            evaluation.Detail,
-            evaluation.Results,
-            evaluation.Failed,
-            evaluation.IsReplay,
-            evaluation.Run,
-            committed));
+        Answer(
+            new WriteReply(
+                evaluation.Status,
+                evaluation.IsAcknowledged ? evaluation.Version : default,
+                view,
+                evaluation.Detail,
+                evaluation.Results,
+                evaluation.Failed,
+                evaluation.IsReplay,
+                evaluation.Run,
+                committed
+            )
+        );
     }
 
     /// <summary>
@@ -136,7 +140,9 @@ internal sealed record WriteEvaluation(
     int[]? Failed = null,
     string? Detail = null,
     bool IsReplay = false,
-    RunResult? Run = null)
+    RunResult? Run = null
+)
 {
-    public bool IsAcknowledged => Status is WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done;
+    public bool IsAcknowledged =>
+        Status is WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done;
 }

@@ -34,9 +34,16 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
     public PrimaryProblems Problems =>
         (Limits.IsFull ? PrimaryProblems.QuotaReached : PrimaryProblems.None)
         | (Limits.IsNearlyFull ? PrimaryProblems.RedisQuotaReached : PrimaryProblems.None)
-        | (Limits.Idempotency.IsFull || Limits.ShortIdempotency.IsFull ? PrimaryProblems.IdempotencyFull : PrimaryProblems.None)
-        | (_current is { } current && context.Time.GetElapsedTime(current.BeganAt) > context.Settings.StallLimit
-            ? PrimaryProblems.Stalled : PrimaryProblems.None);
+        | (
+            Limits.Idempotency.IsFull || Limits.ShortIdempotency.IsFull
+                ? PrimaryProblems.IdempotencyFull
+                : PrimaryProblems.None
+        )
+        | (
+            _current is { } current && context.Time.GetElapsedTime(current.BeganAt) > context.Settings.StallLimit
+                ? PrimaryProblems.Stalled
+                : PrimaryProblems.None
+        );
 
     private WriteLimits Limits
     {
@@ -47,9 +54,17 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
             (long records, long maxRecords) = (state.ShortIdempotencySize, context.Settings.ShortIdempotencyMaxBytes);
             return new WriteLimits(
                 state.LiveBytes >= quota,
-                new IdempotencyLimits(state.Idempotency.Count >= MaxIdempotencyRecords, state.Idempotency.ExpiredThrough),
-                new IdempotencyLimits(records >= maxRecords, state.ShortIdempotency.ExpiredThrough, records >= maxRecords / 2),
-                state.LiveBytes >= quota - (quota / 10));
+                new IdempotencyLimits(
+                    state.Idempotency.Count >= MaxIdempotencyRecords,
+                    state.Idempotency.ExpiredThrough
+                ),
+                new IdempotencyLimits(
+                    records >= maxRecords,
+                    state.ShortIdempotency.ExpiredThrough,
+                    records >= maxRecords / 2
+                ),
+                state.LiveBytes >= quota - (quota / 10)
+            );
         }
     }
 
@@ -62,7 +77,9 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
             Cancellation = cancellationToken,
             Trace = RequestTrace.Current is { } span ? new WriteTrace(span.Context, context.Time.GetUtcNow()) : null,
         };
-        return request.Epoch == primary.View.Epoch ? EnqueueAsync(write) : write.Refuse(WriteOutcome.NotPrimary, primary.Newest);
+        return request.Epoch == primary.View.Epoch
+            ? EnqueueAsync(write)
+            : write.Refuse(WriteOutcome.NotPrimary, primary.Newest);
     }
 
     /// <summary>Adds a write to the queue and returns its reply. If that is not possible, refuses it at once.</summary>
@@ -150,7 +167,9 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         long now = context.Time.GetTimestamp();
         foreach (WaitingWrite write in writes)
         {
-            bool isLate = write.ArrivedAt is { } arrived && context.Time.GetElapsedTime(arrived, now) >= context.Settings.WriteTimeout;
+            bool isLate =
+                write.ArrivedAt is { } arrived
+                && context.Time.GetElapsedTime(arrived, now) >= context.Settings.WriteTimeout;
             if (isLate || write.Cancellation.IsCancellationRequested)
             {
                 write.Refuse(WriteOutcome.Unavailable, primary.View, RefusalText.Abandoned);
@@ -178,12 +197,22 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         // The reads may wait for the disk, so this check comes after them. Nothing is awaited between it and the append.
         if (!primary.CanAcknowledgeWrites)
         {
-            Refuse(writes, primary.MayOrder ? WriteOutcome.Unavailable : WriteOutcome.NotPrimary, primary.AcknowledgementRefusal);
+            Refuse(
+                writes,
+                primary.MayOrder ? WriteOutcome.Unavailable : WriteOutcome.NotPrimary,
+                primary.AcknowledgementRefusal
+            );
             return;
         }
 
         var builder = new BatchBuilder(
-            states, primary.Log.Last, primary.View.Epoch, context.Time.GetUtcNow(), Limits, context.Settings.Commands)
+            states,
+            primary.Log.Last,
+            primary.View.Epoch,
+            context.Time.GetUtcNow(),
+            Limits,
+            context.Settings.Commands
+        )
         {
             History = primary.View.History,
         };
@@ -232,7 +261,9 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         if (await append is { Status: not AppendStatus.Persisted } result)
         {
             // The batch was queued before any higher epoch, so the store should have accepted it.
-            throw new StoreFailedException($"the store refused a batch of this primary: {result.Status} at {result.Last}");
+            throw new StoreFailedException(
+                $"the store refused a batch of this primary: {result.Status} at {result.Last}"
+            );
         }
 
         _current?.Trace?.OnPersisted();

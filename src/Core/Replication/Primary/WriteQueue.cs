@@ -38,9 +38,11 @@ internal sealed class WriteQueue
     public bool TryAdd(WaitingWrite write)
     {
         bool isLong = write.SizeBytes > Write.LongBytes;
-        if (_short.Count + _long.Count >= MaxWrites
+        if (
+            _short.Count + _long.Count >= MaxWrites
             || _shortBytes + _longBytes + write.SizeBytes > MaxBytes
-            || (isLong && _longBytes + write.SizeBytes > MaxLongBytes))
+            || (isLong && _longBytes + write.SizeBytes > MaxLongBytes)
+        )
         {
             return false;
         }
@@ -76,9 +78,7 @@ internal sealed class WriteQueue
         }
 
         int longOnes = batch.Count;
-        while (Take(_short, ref _shortBytes, batch, ref taken))
-        {
-        }
+        while (Take(_short, ref _shortBytes, batch, ref taken)) { }
 
         while (Take(_long, ref _longBytes, batch, ref taken))
         {
@@ -102,8 +102,13 @@ internal sealed class WriteQueue
 
     private static bool Take(Queue<WaitingWrite> line, ref long lineBytes, List<WaitingWrite> batch, ref Taken taken)
     {
-        if (!line.TryPeek(out WaitingWrite? next)
-            || (batch.Count > 0 && (taken.Bytes + next.SizeBytes > MaxBatchBytes || taken.Keys + next.KeyCount > MaxBatchKeys)))
+        if (
+            !line.TryPeek(out WaitingWrite? next)
+            || (
+                batch.Count > 0
+                && (taken.Bytes + next.SizeBytes > MaxBatchBytes || taken.Keys + next.KeyCount > MaxBatchKeys)
+            )
+        )
         {
             return false;
         }

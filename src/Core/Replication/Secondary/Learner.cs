@@ -41,7 +41,8 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     /// <summary>The number of entries and tombstones received from the primary's store.</summary>
     public long EntriesTaken { get; private set; }
 
-    private bool IsWanted => roleManager.Learner == this && roleManager.Views.IsNewest(view) && !context.Stopping.IsCancellationRequested;
+    private bool IsWanted =>
+        roleManager.Learner == this && roleManager.Views.IsNewest(view) && !context.Stopping.IsCancellationRequested;
 
     /// <summary>Runs until a newer view is known.</summary>
     public async Task RunAsync()
@@ -112,7 +113,9 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
             SyncCursor? cursor = context.Store.State.Cursor;
             if (page.HasMore)
             {
-                request = RequestPageAsync(new SyncCursor(page.Entries[^1].Key, cursor?.FirstSequence ?? page.Applied.Sequence));
+                request = RequestPageAsync(
+                    new SyncCursor(page.Entries[^1].Key, cursor?.FirstSequence ?? page.Applied.Sequence)
+                );
             }
 
             if (!await WritePageAsync(cursor?.After, page))
@@ -228,7 +231,9 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     }
 
     private Task<SyncPageReply?> RequestPageAsync(SyncCursor? cursor) =>
-        AskAsync(p => p.ReadPageAsync(new SyncPageRequest(view, context.Self, cursor?.After, cursor?.FirstSequence ?? 0)));
+        AskAsync(p =>
+            p.ReadPageAsync(new SyncPageRequest(view, context.Self, cursor?.After, cursor?.FirstSequence ?? 0))
+        );
 
     private Task<SyncChangesReply?> RequestChangesAsync(long since) =>
         AskAsync(p => p.ReadSyncChangesAsync(new SyncChangesRequest(view, context.Self, since)));
@@ -237,7 +242,10 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     private Task<T?> AskAsync<T>(Func<IPeer, Task<T>> call)
         where T : class =>
         context.CallAsync(
-            view.Primary.Name, transport => call(transport.Peer(view.Primary.Name)), context.Settings.ReplyTimeout);
+            view.Primary.Name,
+            transport => call(transport.Peer(view.Primary.Name)),
+            context.Settings.ReplyTimeout
+        );
 
     private void Observe(MasterView? newer)
     {

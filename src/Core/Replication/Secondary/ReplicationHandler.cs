@@ -26,7 +26,9 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         }
 
         // The store applies the earlier batches while the reply is on its way.
-        ValueTask<AppendResult> append = request.Batch is null ? default : context.Store.AppendAsync(request.View.Epoch, request.Batch);
+        ValueTask<AppendResult> append = request.Batch is null
+            ? default
+            : context.Store.AppendAsync(request.View.Epoch, request.Batch);
         context.RunInBackground(ApplyAsync(request.View, request.Commit, request.Digest));
         return request.Batch is null ? new ReplicateReply(request.Commit)
             : (await append).Status == AppendStatus.Persisted ? new ReplicateReply(request.Batch.Last)
@@ -51,7 +53,8 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     /// with the next batch.
     /// </summary>
     public Task OnAcknowledgedAsync(LogPosition write) =>
-        roleManager.Views.Active is { } view && context.Store.State.Pending.Find(batch => batch.First <= write && write <= batch.Last) is { } batch
+        roleManager.Views.Active is { } view
+        && context.Store.State.Pending.Find(batch => batch.First <= write && write <= batch.Last) is { } batch
             ? ApplyAsync(view, batch.Last)
             : Task.CompletedTask;
 
@@ -75,11 +78,15 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
 
         (LogPosition committed, TimeSpan age) = (reply.Page!.Through, reply.Page.Age);
         await ApplyAsync(view, committed);
-        bool isCurrent = roleManager.Views.IsActiveIn(view) && context.Store.State.Applied.Sequence >= committed.Sequence;
+        bool isCurrent =
+            roleManager.Views.IsActiveIn(view) && context.Store.State.Applied.Sequence >= committed.Sequence;
         if (isCurrent)
         {
             roleManager.ExtendChangesTo(committed);
-            roleManager.SetFreshAsOf(sent.Minus(age, context.Time), reply.PrimaryClock is { } clock ? new PrimaryClockEstimate(clock, sent) : null);
+            roleManager.SetFreshAsOf(
+                sent.Minus(age, context.Time),
+                reply.PrimaryClock is { } clock ? new PrimaryClockEstimate(clock, sent) : null
+            );
         }
 
         return isCurrent;
@@ -107,7 +114,9 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     // Ignores the commit position of another epoch: it may belong to another log.
     private async Task ApplyAsync(Task previous, MasterView view, LogPosition commit, AppliedDigest digest)
     {
-        await previous.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        await previous.ConfigureAwait(
+            ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
+        );
         if (!roleManager.Views.IsActiveIn(view.Epoch))
         {
             return;
@@ -118,7 +127,10 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         {
             ImmutableList<Batch> pending = state.Pending;
             state = await context.Store.ApplyAsync(commit);
-            pending.TakeWhile(batch => batch.Last.Sequence <= state.Applied.Sequence).ToList().ForEach(roleManager.OnApplied);
+            pending
+                .TakeWhile(batch => batch.Last.Sequence <= state.Applied.Sequence)
+                .ToList()
+                .ForEach(roleManager.OnApplied);
         }
 
         roleManager.Scrubber.Compare(digest, state);

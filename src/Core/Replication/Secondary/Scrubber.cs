@@ -34,7 +34,9 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
     /// Thread-safe.
     /// </summary>
     public LogPosition VerifiedThrough =>
-        _last is { Result: { Difference: null } whole } pass && context.Store.State is { IsFullySynced: true } state && state.History == pass.History
+        _last is { Result: { Difference: null } whole } pass
+        && context.Store.State is { IsFullySynced: true } state
+        && state.History == pass.History
             ? whole.Applied
             : LogPosition.Zero;
 
@@ -101,7 +103,9 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
             context.Log.Differs(view.Primary.Name, mine.Position);
             context.Events.Differs(view.Primary.Name);
             Request();
-            context.RunInBackground(context.CallAsync(view.Primary.Name, static peer => peer.ScrubAsync(), context.Settings.ReplyTimeout));
+            context.RunInBackground(
+                context.CallAsync(view.Primary.Name, static peer => peer.ScrubAsync(), context.Settings.ReplyTimeout)
+            );
         }
     }
 
@@ -141,8 +145,15 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
     private async Task DeleteDamagedStoresAsync()
     {
         Guid history = context.Store.State.History;
-        QuarantinedStore[] damaged = history == Guid.Empty ? []
-            : [.. context.Quarantine.All.Where(store => store.Reason == QuarantineReason.Damaged && store.History == history)];
+        QuarantinedStore[] damaged =
+            history == Guid.Empty
+                ? []
+                :
+                [
+                    .. context.Quarantine.All.Where(store =>
+                        store.Reason == QuarantineReason.Damaged && store.History == history
+                    ),
+                ];
         if (damaged.Length == 0 || roleManager.Role is not (NodeRole.Primary or NodeRole.Secondary))
         {
             _inSyncAt = null;
@@ -166,9 +177,19 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
         MasterView? view = roleManager.Views.Active;
         foreach (MasterId master in view?.InSyncSet ?? [])
         {
-            if (master.StoreId != context.Self.StoreId && view!.History == context.Store.State.History
-                && await context.CallAsync(master.Name, static peer => peer.PingAsync(write: false), context.Settings.ReplyTimeout) is { } other
-                && other.Id == master && !other.IsLeaving && other.VerifiedThrough > after)
+            if (
+                master.StoreId != context.Self.StoreId
+                && view!.History == context.Store.State.History
+                && await context.CallAsync(
+                    master.Name,
+                    static peer => peer.PingAsync(write: false),
+                    context.Settings.ReplyTimeout
+                )
+                    is { } other
+                && other.Id == master
+                && !other.IsLeaving
+                && other.VerifiedThrough > after
+            )
             {
                 return master;
             }

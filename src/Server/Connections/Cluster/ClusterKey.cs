@@ -37,7 +37,8 @@ public static class ClusterKey
     private const string GatewayPrefix = "gateway";
 
     /// <summary>The format of the setting for nodes, for messages.</summary>
-    public const string Format = "at least 16 characters, the same on every node; two keys with a comma between them while one replaces the other";
+    public const string Format =
+        "at least 16 characters, the same on every node; two keys with a comma between them while one replaces the other";
 
     /// <summary>The format of the setting for gateways, for messages.</summary>
     public const string GatewayFormat = "what 'diststored --gateway-key NAME' prints";
@@ -72,21 +73,30 @@ public static class ClusterKey
     public static string GatewayKey(IReadOnlyList<string> clusterKeys, string name)
     {
         ArgumentNullException.ThrowIfNull(clusterKeys);
-        return string.Join(',', clusterKeys.Select(key => $"{GatewayPrefix}:{name}:{Base64Url.EncodeToString(Derive(key, PeerRole.Gateway, name))}"));
+        return string.Join(
+            ',',
+            clusterKeys.Select(key =>
+                $"{GatewayPrefix}:{name}:{Base64Url.EncodeToString(Derive(key, PeerRole.Gateway, name))}"
+            )
+        );
     }
 
     /// <summary>Returns whether the text is a gateway's key.</summary>
-    public static bool IsGatewayKey(string value) => value?.StartsWith(GatewayPrefix + ":", StringComparison.Ordinal) == true;
+    public static bool IsGatewayKey(string value) =>
+        value?.StartsWith(GatewayPrefix + ":", StringComparison.Ordinal) == true;
 
     /// <summary>Returns the identity of a process that has the cluster key.</summary>
-    public static PeerIdentity IdentityOf(string clusterKey, PeerRole role, string name) => new(role, name, Derive(clusterKey, role, name));
+    public static PeerIdentity IdentityOf(string clusterKey, PeerRole role, string name) =>
+        new(role, name, Derive(clusterKey, role, name));
 
     /// <summary>Returns the key of a role and name.</summary>
-    internal static byte[] Derive(string clusterKey, PeerRole role, string name) => HKDF.DeriveKey(
-        HashAlgorithmName.SHA256,
-        Encoding.UTF8.GetBytes(clusterKey),
-        KeyBytes,
-        info: Encoding.UTF8.GetBytes(role == PeerRole.Node ? "node" : $"gateway/{name}"));
+    internal static byte[] Derive(string clusterKey, PeerRole role, string name) =>
+        HKDF.DeriveKey(
+            HashAlgorithmName.SHA256,
+            Encoding.UTF8.GetBytes(clusterKey),
+            KeyBytes,
+            info: Encoding.UTF8.GetBytes(role == PeerRole.Node ? "node" : $"gateway/{name}")
+        );
 
     private static PeerIdentity? ParseGatewayKey(string text)
     {

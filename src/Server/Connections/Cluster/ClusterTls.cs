@@ -30,41 +30,49 @@ internal static class ClusterTls
     /// <summary>Decrypts the connections that clients open, and refuses those without TLS.</summary>
     public static void Accept(IConnectionBuilder builder)
     {
-        builder.Use(static next => async connection =>
-        {
-            await RequireTlsAsync(connection.Transport.Input, OpeningConnection.Of(connection).Timeout);
-            await next(connection);
-        });
-        SslStreamCertificateContext certificate = Certificate.Value;
-        builder.UseServerTls(new TlsOptions
-        {
-            LocalCertificate = certificate.TargetCertificate,
-            RemoteCertificateMode = RemoteCertificateMode.NoCertificate,
-            HandshakeTimeout = ConnectionGuard.Timeout,
-            OnAuthenticateAsServer = (_, wrapped) =>
+        builder.Use(static next =>
+            async connection =>
             {
-                var options = (SslServerAuthenticationOptions)wrapped.SslServerAuthenticationOptions;
-                options.ServerCertificateSelectionCallback = null;
-                options.ServerCertificateContext = certificate;
-                options.AllowTlsResume = false; // a resumed session would not prove the certificate
-            },
-        });
+                await RequireTlsAsync(connection.Transport.Input, OpeningConnection.Of(connection).Timeout);
+                await next(connection);
+            }
+        );
+        SslStreamCertificateContext certificate = Certificate.Value;
+        builder.UseServerTls(
+            new TlsOptions
+            {
+                LocalCertificate = certificate.TargetCertificate,
+                RemoteCertificateMode = RemoteCertificateMode.NoCertificate,
+                HandshakeTimeout = ConnectionGuard.Timeout,
+                OnAuthenticateAsServer = (_, wrapped) =>
+                {
+                    var options = (SslServerAuthenticationOptions)wrapped.SslServerAuthenticationOptions;
+                    options.ServerCertificateSelectionCallback = null;
+                    options.ServerCertificateContext = certificate;
+                    options.AllowTlsResume = false; // a resumed session would not prove the certificate
+                },
+            }
+        );
     }
 
     /// <summary>Encrypts the connections that this process opens.</summary>
-    public static void Connect(IConnectionBuilder builder) => builder.UseClientTls(new TlsOptions
-    {
-        RemoteCertificateMode = RemoteCertificateMode.NoCertificate,
-        HandshakeTimeout = ConnectionGuard.Timeout,
-        OnAuthenticateAsClient = static (_, wrapped) =>
-        {
-            var options = (SslClientAuthenticationOptions)wrapped.SslClientAuthenticationOptions;
-            options.TargetHost = "";
-            options.AllowTlsResume = false;
-            options.CertificateChainPolicy = TlsHandshakes.OfflinePolicy();
-            options.RemoteCertificateValidationCallback = static (_, certificate, _, _) => certificate is not null;
-        },
-    });
+    public static void Connect(IConnectionBuilder builder) =>
+        builder.UseClientTls(
+            new TlsOptions
+            {
+                RemoteCertificateMode = RemoteCertificateMode.NoCertificate,
+                HandshakeTimeout = ConnectionGuard.Timeout,
+                OnAuthenticateAsClient = static (_, wrapped) =>
+                {
+                    var options = (SslClientAuthenticationOptions)wrapped.SslClientAuthenticationOptions;
+                    options.TargetHost = "";
+                    options.AllowTlsResume = false;
+                    options.CertificateChainPolicy = TlsHandshakes.OfflinePolicy();
+                    options.RemoteCertificateValidationCallback = static (_, certificate, _, _) =>
+                        certificate is not null;
+                },
+            }
+        );
 
     private static async Task RequireTlsAsync(PipeReader reader, CancellationToken cancellationToken)
     {
@@ -80,8 +88,11 @@ internal static class ClusterTls
     private static SslStreamCertificateContext CreateCertificate()
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-        X509Certificate2 certificate = new CertificateRequest("CN=diststore", key, HashAlgorithmName.SHA256)
-            .CreateSelfSigned(DateTimeOffset.UnixEpoch, DateTimeOffset.MaxValue);
+        X509Certificate2 certificate = new CertificateRequest(
+            "CN=diststore",
+            key,
+            HashAlgorithmName.SHA256
+        ).CreateSelfSigned(DateTimeOffset.UnixEpoch, DateTimeOffset.MaxValue);
         if (OperatingSystem.IsWindows())
         {
             // Its TLS cannot use a key that exists only in the memory of this process.

@@ -43,71 +43,96 @@ public sealed partial class ConnectionGuard
     /// <param name="meter">Counts refused connections; optional.</param>
     /// <param name="events">Records refused connections; optional.</param>
     public ConnectionGuard(
-        string clusterId, TimeProvider time, ILogger<ConnectionGuard> logger, Meter? meter = null,
-        EventRecorder? events = null)
+        string clusterId,
+        TimeProvider time,
+        ILogger<ConnectionGuard> logger,
+        Meter? meter = null,
+        EventRecorder? events = null
+    )
     {
         (_clusterId, _time, _logger) = (clusterId, time, logger);
         _events = events;
-        _refused = meter?.CreateCounter<long>("diststore.connections.refused", description: "Connections without a valid handshake.");
+        _refused = meter?.CreateCounter<long>(
+            "diststore.connections.refused",
+            description: "Connections without a valid handshake."
+        );
     }
 
     /// <summary>Requires TLS and the handshake from clients that connect to a port.</summary>
     public void Accept(IConnectionBuilder builder, ClusterPort port, IReadOnlyList<string> clusterKeys)
     {
         ArgumentNullException.ThrowIfNull(builder);
-        builder.Use(next => async connection =>
-        {
-            if (await OpenAsync(connection, next, LimitPending) is { } problem)
+        builder.Use(next =>
+            async connection =>
             {
-                _refused?.Add(1, new KeyValuePair<string, object?>("port", port.ToString()));
-                if (FirstOfPeriod(connection, problem) is { } address)
+                if (await OpenAsync(connection, next, LimitPending) is { } problem)
                 {
-                    LogRefused(address, port, problem);
-                    _events?.ConnectionRefused(address, problem);
-                }
+                    _refused?.Add(1, new KeyValuePair<string, object?>("port", port.ToString()));
+                    if (FirstOfPeriod(connection, problem) is { } address)
+                    {
+                        LogRefused(address, port, problem);
+                        _events?.ConnectionRefused(address, problem);
+                    }
 
-                connection.Abort(new ConnectionAbortedException(problem));
+                    connection.Abort(new ConnectionAbortedException(problem));
+                }
             }
-        });
+        );
         ClusterTls.Accept(builder);
-        builder.Use(next => async connection =>
-        {
-            OpeningConnection opening = OpeningConnection.Of(connection);
-            await Handshake.AcceptAsync(connection.Transport, port, clusterKeys, Handshake.Context(_clusterId, ClusterTls.OwnHash), opening.Timeout);
-            Complete(opening);
-            await next(connection);
-        });
+        builder.Use(next =>
+            async connection =>
+            {
+                OpeningConnection opening = OpeningConnection.Of(connection);
+                await Handshake.AcceptAsync(
+                    connection.Transport,
+                    port,
+                    clusterKeys,
+                    Handshake.Context(_clusterId, ClusterTls.OwnHash),
+                    opening.Timeout
+                );
+                Complete(opening);
+                await next(connection);
+            }
+        );
     }
 
     /// <summary>Uses TLS and sends the handshake when this process connects to a port.</summary>
     public void Connect(IConnectionBuilder builder, ClusterPort port, PeerIdentity identity)
     {
         ArgumentNullException.ThrowIfNull(builder);
-        builder.Use(next => async connection =>
-        {
-            if (await OpenAsync(connection, next, static _ => { }) is { } problem)
+        builder.Use(next =>
+            async connection =>
             {
-                if (FirstOfPeriod(connection, problem) is { } address)
+                if (await OpenAsync(connection, next, static _ => { }) is { } problem)
                 {
-                    LogNotConnected(address, problem);
-                }
+                    if (FirstOfPeriod(connection, problem) is { } address)
+                    {
+                        LogNotConnected(address, problem);
+                    }
 
-                throw new ConnectionAbortedException($"{connection.RemoteEndPoint}: it {problem}");
+                    throw new ConnectionAbortedException($"{connection.RemoteEndPoint}: it {problem}");
+                }
             }
-        });
+        );
         ClusterTls.Connect(builder);
-        builder.Use(next => async connection =>
-        {
-            OpeningConnection opening = OpeningConnection.Of(connection);
-            byte[] context = Handshake.Context(_clusterId, ClusterTls.ServerHash(connection));
-            await Handshake.ConnectAsync(connection.Transport, port, identity, context, opening.Timeout);
-            Complete(opening);
-            await next(connection);
-        });
+        builder.Use(next =>
+            async connection =>
+            {
+                OpeningConnection opening = OpeningConnection.Of(connection);
+                byte[] context = Handshake.Context(_clusterId, ClusterTls.ServerHash(connection));
+                await Handshake.ConnectAsync(connection.Transport, port, identity, context, opening.Timeout);
+                Complete(opening);
+                await next(connection);
+            }
+        );
     }
 
     // Serves a connection. Returns the reason if it could not be opened.
-    private async Task<string?> OpenAsync(ConnectionContext connection, ConnectionDelegate next, Action<OpeningConnection> onOpening)
+    private async Task<string?> OpenAsync(
+        ConnectionContext connection,
+        ConnectionDelegate next,
+        Action<OpeningConnection> onOpening
+    )
     {
         using var opening = new OpeningConnection(connection, Timeout, _time);
         onOpening(opening);
@@ -115,12 +140,20 @@ public sealed partial class ConnectionGuard
         {
             await next(connection);
         }
-        catch (Exception exception) when (!opening.IsOpen && exception is IOException or OperationCanceledException or ConnectionAbortedException)
+        catch (Exception exception)
+            when (!opening.IsOpen
+                && exception is IOException or OperationCanceledException or ConnectionAbortedException
+            )
         {
-            opening.Fail(opening.Problem
-                ?? (opening.Timeout.IsCancellationRequested ? $"did not complete the handshake within {Timeout.TotalSeconds} s"
-                    : exception is HandshakeException ? exception.Message
-                    : $"broke off the handshake: {exception.Message}"));
+            opening.Fail(
+                opening.Problem
+                    ?? (
+                        opening.Timeout.IsCancellationRequested
+                            ? $"did not complete the handshake within {Timeout.TotalSeconds} s"
+                        : exception is HandshakeException ? exception.Message
+                        : $"broke off the handshake: {exception.Message}"
+                    )
+            );
         }
         finally
         {
@@ -128,7 +161,9 @@ public sealed partial class ConnectionGuard
         }
 
         // The TLS middleware returns without an exception if its handshake fails.
-        return opening.IsOpen ? null : opening.Problem ?? "did not complete the TLS handshake: it did not wait, or has no cluster key";
+        return opening.IsOpen
+            ? null
+            : opening.Problem ?? "did not complete the TLS handshake: it did not wait, or has no cluster key";
     }
 
     private void Complete(OpeningConnection opening)
@@ -146,7 +181,10 @@ public sealed partial class ConnectionGuard
             if (_pending.Count > MaxPending)
             {
                 // The address with the most unfinished handshakes pays, so that a flood does not shut out others.
-                dropped = _pending.GroupBy(static one => AddressOf(one.Connection)).MaxBy(static group => group.Count())!.First();
+                dropped = _pending
+                    .GroupBy(static one => AddressOf(one.Connection))
+                    .MaxBy(static group => group.Count())!
+                    .First();
                 dropped.Fail("had too many unfinished handshakes");
                 _pending.Remove(dropped);
             }
@@ -169,14 +207,22 @@ public sealed partial class ConnectionGuard
         IPAddress address = AddressOf(connection);
         lock (_lock)
         {
-            (IPAddress, string)[] old = [.. _logged.Where(entry => _time.GetElapsedTime(entry.Value) >= LogPeriod).Select(static entry => entry.Key)];
+            (IPAddress, string)[] old =
+            [
+                .. _logged
+                    .Where(entry => _time.GetElapsedTime(entry.Value) >= LogPeriod)
+                    .Select(static entry => entry.Key),
+            ];
             Array.ForEach(old, entry => _logged.Remove(entry));
-            bool isFull = _logged.Count == MaxLogged || _logged.Keys.Count(entry => entry.Item1.Equals(address)) == MaxLoggedOfAddress;
+            bool isFull =
+                _logged.Count == MaxLogged
+                || _logged.Keys.Count(entry => entry.Item1.Equals(address)) == MaxLoggedOfAddress;
             return !isFull && _logged.TryAdd((address, problem), _time.GetTimestamp()) ? address : null;
         }
     }
 
-    private static IPAddress AddressOf(ConnectionContext connection) => (connection.RemoteEndPoint as IPEndPoint)?.Address ?? IPAddress.None;
+    private static IPAddress AddressOf(ConnectionContext connection) =>
+        (connection.RemoteEndPoint as IPEndPoint)?.Address ?? IPAddress.None;
 
     [LoggerMessage(1100, LogLevel.Warning, "Refused a connection from {Address} to the {Port} port: it {Reason}")]
     private partial void LogRefused(IPAddress address, ClusterPort port, string reason);

@@ -50,7 +50,12 @@ internal static class Handshake
     /// <summary>Opens a connection as the client.</summary>
     /// <exception cref="HandshakeException">The server refuses, or does not have the key.</exception>
     public static async Task ConnectAsync(
-        IDuplexPipe transport, ClusterPort port, PeerIdentity identity, ReadOnlyMemory<byte> context, CancellationToken cancellationToken)
+        IDuplexPipe transport,
+        ClusterPort port,
+        PeerIdentity identity,
+        ReadOnlyMemory<byte> context,
+        CancellationToken cancellationToken
+    )
     {
         const string NoReply = "closed the connection: it has another cluster key, or did not wait. See its log";
         byte[] hello = WriteHello(port, identity);
@@ -59,7 +64,9 @@ internal static class Handshake
         byte[] transcript = [.. hello, .. reply.AsSpan(0, NonceBytes), .. context.Span];
         if (!IsMac(identity.Key, "server"u8, transcript, reply.AsSpan(NonceBytes)))
         {
-            throw new HandshakeException("does not have the cluster key, belongs to a cluster of another name, or another process answers for it");
+            throw new HandshakeException(
+                "does not have the cluster key, belongs to a cluster of another name, or another process answers for it"
+            );
         }
 
         await WriteAsync(transport.Output, Mac(identity.Key, "client"u8, transcript), cancellationToken);
@@ -68,7 +75,12 @@ internal static class Handshake
     /// <summary>Accepts a connection as the server. Returns the name of the client.</summary>
     /// <exception cref="HandshakeException">The client does not have a key for this port.</exception>
     public static async Task<string> AcceptAsync(
-        IDuplexPipe transport, ClusterPort port, IReadOnlyList<string> clusterKeys, ReadOnlyMemory<byte> context, CancellationToken cancellationToken)
+        IDuplexPipe transport,
+        ClusterPort port,
+        IReadOnlyList<string> clusterKeys,
+        ReadOnlyMemory<byte> context,
+        CancellationToken cancellationToken
+    )
     {
         byte[] header = await ReadAsync(transport.Input, HeaderBytes, NoHello, cancellationToken);
         int length = BinaryPrimitives.ReadUInt16BigEndian(header.AsSpan(Magic.Length));
@@ -77,12 +89,17 @@ internal static class Handshake
             throw new HandshakeException(NoHello);
         }
 
-        byte[] hello = [.. header, .. await ReadAsync(transport.Input, length, "broke off the handshake", cancellationToken)];
+        byte[] hello =
+        [
+            .. header,
+            .. await ReadAsync(transport.Input, length, "broke off the handshake", cancellationToken),
+        ];
         (string name, ReadOnlyMemory<byte> key) = FindKey(hello, port, clusterKeys);
         byte[] nonce = RandomNumberGenerator.GetBytes(NonceBytes);
         byte[] transcript = [.. hello, .. nonce, .. context.Span];
         await WriteAsync(transport.Output, [.. nonce, .. Mac(key, "server"u8, transcript)], cancellationToken);
-        const string NoProof = "broke off the handshake: it did not wait, its cluster has another name, or another process answers for it";
+        const string NoProof =
+            "broke off the handshake: it did not wait, its cluster has another name, or another process answers for it";
         byte[] proof = await ReadAsync(transport.Input, HashBytes, NoProof, cancellationToken);
         return IsMac(key, "client"u8, transcript, proof) ? name : throw new HandshakeException(NoProof);
     }
@@ -99,20 +116,31 @@ internal static class Handshake
         byte[] name = Encoding.UTF8.GetBytes(identity.Name);
         byte[] hello =
         [
-            .. Magic, .. Length(FixedBytes + name.Length), (byte)port, (byte)identity.Role, checked((byte)name.Length), .. name,
+            .. Magic,
+            .. Length(FixedBytes + name.Length),
+            (byte)port,
+            (byte)identity.Role,
+            checked((byte)name.Length),
+            .. name,
             .. RandomNumberGenerator.GetBytes(NonceBytes),
         ];
         return [.. hello, .. Mac(identity.Key, "hello"u8, hello)];
     }
 
     // Checks the MAC before anything else of the hello is used, except for the role and the name that select the key.
-    private static (string Name, ReadOnlyMemory<byte> Key) FindKey(ReadOnlySpan<byte> hello, ClusterPort port, IReadOnlyList<string> clusterKeys)
+    private static (string Name, ReadOnlyMemory<byte> Key) FindKey(
+        ReadOnlySpan<byte> hello,
+        ClusterPort port,
+        IReadOnlyList<string> clusterKeys
+    )
     {
         ReadOnlySpan<byte> fields = hello[HeaderBytes..];
         PeerRole role = port == ClusterPort.Gateway ? PeerRole.Gateway : PeerRole.Node;
         if (fields[0] != (byte)port || fields[1] != (byte)role || fields.Length != FixedBytes + fields[2])
         {
-            throw new HandshakeException(fields[1] == (byte)PeerRole.Gateway ? "has only a gateway's key" : "sent a handshake for another port");
+            throw new HandshakeException(
+                fields[1] == (byte)PeerRole.Gateway ? "has only a gateway's key" : "sent a handshake for another port"
+            );
         }
 
         string name = Encoding.UTF8.GetString(fields.Slice(3, fields[2]));
@@ -138,8 +166,12 @@ internal static class Handshake
     private static byte[] Mac(ReadOnlyMemory<byte> key, ReadOnlySpan<byte> label, ReadOnlySpan<byte> message) =>
         HMACSHA256.HashData(key.Span, [.. label, .. message]);
 
-    private static bool IsMac(ReadOnlyMemory<byte> key, ReadOnlySpan<byte> label, ReadOnlySpan<byte> message, ReadOnlySpan<byte> mac) =>
-        CryptographicOperations.FixedTimeEquals(Mac(key, label, message), mac);
+    private static bool IsMac(
+        ReadOnlyMemory<byte> key,
+        ReadOnlySpan<byte> label,
+        ReadOnlySpan<byte> message,
+        ReadOnlySpan<byte> mac
+    ) => CryptographicOperations.FixedTimeEquals(Mac(key, label, message), mac);
 
     private static async Task WriteAsync(PipeWriter writer, byte[] bytes, CancellationToken cancellationToken)
     {
@@ -150,7 +182,12 @@ internal static class Handshake
         }
     }
 
-    private static async ValueTask<byte[]> ReadAsync(PipeReader reader, int length, string reasonAtEnd, CancellationToken cancellationToken)
+    private static async ValueTask<byte[]> ReadAsync(
+        PipeReader reader,
+        int length,
+        string reasonAtEnd,
+        CancellationToken cancellationToken
+    )
     {
         ReadResult read;
         try
@@ -164,7 +201,9 @@ internal static class Handshake
 
         if (read.Buffer.Length < length)
         {
-            throw new HandshakeException(read.IsCanceled ? "was not served, because this process is stopping" : reasonAtEnd);
+            throw new HandshakeException(
+                read.IsCanceled ? "was not served, because this process is stopping" : reasonAtEnd
+            );
         }
 
         ReadOnlySequence<byte> bytes = read.Buffer.Slice(0, length);

@@ -45,8 +45,14 @@ public sealed class CertificateFiles : WatchedFiles
     public TimeSpan Remaining => Current.TargetCertificate.NotAfter.ToUniversalTime() - _time.GetUtcNow().UtcDateTime;
 
     /// <inheritdoc/>
-    public override IReadOnlyList<string> Warnings => Remaining >= ExpiryNotice ? base.Warnings
-        : [.. base.Warnings, $"the certificate of {Setting} {(Remaining < TimeSpan.Zero ? "expired" : "expires")} on {LastDay}"];
+    public override IReadOnlyList<string> Warnings =>
+        Remaining >= ExpiryNotice
+            ? base.Warnings
+            :
+            [
+                .. base.Warnings,
+                $"the certificate of {Setting} {(Remaining < TimeSpan.Zero ? "expired" : "expires")} on {LastDay}",
+            ];
 
     internal override string Description => $"new connections use the new certificate, which is valid until {LastDay}";
 
@@ -60,8 +66,12 @@ public sealed class CertificateFiles : WatchedFiles
     /// <exception cref="InvalidDataException">
     /// A file is invalid. The message is a sentence without a final period.
     /// </exception>
-    public static CertificateFiles Open(SettingFile certificate, SettingFile key, SettingFile? authorities = null, TimeProvider? time = null) =>
-        new(certificate, key, authorities, time ?? TimeProvider.System);
+    public static CertificateFiles Open(
+        SettingFile certificate,
+        SettingFile key,
+        SettingFile? authorities = null,
+        TimeProvider? time = null
+    ) => new(certificate, key, authorities, time ?? TimeProvider.System);
 
     /// <summary>
     /// Checks the certificate of a peer against the CAs, for the validation callback of a handshake. Host names are not
@@ -72,7 +82,8 @@ public sealed class CertificateFiles : WatchedFiles
     /// <returns>The reason to refuse the peer, without a final period, or <see langword="null"/>.</returns>
     public string? FindPeerProblem(X509Certificate? certificate, X509Chain? received) =>
         _loaded.Authorities is not { } authorities ? throw new InvalidOperationException($"{Setting} has no CAs.")
-        : certificate is X509Certificate2 peer ? PeerCertificate.FindProblem(peer, received?.ChainPolicy, authorities, _time.GetUtcNow())
+        : certificate is X509Certificate2 peer
+            ? PeerCertificate.FindProblem(peer, received?.ChainPolicy, authorities, _time.GetUtcNow())
         : "it sent no certificate";
 
     /// <summary>Adds the metrics of the certificate to those of a node.</summary>
@@ -81,11 +92,17 @@ public sealed class CertificateFiles : WatchedFiles
         KeyValuePair<string, object?>[] tags = [NodeMeters.TagOf(node), new("setting", Setting)];
         Meter meter = meters.CreateFor(node, "Diststore.Certificates"); // owned by the factory
         meter.CreateObservableGauge(
-            "diststore.certificate.remaining", () => new Measurement<long>((long)Remaining.TotalSeconds, tags), "s",
-            "Time until the certificate in use expires; negative afterwards.");
+            "diststore.certificate.remaining",
+            () => new Measurement<long>((long)Remaining.TotalSeconds, tags),
+            "s",
+            "Time until the certificate in use expires; negative afterwards."
+        );
         meter.CreateObservableGauge(
-            "diststore.certificate.outdated", () => new Measurement<int>(IsOutdated ? 1 : 0, tags), unit: null,
-            "1 if the certificate's files have changed but are invalid, so that the previous one is in use; else 0.");
+            "diststore.certificate.outdated",
+            () => new Measurement<int>(IsOutdated ? 1 : 0, tags),
+            unit: null,
+            "1 if the certificate's files have changed but are invalid, so that the previous one is in use; else 0."
+        );
     }
 
     private protected override void Load(string[] texts)
@@ -101,16 +118,23 @@ public sealed class CertificateFiles : WatchedFiles
 
         if (!isFirst && own.NotBefore.ToUniversalTime() > now)
         {
-            throw Invalid(_certificate, $"which is not valid before {own.NotBefore.ToUniversalTime():yyyy-MM-dd HH:mm:ss} UTC");
+            throw Invalid(
+                _certificate,
+                $"which is not valid before {own.NotBefore.ToUniversalTime():yyyy-MM-dd HH:mm:ss} UTC"
+            );
         }
 
         X509Certificate2Collection? authorities = _authorities is null ? null : Certificates(_authorities, texts[2]);
-        _loaded = authorities?.Any(static authority => authority.SubjectName.RawData.AsSpan().SequenceEqual(authority.IssuerName.RawData)) == false
-            ? throw Invalid(_authorities!, "which has no self-signed CA certificate")
-            : new Loaded(WithChain(own, [.. sent.Skip(1)]), authorities);
+        _loaded =
+            authorities?.Any(static authority =>
+                authority.SubjectName.RawData.AsSpan().SequenceEqual(authority.IssuerName.RawData)
+            ) == false
+                ? throw Invalid(_authorities!, "which has no self-signed CA certificate")
+                : new Loaded(WithChain(own, [.. sent.Skip(1)]), authorities);
     }
 
-    private static string Date(DateTime time) => time.ToUniversalTime().ToString("yyyy-MM-dd", CultureInfo.InvariantCulture);
+    private static string Date(DateTime time) =>
+        time.ToUniversalTime().ToString("yyyy-MM-dd", CultureInfo.InvariantCulture);
 
     private SslStreamCertificateContext WithChain(X509Certificate2 own, X509Certificate2Collection intermediates)
     {
@@ -151,7 +175,8 @@ public sealed class CertificateFiles : WatchedFiles
                 _key,
                 key.Contains("BEGIN ENCRYPTED", StringComparison.Ordinal)
                     ? "which has a passphrase; remove it and protect the file instead"
-                    : $"which has no key in PEM format that fits the first certificate of {_certificate.Path}");
+                    : $"which has no key in PEM format that fits the first certificate of {_certificate.Path}"
+            );
         }
     }
 

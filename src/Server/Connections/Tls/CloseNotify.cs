@@ -12,18 +12,21 @@ namespace Diststore.Server.Connections.Tls;
 internal static class CloseNotify
 {
     /// <summary>Adds it to the connections of a port, behind TLS.</summary>
-    public static void UseCloseNotify(this IConnectionBuilder port) => port.Use(next => async connection =>
-    {
-        SslStream tls = connection.Features.GetRequiredFeature<ISslStreamFeature>().SslStream;
-        await next(connection);
-        try
-        {
-            await connection.Transport.Output.CompleteAsync();
-            await tls.ShutdownAsync();
-        }
-        catch (Exception exception) when (exception is IOException or OperationCanceledException)
-        {
-            // The client has gone, or the connection was aborted.
-        }
-    });
+    public static void UseCloseNotify(this IConnectionBuilder port) =>
+        port.Use(next =>
+            async connection =>
+            {
+                SslStream tls = connection.Features.GetRequiredFeature<ISslStreamFeature>().SslStream;
+                await next(connection);
+                try
+                {
+                    await connection.Transport.Output.CompleteAsync();
+                    await tls.ShutdownAsync();
+                }
+                catch (Exception exception) when (exception is IOException or OperationCanceledException)
+                {
+                    // The client has gone, or the connection was aborted.
+                }
+            }
+        );
 }

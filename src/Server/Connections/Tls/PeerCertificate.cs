@@ -9,7 +9,12 @@ internal static class PeerCertificate
     private const int MaxNameLength = 100; // characters of a subject in messages
 
     /// <summary>Implements <see cref="CertificateFiles.FindPeerProblem"/>.</summary>
-    public static string? FindProblem(X509Certificate2 certificate, X509ChainPolicy? received, X509Certificate2Collection authorities, DateTimeOffset now)
+    public static string? FindProblem(
+        X509Certificate2 certificate,
+        X509ChainPolicy? received,
+        X509Certificate2Collection authorities,
+        DateTimeOffset now
+    )
     {
         using var chain = new X509Chain { ChainPolicy = TlsHandshakes.OfflinePolicy() };
         chain.ChainPolicy.VerificationTime = now.UtcDateTime;
@@ -23,7 +28,11 @@ internal static class PeerCertificate
         }
 
         bool isTrusted = chain.Build(certificate);
-        string? problem = isTrusted ? null : Describe(chain.ChainStatus.Aggregate(X509ChainStatusFlags.NoError, static (all, one) => all | one.Status));
+        string? problem = isTrusted
+            ? null
+            : Describe(
+                chain.ChainStatus.Aggregate(X509ChainStatusFlags.NoError, static (all, one) => all | one.Status)
+            );
         foreach (X509ChainElement element in chain.ChainElements)
         {
             element.Certificate.Dispose();
@@ -33,7 +42,8 @@ internal static class PeerCertificate
     }
 
     private static string Describe(X509ChainStatusFlags status) =>
-        (status & (X509ChainStatusFlags.PartialChain | X509ChainStatusFlags.UntrustedRoot)) != 0 ? "was not issued by a known CA"
+        (status & (X509ChainStatusFlags.PartialChain | X509ChainStatusFlags.UntrustedRoot)) != 0
+            ? "was not issued by a known CA"
         : (status & X509ChainStatusFlags.NotTimeValid) != 0 ? "has expired or is not valid yet"
         : $"is invalid: {status}";
 

@@ -31,21 +31,23 @@ public static class TlsHandshakes
     }
 
     /// <summary>Returns a policy without downloads. The framework builds a chain from a peer's certificate before any callback.</summary>
-    public static X509ChainPolicy OfflinePolicy() => new()
-    {
-        TrustMode = X509ChainTrustMode.CustomRootTrust,
-        RevocationMode = X509RevocationMode.NoCheck,
-        DisableCertificateDownloads = true,
-    };
-
-    private static RemoteCertificateValidationCallback Check(CertificateFiles files, Action<string> onRefused) => (_, certificate, chain, _) =>
-    {
-        if (files.FindPeerProblem(certificate, chain) is not { } problem)
+    public static X509ChainPolicy OfflinePolicy() =>
+        new()
         {
-            return true;
-        }
+            TrustMode = X509ChainTrustMode.CustomRootTrust,
+            RevocationMode = X509RevocationMode.NoCheck,
+            DisableCertificateDownloads = true,
+        };
 
-        onRefused(problem);
-        return false;
-    };
+    private static RemoteCertificateValidationCallback Check(CertificateFiles files, Action<string> onRefused) =>
+        (_, certificate, chain, _) =>
+        {
+            if (files.FindPeerProblem(certificate, chain) is not { } problem)
+            {
+                return true;
+            }
+
+            onRefused(problem);
+            return false;
+        };
 }

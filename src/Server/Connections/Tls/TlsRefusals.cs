@@ -18,6 +18,10 @@ internal sealed partial class TlsRefusals(TimeProvider time, ILogger<TlsRefusals
         }
     }
 
-    [LoggerMessage(1022, LogLevel.Warning, "The TLS client {Client} is refused: {Problem}. Other refusals are not logged for a minute.")]
+    [LoggerMessage(
+        1022,
+        LogLevel.Warning,
+        "The TLS client {Client} is refused: {Problem}. Other refusals are not logged for a minute."
+    )]
     private partial void LogRefused(EndPoint? client, string problem);
 }

@@ -15,7 +15,10 @@ namespace Diststore.Server.Http.Authorization;
 internal sealed class HostCheck
 {
     private static readonly ApiProblem OtherOrigin = new(
-        StatusCodes.Status403Forbidden, ProblemType.Forbidden, "requests from pages of another origin are refused, except for links");
+        StatusCodes.Status403Forbidden,
+        ProblemType.Forbidden,
+        "requests from pages of another origin are refused, except for links"
+    );
 
     private readonly HashSet<string>? _names; // null: any
     private readonly HashSet<IPAddress> _addresses = [];
@@ -62,7 +65,8 @@ internal sealed class HostCheck
             return new ApiProblem(
                 StatusCodes.Status421MisdirectedRequest,
                 ProblemType.WrongHost,
-                "the request's host is not a name of this server; see Http:AllowedHosts");
+                "the request's host is not a name of this server; see Http:AllowedHosts"
+            );
         }
 
         return IsSameOrigin(request.Headers, host) || IsLink(request) ? null : OtherOrigin;
@@ -70,12 +74,16 @@ internal sealed class HostCheck
 
     // A link opens the response in a tab of its own, where the page with the link cannot see it.
     private static bool IsLink(HttpRequest request) =>
-        request.IsRead() && request.Headers.TryGetValue("Sec-Fetch-Dest", out StringValues destination) && destination == "document";
+        request.IsRead()
+        && request.Headers.TryGetValue("Sec-Fetch-Dest", out StringValues destination)
+        && destination == "document";
 
     private static bool IsSameOrigin(IHeaderDictionary headers, string host)
     {
-        if (headers.TryGetValue("Sec-Fetch-Site", out StringValues site)
-            && !(site.Count == 1 && (site[0] ?? "").ToLowerInvariant() is "same-origin" or "none"))
+        if (
+            headers.TryGetValue("Sec-Fetch-Site", out StringValues site)
+            && !(site.Count == 1 && (site[0] ?? "").ToLowerInvariant() is "same-origin" or "none")
+        )
         {
             return false;
         }
@@ -94,13 +102,17 @@ internal sealed class HostCheck
         }
 
         string defaultPort = origin.StartsWith("https:", StringComparison.OrdinalIgnoreCase) ? ":443" : ":80";
-        return WithPort(origin[(scheme + 3)..], defaultPort).Equals(WithPort(host, defaultPort), StringComparison.OrdinalIgnoreCase);
+        return WithPort(origin[(scheme + 3)..], defaultPort)
+            .Equals(WithPort(host, defaultPort), StringComparison.OrdinalIgnoreCase);
     }
 
     private static string WithPort(string host, string defaultPort)
     {
         string name = new(Name(host));
-        string port = host[(host.LastIndexOf(']') + 1)..] is var rest && rest.LastIndexOf(':') is >= 0 and int colon ? rest[colon..] : "";
+        string port =
+            host[(host.LastIndexOf(']') + 1)..] is var rest && rest.LastIndexOf(':') is >= 0 and int colon
+                ? rest[colon..]
+                : "";
         return name + (port.Length > 1 ? port : defaultPort);
     }
 

@@ -12,7 +12,9 @@ namespace Diststore.Server.Http.Authorization;
 /// <param name="prefix">The prefix of the request's token; null if there is none.</param>
 internal sealed class RequestAccess(string? prefix)
 {
-    private static readonly ApiProblem NotForPrefixes = ApiProblem.Forbidden("a token with a prefix cannot use this route");
+    private static readonly ApiProblem NotForPrefixes = ApiProblem.Forbidden(
+        "a token with a prefix cannot use this route"
+    );
 
     /// <summary>
     /// The keys for the audit log: the written ones, or the refused one. They are percent-encoded, so they contain
@@ -38,10 +40,12 @@ internal sealed class RequestAccess(string? prefix)
     public static string? PrefixOf(HttpContext context) => Of(context)?.Prefix;
 
     /// <summary>Returns the error for a request that reads a key outside of its token's prefix, or null.</summary>
-    public static ApiProblem? ProblemWithReads(HttpContext context, IEnumerable<string> keys) => Of(context)?.Check(keys, isRecorded: false);
+    public static ApiProblem? ProblemWithReads(HttpContext context, IEnumerable<string> keys) =>
+        Of(context)?.Check(keys, isRecorded: false);
 
     /// <summary>Returns the error for a request that writes a key outside of its token's prefix, or null.</summary>
-    public static ApiProblem? ProblemWithWrites(HttpContext context, IEnumerable<string> keys) => Of(context)?.Check(keys, isRecorded: true);
+    public static ApiProblem? ProblemWithWrites(HttpContext context, IEnumerable<string> keys) =>
+        Of(context)?.Check(keys, isRecorded: true);
 
     /// <summary>
     /// Returns the error for a request that deletes keys by a prefix, or null. Deletions are not narrowed: their

@@ -23,10 +23,11 @@ internal static class RolePolicies
     public static string? Of(Endpoint? route) => route?.Metadata.GetMetadata<IAuthorizeData>()?.Policy;
 
     /// <summary>Returns whether the audit log has the successful requests of a route too.</summary>
-    public static bool Includes(this AuditLog audit, Endpoint route) => Of(route) switch
-    {
-        RoleNames.Admin => true,
-        RoleNames.Write => audit.IncludesWrites,
-        _ => false,
-    };
+    public static bool Includes(this AuditLog audit, Endpoint route) =>
+        Of(route) switch
+        {
+            RoleNames.Admin => true,
+            RoleNames.Write => audit.IncludesWrites,
+            _ => false,
+        };
 }

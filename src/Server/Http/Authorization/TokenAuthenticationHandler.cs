@@ -28,12 +28,15 @@ internal sealed class TokenAuthenticationHandler(TokenAuthenticator tokens) : IA
         tokens.Find(_context.Request.Headers.Authorization) is { } token ? Succeed(token) : Stranger;
 
     /// <inheritdoc/>
-    public Task ChallengeAsync(AuthenticationProperties? properties) => Problems.WriteAsync(
-        _context,
-        new ApiProblem(
-            StatusCodes.Status401Unauthorized,
-            ProblemType.Unauthorized,
-            "this needs Authorization: Bearer with a valid token"));
+    public Task ChallengeAsync(AuthenticationProperties? properties) =>
+        Problems.WriteAsync(
+            _context,
+            new ApiProblem(
+                StatusCodes.Status401Unauthorized,
+                ProblemType.Unauthorized,
+                "this needs Authorization: Bearer with a valid token"
+            )
+        );
 
     /// <inheritdoc/>
     public Task ForbidAsync(AuthenticationProperties? properties)

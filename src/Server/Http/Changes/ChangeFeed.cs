@@ -8,10 +8,19 @@ namespace Diststore.Server.Http.Changes;
 /// Reads changes for all streams of this process. Streams at the same position share one read and its page. A stream
 /// holds a page only while it sends it. The <see cref="ChangePageCache"/> limits the memory of all pages.
 /// </summary>
-internal sealed class ChangeFeed(IDiststore diststore, ServerOptions options, TimeProvider time, CancellationToken stopping)
+internal sealed class ChangeFeed(
+    IDiststore diststore,
+    ServerOptions options,
+    TimeProvider time,
+    CancellationToken stopping
+)
 {
-    private static readonly ChangesResult Busy =
-        new(ChangesOutcome.Busy, [], "", "slow clients hold all memory that this process has for changes; try again later");
+    private static readonly ChangesResult Busy = new(
+        ChangesOutcome.Busy,
+        [],
+        "",
+        "slow clients hold all memory that this process has for changes; try again later"
+    );
 
     private readonly ChangePageCache _pageCache = new(options, time, stopping);
     private readonly Lock _gate = new(); // acquired before the cache's lock
@@ -26,7 +35,12 @@ internal sealed class ChangeFeed(IDiststore diststore, ServerOptions options, Ti
     /// <paramref name="watcher"/> holds the page until <see cref="Release"/>.
     /// </summary>
     public async ValueTask<FeedPage?> ReadAsync(
-        ChangeWatcher watcher, ResumeToken since, TimeSpan wait, TimeSpan timeout, CancellationToken cancellationToken)
+        ChangeWatcher watcher,
+        ResumeToken since,
+        TimeSpan wait,
+        TimeSpan timeout,
+        CancellationToken cancellationToken
+    )
     {
         bool isLongPoll = wait > TimeSpan.Zero;
         var from = new FeedPoint(since, watcher.Filter);
@@ -68,7 +82,12 @@ internal sealed class ChangeFeed(IDiststore diststore, ServerOptions options, Ti
     /// <summary>Releases the watcher's page, if it holds one.</summary>
     public void Release(ChangeWatcher watcher) => _pageCache.Release(watcher);
 
-    private async ValueTask<FeedPage?> JoinAsync(SharedRead read, ChangeWatcher watcher, TimeSpan timeout, CancellationToken cancellationToken)
+    private async ValueTask<FeedPage?> JoinAsync(
+        SharedRead read,
+        ChangeWatcher watcher,
+        TimeSpan timeout,
+        CancellationToken cancellationToken
+    )
     {
         bool isDone = false;
         try
@@ -128,7 +147,9 @@ internal sealed class ChangeFeed(IDiststore diststore, ServerOptions options, Ti
 
                 long readAt = time.GetTimestamp();
                 ChangesResult result = await diststore.ReadChangesAsync(
-                    new ChangesQuery(from.Since, need > 0 ? TimeSpan.Zero : wait, from.Filter), stopping);
+                    new ChangesQuery(from.Since, need > 0 ? TimeSpan.Zero : wait, from.Filter),
+                    stopping
+                );
                 var page = new FeedPage(from, result, readAt);
 
                 // No change follows, so wait for one without reserved memory. If the long poll returned at once, all

@@ -44,13 +44,16 @@ internal sealed class ChangeFormat
     /// <summary>Returns the format for a request: events if it accepts them and does not prefer lines.</summary>
     public static ChangeFormat Of(HttpRequest request)
     {
-        double events = 0, lines = 0;
+        double events = 0,
+            lines = 0;
         if (MediaTypeHeaderValue.TryParseList(request.Headers.Accept, out IList<MediaTypeHeaderValue>? accepted))
         {
             foreach (MediaTypeHeaderValue type in accepted)
             {
                 double quality = type.Quality ?? 1;
-                events = type.MediaType.Equals(Events.ContentType, StringComparison.OrdinalIgnoreCase) ? quality : events;
+                events = type.MediaType.Equals(Events.ContentType, StringComparison.OrdinalIgnoreCase)
+                    ? quality
+                    : events;
                 lines = type.MediaType.Equals(Lines.ContentType, StringComparison.OrdinalIgnoreCase) ? quality : lines;
             }
         }
@@ -62,8 +65,12 @@ internal sealed class ChangeFormat
     /// Returns a heartbeat with the scanned position, from which the client can resume. Browsers store the id of an
     /// event without data, but do not dispatch it. At the start the heartbeat is a comment or an empty line.
     /// </summary>
-    public byte[] Heartbeat(ResumeToken scanned) => Encoding.ASCII.GetBytes(
-        _events ? (scanned.IsStart ? ": \n\n" : $"id: {scanned}\n\n") : scanned.IsStart ? "\n" : $"{{\"id\":\"{scanned}\"}}\n");
+    public byte[] Heartbeat(ResumeToken scanned) =>
+        Encoding.ASCII.GetBytes(
+            _events ? (scanned.IsStart ? ": \n\n" : $"id: {scanned}\n\n")
+            : scanned.IsStart ? "\n"
+            : $"{{\"id\":\"{scanned}\"}}\n"
+        );
 
     /// <summary>Writes a change. <paramref name="value"/> is optional.</summary>
     public void Write(IBufferWriter<byte> writer, EntryHead entry, byte[]? value, ResumeToken changeId)
@@ -95,7 +102,12 @@ internal sealed class ChangeFormat
         for (int at = 0; at < value.Length; at += ValuePieceBytes)
         {
             ReadOnlySpan<byte> piece = value.AsSpan(at, Math.Min(ValuePieceBytes, value.Length - at));
-            Base64.EncodeToUtf8(piece, writer.GetSpan(Base64.GetMaxEncodedToUtf8Length(piece.Length)), out _, out int written);
+            Base64.EncodeToUtf8(
+                piece,
+                writer.GetSpan(Base64.GetMaxEncodedToUtf8Length(piece.Length)),
+                out _,
+                out int written
+            );
             writer.Advance(written);
         }
     }

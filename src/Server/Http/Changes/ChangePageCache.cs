@@ -56,7 +56,10 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
         lock (_gate)
         {
             DropExpired();
-            if (!_pages.TryGetValue(new FeedPoint(since, watcher.Filter), out FeedPage? page) || time.GetElapsedTime(page.ReadAt) >= MaxPageAge)
+            if (
+                !_pages.TryGetValue(new FeedPoint(since, watcher.Filter), out FeedPage? page)
+                || time.GetElapsedTime(page.ReadAt) >= MaxPageAge
+            )
             {
                 return null;
             }
@@ -134,7 +137,9 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
                 return true;
             }
 
-            waiting = _queue.AddLast((bytes, new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)));
+            waiting = _queue.AddLast(
+                (bytes, new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously))
+            );
         }
 
         long started = time.GetTimestamp();
@@ -285,7 +290,10 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
             {
                 ChangeWatcher watcher = node.Value;
                 FeedPage page = watcher.Page!;
-                if (time.GetElapsedTime(watcher.HeldSince) < options.ChangeHoldGrace || freed.Sum(static page => page.Bytes) >= needed)
+                if (
+                    time.GetElapsedTime(watcher.HeldSince) < options.ChangeHoldGrace
+                    || freed.Sum(static page => page.Bytes) >= needed
+                )
                 {
                     break;
                 }

@@ -4,7 +4,13 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Server.Http.Changes;
 
 /// <summary>The position of one stream of changes, and its reads.</summary>
-internal sealed class ChangeSource(IDiststore diststore, ChangeFeed feed, ChangeWatcher watcher, ResumeToken since, CancellationToken cancellationToken)
+internal sealed class ChangeSource(
+    IDiststore diststore,
+    ChangeFeed feed,
+    ChangeWatcher watcher,
+    ResumeToken since,
+    CancellationToken cancellationToken
+)
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
@@ -29,8 +35,11 @@ internal sealed class ChangeSource(IDiststore diststore, ChangeFeed feed, Change
         try
         {
             FeedPage? page = await feed.ReadAsync(watcher, Position, wait, timeout, cancellationToken);
-            watcher.HasSeenAll = page is null ? watcher.HasSeenAll
-                : page.Result is { Outcome: ChangesOutcome.Page } read && read.ReadAt != LogPosition.Zero && read.Through >= read.ReadAt;
+            watcher.HasSeenAll = page is null
+                ? watcher.HasSeenAll
+                : page.Result is { Outcome: ChangesOutcome.Page } read
+                    && read.ReadAt != LogPosition.Zero
+                    && read.Through >= read.ReadAt;
             return page;
         }
         catch (OperationCanceledException)

@@ -7,7 +7,13 @@ namespace Diststore.Server.Http.Changes;
 
 /// <summary>Sends changes to one client.</summary>
 internal sealed partial class ChangeStream(
-    ChangeSource source, ChangeFormat format, StreamSink sink, ServerOptions options, TimeProvider time, ILogger logger)
+    ChangeSource source,
+    ChangeFormat format,
+    StreamSink sink,
+    ServerOptions options,
+    TimeProvider time,
+    ILogger logger
+)
 {
     // If a long poll returns an empty page faster than this, the server has not waited.
     private static readonly TimeSpan MinWait = TimeSpan.FromMilliseconds(50);
@@ -28,20 +34,31 @@ internal sealed partial class ChangeStream(
             TimeSpan timeout = isLive ? UntilHeartbeat : Timeout.InfiniteTimeSpan;
             long startedAt = time.GetTimestamp();
             FeedPage? page = await source.ReadAsync(wait < timeout || !isLive ? wait : timeout, timeout);
-            bool isHasty = wait > MinWait && timeout > MinWait && page?.Result.Count == 0 && time.GetElapsedTime(startedAt) < MinWait;
+            bool isHasty =
+                wait > MinWait
+                && timeout > MinWait
+                && page?.Result.Count == 0
+                && time.GetElapsedTime(startedAt) < MinWait;
             ResumeToken before = source.Position;
             await SendAsync(page);
             source.Release();
             bool hasMoved = source.Position != before;
-            bool isResponse = page?.Result is { Outcome: ChangesOutcome.Page } result && (hasMoved || result.Count == 0);
-            if (page?.Result.Outcome == ChangesOutcome.Gone || (isResponse && !isLive && (!hasMoved || source.Position.Position >= until)))
+            bool isResponse =
+                page?.Result is { Outcome: ChangesOutcome.Page } result && (hasMoved || result.Count == 0);
+            if (
+                page?.Result.Outcome == ChangesOutcome.Gone
+                || (isResponse && !isLive && (!hasMoved || source.Position.Position >= until))
+            )
             {
                 return true;
             }
 
             // A slow response counts too. Only the time without any response is limited.
             respondedAt = isResponse ? time.GetTimestamp() : respondedAt;
-            if (cancellationToken.IsCancellationRequested || time.GetElapsedTime(respondedAt) > options.ChangeSourceTimeout)
+            if (
+                cancellationToken.IsCancellationRequested
+                || time.GetElapsedTime(respondedAt) > options.ChangeSourceTimeout
+            )
             {
                 return isLive;
             }

@@ -57,13 +57,17 @@ internal sealed class FeedPage
         TaskCompletionSource<FormattedPage> formatted;
         lock (_gate)
         {
-            ref TaskCompletionSource<FormattedPage>? slot = ref (format == ChangeFormat.Events ? ref _events : ref _lines);
+            ref TaskCompletionSource<FormattedPage>? slot = ref (
+                format == ChangeFormat.Events ? ref _events : ref _lines
+            );
             if (slot is not null)
             {
                 return slot.Task;
             }
 
-            slot = formatted = new TaskCompletionSource<FormattedPage>(TaskCreationOptions.RunContinuationsAsynchronously);
+            slot = formatted = new TaskCompletionSource<FormattedPage>(
+                TaskCreationOptions.RunContinuationsAsynchronously
+            );
         }
 
         try
@@ -175,7 +179,8 @@ internal sealed class Chunks : IBufferWriter<byte>
     /// <summary>Returns the bytes from <paramref name="at"/> to the end of their chunk, at most to an end.</summary>
     public ReadOnlyMemory<byte> From(long at, long end)
     {
-        int low = 0, high = _chunks.Count - 1;
+        int low = 0,
+            high = _chunks.Count - 1;
         while (low < high)
         {
             int middle = (low + high + 1) / 2;

@@ -12,7 +12,8 @@ namespace Diststore.Server.Http.Dashboard;
 internal static class DashboardRoutes
 {
     private const string Root = "/ui";
-    private const string Policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:; "
+    private const string Policy =
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:; "
         + "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
     /// <summary>Returns a handler that sends the files of the page.</summary>
@@ -26,19 +27,21 @@ internal static class DashboardRoutes
         options.StaticFileOptions.OnPrepareResponse = SetHeaders;
 
         IApplicationBuilder files = routes.CreateApplicationBuilder();
-        files.Use(static (context, next) =>
-        {
-            // The links of the page need the final slash. The file server would redirect to an absolute URL, which is
-            // wrong behind a proxy.
-            if (context.Request.Path == Root)
+        files.Use(
+            static (context, next) =>
             {
-                return RedirectAsync(context);
-            }
+                // The links of the page need the final slash. The file server would redirect to an absolute URL, which is
+                // wrong behind a proxy.
+                if (context.Request.Path == Root)
+                {
+                    return RedirectAsync(context);
+                }
 
-            // The file server ignores a request that has an endpoint.
-            context.SetEndpoint(null);
-            return next(context);
-        });
+                // The file server ignores a request that has an endpoint.
+                context.SetEndpoint(null);
+                return next(context);
+            }
+        );
         files.UseFileServer(options);
         files.Run(static context => NotFoundAsync(context, "the page has no such file"));
         return files.Build();

@@ -14,7 +14,9 @@ internal sealed class BackupRoutes(INodeAccess nodes, IClusterEvents events)
     private static readonly TimeSpan ClientTimeout = TimeSpan.FromSeconds(20);
 
     public Task InvokeAsync(HttpContext context, RequestTarget target) =>
-        target.TryGetNoParameters(out string? problem) ? StreamAsync(context) : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        target.TryGetNoParameters(out string? problem)
+            ? StreamAsync(context)
+            : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
 
     private async Task StreamAsync(HttpContext context)
     {
@@ -22,9 +24,10 @@ internal sealed class BackupRoutes(INodeAccess nodes, IClusterEvents events)
         BackupStart start = await nodes.StartBackupAsync();
         if (start.Outcome != BackupOutcome.Started)
         {
-            (string type, string detail) = start.Outcome == BackupOutcome.Busy
-                ? (ProblemType.Busy, "too many backups are running; try again later")
-                : (ProblemType.NotKnown, "no in-sync master responds");
+            (string type, string detail) =
+                start.Outcome == BackupOutcome.Busy
+                    ? (ProblemType.Busy, "too many backups are running; try again later")
+                    : (ProblemType.NotKnown, "no in-sync master responds");
             var problem = new ApiProblem(StatusCodes.Status503ServiceUnavailable, type, detail, Node: start.Node);
             await Problems.WriteAsync(context, problem);
             return;
@@ -34,7 +37,9 @@ internal sealed class BackupRoutes(INodeAccess nodes, IClusterEvents events)
         {
             if (await StreamAsync(context, start))
             {
-                await events.ReportAsync(new OperatorRequest(OperatorAction.Backup, start.Node, TokenPrincipal.NameOf(context)));
+                await events.ReportAsync(
+                    new OperatorRequest(OperatorAction.Backup, start.Node, TokenPrincipal.NameOf(context))
+                );
             }
         }
         finally
@@ -66,7 +71,10 @@ internal sealed class BackupRoutes(INodeAccess nodes, IClusterEvents events)
 
             try
             {
-                await context.Response.Body.WriteAsync(bytes, context.RequestAborted).AsTask().WaitAsync(ClientTimeout, context.RequestAborted);
+                await context
+                    .Response.Body.WriteAsync(bytes, context.RequestAborted)
+                    .AsTask()
+                    .WaitAsync(ClientTimeout, context.RequestAborted);
             }
             catch (TimeoutException)
             {

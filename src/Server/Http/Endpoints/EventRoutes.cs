@@ -15,7 +15,8 @@ internal sealed class EventRoutes(IClusterEvents events)
     {
         Span<string?> parameters = [null];
         int limit = DefaultLimit;
-        return target.TryGetParameters(["limit"], parameters, out string? problem)
+        return
+            target.TryGetParameters(["limit"], parameters, out string? problem)
             && (problem = LimitParameter.Apply(parameters[0], IClusterEvents.MaxEvents, ref limit)) is null
             ? ShowAsync(context, limit)
             : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
@@ -24,8 +25,10 @@ internal sealed class EventRoutes(IClusterEvents events)
     private async Task ShowAsync(HttpContext context, int limit)
     {
         EventList latest = await events.GetEventsAsync(limit, context.RequestAborted);
-        await (latest.Node.Length == 0
-            ? ResponseWriter.WriteUnavailable(context, ProblemType.NotKnown, "no node responds")
-            : ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, JsonText.Of(latest), latest.Node));
+        await (
+            latest.Node.Length == 0
+                ? ResponseWriter.WriteUnavailable(context, ProblemType.NotKnown, "no node responds")
+                : ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, JsonText.Of(latest), latest.Node)
+        );
     }
 }

@@ -25,12 +25,15 @@ internal sealed class ExactMatcherPolicy(EndpointDataSource source) : MatcherPol
     private RouteEndpoint[] Routes =>
         field ??= [.. source.Endpoints.OfType<RouteEndpoint>().Where(static route => MethodsOf(route).Count > 0)];
 
-    private HashSet<string> FirstSegments => field ??= new HashSet<string>(
-        Routes.Select(PatternOf)
-            .Where(static pattern => pattern != RootKeyPattern)
-            .Select(static pattern => pattern.Split('/')[1])
-            .Concat(ReservedForLaterRoutes),
-        StringComparer.OrdinalIgnoreCase);
+    private HashSet<string> FirstSegments =>
+        field ??= new HashSet<string>(
+            Routes
+                .Select(PatternOf)
+                .Where(static pattern => pattern != RootKeyPattern)
+                .Select(static pattern => pattern.Split('/')[1])
+                .Concat(ReservedForLaterRoutes),
+            StringComparer.OrdinalIgnoreCase
+        );
 
     /// <inheritdoc/>
     public bool AppliesToEndpoints(IReadOnlyList<Endpoint> endpoints) => true;
@@ -58,11 +61,14 @@ internal sealed class ExactMatcherPolicy(EndpointDataSource source) : MatcherPol
     public Task RefuseAsync(HttpContext context)
     {
         HttpRequest request = context.Request;
-        string[] allowed = [.. Routes
-            .Where(route => HasPath(route, request.Path.Value!))
-            .Where(route => !request.IsRead() || PatternOf(route) != RootKeyPattern) // an unknown path is not found
-            .SelectMany(MethodsOf)
-            .Distinct()];
+        string[] allowed =
+        [
+            .. Routes
+                .Where(route => HasPath(route, request.Path.Value!))
+                .Where(route => !request.IsRead() || PatternOf(route) != RootKeyPattern) // an unknown path is not found
+                .SelectMany(MethodsOf)
+                .Distinct(),
+        ];
         return Problems.WriteAsync(context, allowed.Length == 0 ? ApiProblem.NoRoute : ApiProblem.Method(allowed));
     }
 

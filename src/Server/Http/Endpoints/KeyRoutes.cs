@@ -17,14 +17,24 @@ internal sealed class KeyRoutes(IDiststore diststore, ServerOptions options)
     {
         RequestTarget target = RequestTarget.Of(context);
         HttpRequest request = context.Request;
-        if (!target.TryGetKey(out string key, out string? problem)
-            || !ConsistencyHeaders.TryRead(request.Headers, target, ReadScope.Replicated, out ReadOptions read, out problem)
-            || !ConditionalHeaders.TryRead(request.Headers, out Condition? condition, out problem))
+        if (
+            !target.TryGetKey(out string key, out string? problem)
+            || !ConsistencyHeaders.TryRead(
+                request.Headers,
+                target,
+                ReadScope.Replicated,
+                out ReadOptions read,
+                out problem
+            )
+            || !ConditionalHeaders.TryRead(request.Headers, out Condition? condition, out problem)
+        )
         {
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
 
-        return condition is null ? _responses.WriteAsync(context, diststore.GetAsync(key, read)) : ReadAsync(context, key, read, condition);
+        return condition is null
+            ? _responses.WriteAsync(context, diststore.GetAsync(key, read))
+            : ReadAsync(context, key, read, condition);
     }
 
     // Conditions apply only to an entry that was found (RFC 9110, section 13.2.1).
@@ -32,9 +42,11 @@ internal sealed class KeyRoutes(IDiststore diststore, ServerOptions options)
     {
         ReadResult result = await diststore.GetAsync(key, read);
         LogPosition? version = result.Entry?.Version;
-        await (result.Outcome != ReadOutcome.Found || condition.Holds(version) ? _responses.Write(context, result)
+        await (
+            result.Outcome != ReadOutcome.Found || condition.Holds(version) ? _responses.Write(context, result)
             : condition.IfMatch?.Matches(version) == false
                 ? Problems.WriteAsync(context, ApiProblem.ConditionFailed(result.Node) with { Read = result })
-            : _responses.WriteNotModified(context, result));
+            : _responses.WriteNotModified(context, result)
+        );
     }
 }

@@ -18,10 +18,12 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions opti
     public Task InvokeAsync(HttpContext context, RequestTarget target)
     {
         HttpRequest request = context.Request;
-        if (!target.TryGetKey(out string key, out string? problem)
+        if (
+            !target.TryGetKey(out string key, out string? problem)
             || !TryReadOperation(request.Method, key, target, out Write? write, out problem)
             || !ConditionalHeaders.TryRead(request.Headers, out Condition? condition, out problem)
-            || !IdempotencyKeys.TryRead(request.Headers, out string? idempotencyKey, out problem))
+            || !IdempotencyKeys.TryRead(request.Headers, out string? idempotencyKey, out problem)
+        )
         {
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
@@ -33,15 +35,27 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions opti
         }
 
         // The length can be unknown: chunks, or an HTTP/2 request that is not complete with its headers.
-        bool hasBody = request.ContentLength is { } length ? length > 0
+        bool hasBody = request.ContentLength is { } length
+            ? length > 0
             : context.Features.GetRequiredFeature<IHttpRequestBodyDetectionFeature>().CanHaveBody;
         return hasBody
-            ? Problems.WriteAsync(context, ApiProblem.BadRequest($"{request.Method} takes no body here") with { Closes = true })
+            ? Problems.WriteAsync(
+                context,
+                ApiProblem.BadRequest($"{request.Method} takes no body here") with
+                {
+                    Closes = true,
+                }
+            )
             : WriteAsync(context, write, idempotencyKey);
     }
 
     private static bool TryReadOperation(
-        string method, string key, RequestTarget target, [NotNullWhen(true)] out Write? write, [NotNullWhen(false)] out string? problem)
+        string method,
+        string key,
+        RequestTarget target,
+        [NotNullWhen(true)] out Write? write,
+        [NotNullWhen(false)] out string? problem
+    )
     {
         Expiry expiry = default;
         long increment = 0;
@@ -57,8 +71,13 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions opti
                 && TryParseNumber(values[1], out increment, out problem),
             _ => target.TryGetNoParameters(out problem),
         };
-        WriteKind kind = method == "PATCH" ? WriteKind.Touch : method == "POST" ? WriteKind.Add : WriteKind.PutOrDelete;
-        write = isValid ? new Write(key, null, null, expiry.Duration, ExpiresAt: expiry.At, Kind: kind, Increment: increment) : null;
+        WriteKind kind =
+            method == "PATCH" ? WriteKind.Touch
+            : method == "POST" ? WriteKind.Add
+            : WriteKind.PutOrDelete;
+        write = isValid
+            ? new Write(key, null, null, expiry.Duration, ExpiresAt: expiry.At, Kind: kind, Increment: increment)
+            : null;
         return isValid;
     }
 
@@ -66,9 +85,11 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions opti
     private static bool TryParseNumber(string? text, out long number, [NotNullWhen(false)] out string? problem)
     {
         number = 0;
-        problem = text is null ? "POST requires the parameter add, a whole number; use PUT to store a value"
+        problem =
+            text is null ? "POST requires the parameter add, a whole number; use PUT to store a value"
             : long.TryParse(text, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out number)
-                && number.ToString(CultureInfo.InvariantCulture) == text ? null
+            && number.ToString(CultureInfo.InvariantCulture) == text
+                ? null
             : "the parameter add takes a signed 64-bit integer in decimal, without a plus sign or leading zeros";
         return problem is null;
     }
@@ -78,7 +99,9 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions opti
         HttpRequest request = context.Request;
         using MemoryLease lease = memory.OpenForBody(request.ContentLength);
         ApiProblem? error = RequestBody.ProblemWithHeaders(request);
-        (byte[]? value, error) = error is null ? await RequestBody.ReadAsync(request, options.MaxValueBytes, lease) : (null, error);
+        (byte[]? value, error) = error is null
+            ? await RequestBody.ReadAsync(request, options.MaxValueBytes, lease)
+            : (null, error);
         if (value is null)
         {
             await Problems.WriteAsync(context, error!);
@@ -92,7 +115,12 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions opti
     {
         IdempotencyToken? token = IdempotencyKeys.CreateToken(context.Request, idempotencyKey, write);
         WriteResult result = await writer.WriteAsync(
-            context, Transaction.Of(write, token) with { MaxBytes = options.MaxValueBytes });
+            context,
+            Transaction.Of(write, token) with
+            {
+                MaxBytes = options.MaxValueBytes,
+            }
+        );
         await ResponseWriter.WriteAsync(context, result, null, static (context, result) =>
         {
             if (result.Results is [{ Number: { } number }])
@@ -106,5 +134,6 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions opti
         });
     }
 
-    private static byte[] IntegerText(long number) => System.Text.Encoding.ASCII.GetBytes(number.ToString(CultureInfo.InvariantCulture));
+    private static byte[] IntegerText(long number) =>
+        System.Text.Encoding.ASCII.GetBytes(number.ToString(CultureInfo.InvariantCulture));
 }

@@ -19,11 +19,22 @@ internal sealed class ListRoutes(IDiststore diststore)
     public Task InvokeAsync(HttpContext context, RequestTarget target)
     {
         Span<string?> parameters = [null, null, null, null, null, null];
-        if (!target.TryGetParameters(
-                ["prefix", "after", "limit", ConsistencyHeaders.Consistency, "values", "count"], parameters, out string? problem)
-            || !ConsistencyHeaders.TryRead(context.Request.Headers, parameters[3], ReadScope.Replicated, out ReadOptions read, out problem)
+        if (
+            !target.TryGetParameters(
+                ["prefix", "after", "limit", ConsistencyHeaders.Consistency, "values", "count"],
+                parameters,
+                out string? problem
+            )
+            || !ConsistencyHeaders.TryRead(
+                context.Request.Headers,
+                parameters[3],
+                ReadScope.Replicated,
+                out ReadOptions read,
+                out problem
+            )
             || !TryGetFields(parameters[4], parameters[5], out ListFields fields, out problem)
-            || !TryGetLimit(parameters[2], fields, out int limit, out problem))
+            || !TryGetLimit(parameters[2], fields, out int limit, out problem)
+        )
         {
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
@@ -41,21 +52,37 @@ internal sealed class ListRoutes(IDiststore diststore)
         return ListAsync(context, new ListQuery(prefix, after, limit, IsStrong: !read.AcceptsAnyCopy, fields));
     }
 
-    private static bool TryGetFields(string? values, string? count, out ListFields fields, [NotNullWhen(false)] out string? problem)
+    private static bool TryGetFields(
+        string? values,
+        string? count,
+        out ListFields fields,
+        [NotNullWhen(false)] out string? problem
+    )
     {
-        fields = count == "true" ? ListFields.Count : values == "true" ? ListFields.Values : ListFields.Keys;
-        problem = values is not (null or "true" or "false") ? "the parameter values takes true or false"
+        fields =
+            count == "true" ? ListFields.Count
+            : values == "true" ? ListFields.Values
+            : ListFields.Keys;
+        problem =
+            values is not (null or "true" or "false") ? "the parameter values takes true or false"
             : count is not (null or "true" or "false") ? "the parameter count takes true or false"
             : values == "true" && count == "true" ? "the parameters values and count do not go together"
             : null;
         return problem is null;
     }
 
-    private static bool TryGetLimit(string? text, ListFields fields, out int limit, [NotNullWhen(false)] out string? problem)
+    private static bool TryGetLimit(
+        string? text,
+        ListFields fields,
+        out int limit,
+        [NotNullWhen(false)] out string? problem
+    )
     {
         limit = DefaultLimit;
-        problem = text is null ? null
-            : fields == ListFields.Count ? "the parameters limit and count do not go together: a count returns where to continue"
+        problem =
+            text is null ? null
+            : fields == ListFields.Count
+                ? "the parameters limit and count do not go together: a count returns where to continue"
             : LimitParameter.Apply(text, ListQuery.MaxLimit, ref limit);
         return problem is null;
     }
@@ -63,11 +90,21 @@ internal sealed class ListRoutes(IDiststore diststore)
     private async Task ListAsync(HttpContext context, ListQuery query)
     {
         ListResult page = await diststore.ListAsync(query, context.RequestAborted);
-        await (page.IsAvailable
-            ? ResponseWriter.WriteBodyAsync(
-                context, KnownHeaders.Json, query.Fields == ListFields.Count ? CountJson(page) : Json(page, query.Fields), page.Node)
-            : ResponseWriter.WriteUnavailable(
-                context, page.IsBusy ? ProblemType.Busy : ProblemType.NotKnown, page.Detail ?? "no master can list keys now", page.Node));
+        await (
+            page.IsAvailable
+                ? ResponseWriter.WriteBodyAsync(
+                    context,
+                    KnownHeaders.Json,
+                    query.Fields == ListFields.Count ? CountJson(page) : Json(page, query.Fields),
+                    page.Node
+                )
+                : ResponseWriter.WriteUnavailable(
+                    context,
+                    page.IsBusy ? ProblemType.Busy : ProblemType.NotKnown,
+                    page.Detail ?? "no master can list keys now",
+                    page.Node
+                )
+        );
     }
 
     private static byte[] CountJson(ListResult page) =>

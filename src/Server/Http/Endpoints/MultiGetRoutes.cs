@@ -14,7 +14,12 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.Server.Http.Endpoints;
 
 /// <summary><c>POST /v1/read</c>: reads many keys.</summary>
-internal sealed class MultiGetRoutes(IDiststore diststore, RequestStats activity, ServerOptions options, MemoryLimiter memory)
+internal sealed class MultiGetRoutes(
+    IDiststore diststore,
+    RequestStats activity,
+    ServerOptions options,
+    MemoryLimiter memory
+)
 {
     // JSON of an entry without its key, media type and value.
     private const int EntryOverheadBytes = 160;
@@ -25,7 +30,13 @@ internal sealed class MultiGetRoutes(IDiststore diststore, RequestStats activity
     private readonly ReadResponseWriter _responses = new(options);
 
     public Task InvokeAsync(HttpContext context, RequestTarget target) =>
-        ConsistencyHeaders.TryRead(context.Request.Headers, target, ReadScope.Replicated, out ReadOptions read, out string? problem)
+        ConsistencyHeaders.TryRead(
+            context.Request.Headers,
+            target,
+            ReadScope.Replicated,
+            out ReadOptions read,
+            out string? problem
+        )
             ? ReadAsync(context, read)
             : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
 
@@ -59,7 +70,11 @@ internal sealed class MultiGetRoutes(IDiststore diststore, RequestStats activity
         }
 
         MultiGetResult result = await diststore.ReadManyAsync(query, context.RequestAborted);
-        await (result.Read.Outcome == ReadOutcome.Found ? RespondAsync(context, query, result) : _responses.Write(context, result.Read));
+        await (
+            result.Read.Outcome == ReadOutcome.Found
+                ? RespondAsync(context, query, result)
+                : _responses.Write(context, result.Read)
+        );
     }
 
     private Task RespondAsync(HttpContext context, MultiGetRequest query, MultiGetResult result)
@@ -74,7 +89,11 @@ internal sealed class MultiGetRoutes(IDiststore diststore, RequestStats activity
         int bytes = 64 + result.Entries.Select((entry, i) => MaxBytes(keys[i], entry)).Sum();
         return bytes > ResponseWriter.PieceBytes
             ? SendLargeAsync(context, query, result, bytes)
-            : ResponseWriter.SendAsync(context, JsonText.LargeObject(json => Write(json, keys, result), bytes), isFree: false);
+            : ResponseWriter.SendAsync(
+                context,
+                JsonText.LargeObject(json => Write(json, keys, result), bytes),
+                isFree: false
+            );
     }
 
     // Reserves the memory before it creates the response.
@@ -83,7 +102,9 @@ internal sealed class MultiGetRoutes(IDiststore diststore, RequestStats activity
         using MemoryLease lease = MemoryWait.Open(context, memory);
         if (!lease.TryHold(bytes + ResponseWriter.BufferedBytes))
         {
-            await MemoryWait.RetryOrReject(context, bytes + ResponseWriter.BufferedBytes, () => ReadAsync(context, query));
+            await MemoryWait.RetryOrReject(context, bytes + ResponseWriter.BufferedBytes, () =>
+                ReadAsync(context, query)
+            );
             return;
         }
 
@@ -125,8 +146,10 @@ internal sealed class MultiGetRoutes(IDiststore diststore, RequestStats activity
     }
 
     // The response has at most about 20 MiB, or one value of the maximum size.
-    private static int MaxBytes(string key, Entry? entry) => entry is null
-        ? 8
-        : EntryOverheadBytes + (MaxEscapeBytes * (key.Length + KnownHeaders.MediaTypeOf(entry.ContentType).Length))
-            + (int)(4L * (entry.Value!.Length + 2L) / 3);
+    private static int MaxBytes(string key, Entry? entry) =>
+        entry is null
+            ? 8
+            : EntryOverheadBytes
+                + (MaxEscapeBytes * (key.Length + KnownHeaders.MediaTypeOf(entry.ContentType).Length))
+                + (int)(4L * (entry.Value!.Length + 2L) / 3);
 }

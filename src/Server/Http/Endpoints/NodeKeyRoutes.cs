@@ -17,7 +17,12 @@ namespace Diststore.Server.Http.Endpoints;
 /// Each page reserves memory in the <see cref="MemoryLimiter"/>, which disconnects slow clients when memory is scarce.
 /// </summary>
 internal sealed class NodeKeyRoutes(
-    INodeAccess nodes, ServerOptions options, MemoryLimiter memory, TimeProvider time, IHostApplicationLifetime lifetime)
+    INodeAccess nodes,
+    ServerOptions options,
+    MemoryLimiter memory,
+    TimeProvider time,
+    IHostApplicationLifetime lifetime
+)
 {
     // Memory for a page of 1 MiB of keys: 2 MiB of strings, and the lines made of them.
     private const long PageBytes = 3 << 20;
@@ -47,9 +52,15 @@ internal sealed class NodeKeyRoutes(
     {
         try
         {
-            await (Interlocked.Increment(ref _open) <= options.MaxNodeListings
-                ? ServeAsync(context, node)
-                : ResponseWriter.WriteUnavailable(context, ProblemType.Busy, $"this process already serves {options.MaxNodeListings} listings"));
+            await (
+                Interlocked.Increment(ref _open) <= options.MaxNodeListings
+                    ? ServeAsync(context, node)
+                    : ResponseWriter.WriteUnavailable(
+                        context,
+                        ProblemType.Busy,
+                        $"this process already serves {options.MaxNodeListings} listings"
+                    )
+            );
         }
         catch (Exception exception) when (exception is OperationCanceledException or ClientTooSlowException)
         {
@@ -64,7 +75,10 @@ internal sealed class NodeKeyRoutes(
 
     private async Task ServeAsync(HttpContext context, string? node)
     {
-        using var ended = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, lifetime.ApplicationStopping);
+        using var ended = CancellationTokenSource.CreateLinkedTokenSource(
+            context.RequestAborted,
+            lifetime.ApplicationStopping
+        );
         var sink = new StreamSink(context.Response.BodyWriter, options.ChangeReadTimeout, time, ended.Token);
         bool isFirst = true;
         string? after = null;
@@ -91,7 +105,13 @@ internal sealed class NodeKeyRoutes(
 
     // Sends one page and returns where the next one begins.
     private async Task<(bool IsSent, string? Node, string? Next)> ServePageAsync(
-        HttpContext context, StreamSink sink, MemoryLease lease, string? node, string? after, CancellationToken cancellationToken)
+        HttpContext context,
+        StreamSink sink,
+        MemoryLease lease,
+        string? node,
+        string? after,
+        CancellationToken cancellationToken
+    )
     {
         string? prefix = RequestAccess.PrefixOf(context);
         KeysResult page = after is null
@@ -100,12 +120,15 @@ internal sealed class NodeKeyRoutes(
         if (page.Outcome != KeysOutcome.Page)
         {
             // Aborts a response that has started.
-            await (page.Outcome == KeysOutcome.UnknownNode
-                ? Problems.WriteAsync(context, ApiProblem.UnknownNode(node))
-                : ResponseWriter.WriteUnavailable(
-                    context,
-                    page.Outcome == KeysOutcome.Busy ? ProblemType.Busy : ProblemType.NotKnown,
-                    page.Detail ?? nodes.NotReadyReason ?? "the node does not respond"));
+            await (
+                page.Outcome == KeysOutcome.UnknownNode
+                    ? Problems.WriteAsync(context, ApiProblem.UnknownNode(node))
+                    : ResponseWriter.WriteUnavailable(
+                        context,
+                        page.Outcome == KeysOutcome.Busy ? ProblemType.Busy : ProblemType.NotKnown,
+                        page.Detail ?? nodes.NotReadyReason ?? "the node does not respond"
+                    )
+            );
             return (false, null, null);
         }
 
@@ -118,8 +141,9 @@ internal sealed class NodeKeyRoutes(
             }
         }
 
-        await using CancellationTokenRegistration tooSlow = lease.EnforceMinimumRate().UnsafeRegister(static context =>
-            ((HttpContext)context!).Abort(), context);
+        await using CancellationTokenRegistration tooSlow = lease
+            .EnforceMinimumRate()
+            .UnsafeRegister(static context => ((HttpContext)context!).Abort(), context);
         await SendAsync(sink, page, lease);
         return (true, page.Node, page.Next);
     }
@@ -145,12 +169,19 @@ internal sealed class NodeKeyRoutes(
     }
 
     // Retries while the node is busy. Otherwise new listings would break off those that have started.
-    private async ValueTask<KeysResult> ReadWithRetriesAsync(string? node, string after, string? prefix, CancellationToken cancellationToken)
+    private async ValueTask<KeysResult> ReadWithRetriesAsync(
+        string? node,
+        string after,
+        string? prefix,
+        CancellationToken cancellationToken
+    )
     {
         long started = time.GetTimestamp();
         KeysResult page;
-        while ((page = await ReadAsync(node, after, prefix, cancellationToken)).Outcome == KeysOutcome.Busy
-            && time.GetElapsedTime(started) < options.NodeListingRetryTime)
+        while (
+            (page = await ReadAsync(node, after, prefix, cancellationToken)).Outcome == KeysOutcome.Busy
+            && time.GetElapsedTime(started) < options.NodeListingRetryTime
+        )
         {
             await Task.Delay(BusyPause, time, cancellationToken);
         }
@@ -159,16 +190,30 @@ internal sealed class NodeKeyRoutes(
     }
 
     // Leaves out keys without the prefix, and ends the listing after it. A page may be empty although more keys follow.
-    private async ValueTask<KeysResult> ReadAsync(string? node, string? after, string? prefix, CancellationToken cancellationToken)
+    private async ValueTask<KeysResult> ReadAsync(
+        string? node,
+        string? after,
+        string? prefix,
+        CancellationToken cancellationToken
+    )
     {
         // A call to another node can ignore the token.
         string? start = after ?? (prefix is null ? null : TextBefore(prefix));
-        KeysResult page = await nodes.GetKeysAsync(node, start, cancellationToken).AsTask().WaitAsync(cancellationToken);
-        return prefix is null ? page : page with
-        {
-            Keys = Array.FindAll(page.Keys, key => key.StartsWith(prefix, StringComparison.Ordinal)),
-            Next = page.Next?.StartsWith(prefix, StringComparison.Ordinal) == false && KeyOrder.Instance.Compare(page.Next, prefix) > 0 ? null : page.Next,
-        };
+        KeysResult page = await nodes
+            .GetKeysAsync(node, start, cancellationToken)
+            .AsTask()
+            .WaitAsync(cancellationToken);
+        return prefix is null
+            ? page
+            : page with
+            {
+                Keys = Array.FindAll(page.Keys, key => key.StartsWith(prefix, StringComparison.Ordinal)),
+                Next =
+                    page.Next?.StartsWith(prefix, StringComparison.Ordinal) == false
+                    && KeyOrder.Instance.Compare(page.Next, prefix) > 0
+                        ? null
+                        : page.Next,
+            };
     }
 
     // Returns a text that is smaller than all keys with the prefix, and larger than nearly all smaller keys: the last

@@ -13,7 +13,12 @@ namespace Diststore.Server.Http.Endpoints;
 
 /// <summary>The routes outside <c>/v1</c> that read and write values.</summary>
 internal sealed class PlainRoutes(
-    IDiststore diststore, IdempotentWriter writer, INodeAccess nodes, ServerOptions options, MemoryLimiter memory)
+    IDiststore diststore,
+    IdempotentWriter writer,
+    INodeAccess nodes,
+    ServerOptions options,
+    MemoryLimiter memory
+)
 {
     private static readonly byte[] Stored = "stored\n"u8.ToArray();
 
@@ -22,7 +27,13 @@ internal sealed class PlainRoutes(
     /// <summary>Handles <c>GET /get/{key}</c>.</summary>
     public Task GetAsync(HttpContext context, RequestTarget target) =>
         target.TryGetKey(out string key, out string? problem)
-        && ConsistencyHeaders.TryRead(context.Request.Headers, target, ReadScope.IncludingLocalOnly, out ReadOptions read, out problem)
+        && ConsistencyHeaders.TryRead(
+            context.Request.Headers,
+            target,
+            ReadScope.IncludingLocalOnly,
+            out ReadOptions read,
+            out problem
+        )
             ? _responses.WriteAsync(context, diststore.GetAsync(key, read))
             : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
 
@@ -75,7 +86,12 @@ internal sealed class PlainRoutes(
             : DeleteLocalAsync(context, key, node);
     }
 
-    private static bool TryGetKeyAndNode(RequestTarget target, out string key, out string? node, [NotNullWhen(false)] out string? problem)
+    private static bool TryGetKeyAndNode(
+        RequestTarget target,
+        out string key,
+        out string? node,
+        [NotNullWhen(false)] out string? problem
+    )
     {
         Span<string?> values = [null];
         bool isValid = target.TryGetKey(out key, out problem) && target.TryGetParameters(["node"], values, out problem);
@@ -97,8 +113,11 @@ internal sealed class PlainRoutes(
     {
         HttpRequest request = context.Request;
         using MemoryLease lease = memory.OpenForBody(request.ContentLength);
-        ApiProblem? error = RequestBody.ProblemWithCondition(request.Headers) ?? RequestBody.ProblemWithHeaders(request);
-        (byte[]? value, error) = error is null ? await RequestBody.ReadAsync(request, options.MaxValueBytes, lease) : (null, error);
+        ApiProblem? error = RequestBody.ProblemWithCondition(request.Headers)
+            ?? RequestBody.ProblemWithHeaders(request);
+        (byte[]? value, error) = error is null
+            ? await RequestBody.ReadAsync(request, options.MaxValueBytes, lease)
+            : (null, error);
         if (value is null)
         {
             await Problems.WriteAsync(context, error!);
@@ -113,7 +132,9 @@ internal sealed class PlainRoutes(
     {
         using MemoryLease lease = memory.OpenForBody(context.Request.ContentLength);
         ApiProblem? error = RequestBody.ProblemWithCondition(context.Request.Headers);
-        (PostedForm? form, error) = error is null ? await PostedForm.ReadAsync(context.Request, options, lease) : (null, error);
+        (PostedForm? form, error) = error is null
+            ? await PostedForm.ReadAsync(context.Request, options, lease)
+            : (null, error);
         if (form is not null && isLocal && form.TimeToLive is not null)
         {
             error = ApiProblem.BadRequest("the field ttl is not allowed here: local-only entries do not expire");
@@ -127,15 +148,25 @@ internal sealed class PlainRoutes(
             return;
         }
 
-        await StoreAsync(context, new Write(form.Key, form.Value, form.ContentType, form.TimeToLive), idempotencyKey, isLocal, node);
+        await StoreAsync(
+            context,
+            new Write(form.Key, form.Value, form.ContentType, form.TimeToLive),
+            idempotencyKey,
+            isLocal,
+            node
+        );
     }
 
     private async Task StoreAsync(HttpContext context, Write write, string? idempotencyKey, bool isLocal, string? node)
     {
         WriteResult result = isLocal
             ? await nodes.PutLocalAsync(node, write.Key, write.Value!, write.ContentType)
-            : await writer.WriteAsync(context, Transaction.Of(write, IdempotencyKeys.CreateToken(context.Request, idempotencyKey, write)));
-        await ResponseWriter.WriteAsync(
-            context, result, node, static (context, _) => ResponseWriter.WriteBodyAsync(context, KnownHeaders.PlainText, Stored));
+            : await writer.WriteAsync(
+                context,
+                Transaction.Of(write, IdempotencyKeys.CreateToken(context.Request, idempotencyKey, write))
+            );
+        await ResponseWriter.WriteAsync(context, result, node, static (context, _) =>
+            ResponseWriter.WriteBodyAsync(context, KnownHeaders.PlainText, Stored)
+        );
     }
 }

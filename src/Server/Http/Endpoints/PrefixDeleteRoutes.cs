@@ -22,8 +22,10 @@ internal sealed class PrefixDeleteRoutes(IDiststore diststore)
         }
 
         Span<string?> parameters = [null, null, null];
-        if (!target.TryGetParameters(["prefix", "all", "limit"], parameters, out string? problem)
-            || !TryRead(parameters[0], parameters[1], parameters[2], out PrefixDelete? delete, out problem))
+        if (
+            !target.TryGetParameters(["prefix", "all", "limit"], parameters, out string? problem)
+            || !TryRead(parameters[0], parameters[1], parameters[2], out PrefixDelete? delete, out problem)
+        )
         {
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
@@ -35,12 +37,19 @@ internal sealed class PrefixDeleteRoutes(IDiststore diststore)
 
     // Deletes everything only with an explicit all=yes.
     private static bool TryRead(
-        string? prefix, string? all, string? limit, [NotNullWhen(true)] out PrefixDelete? delete, [NotNullWhen(false)] out string? problem)
+        string? prefix,
+        string? all,
+        string? limit,
+        [NotNullWhen(true)] out PrefixDelete? delete,
+        [NotNullWhen(false)] out string? problem
+    )
     {
         int maxKeys = DefaultLimit;
-        problem = all is not (null or "yes") ? "the parameter all takes yes"
+        problem =
+            all is not (null or "yes") ? "the parameter all takes yes"
             : all is not null && prefix is not null ? "the parameters prefix and all do not go together"
-            : all is null && string.IsNullOrEmpty(prefix) ? "a parameter is missing: a prefix that is not empty, or all=yes"
+            : all is null && string.IsNullOrEmpty(prefix)
+                ? "a parameter is missing: a prefix that is not empty, or all=yes"
             : prefix?.Contains('\0', StringComparison.Ordinal) == true ? "the prefix contains NUL"
             : LimitParameter.Apply(limit, PrefixDelete.MaxLimit, ref maxKeys);
         delete = problem is null ? new PrefixDelete(prefix ?? "", maxKeys) : null;
@@ -52,19 +61,40 @@ internal sealed class PrefixDeleteRoutes(IDiststore diststore)
         PrefixDeleteResult result = await diststore.DeleteAsync(delete, context.RequestAborted);
         if (result is { Outcome: WriteOutcome.Done, Last.Sequence: > 0 })
         {
-            context.Response.Headers[KnownHeaders.Sequence] = result.Last.Sequence.ToString(CultureInfo.InvariantCulture);
+            context.Response.Headers[KnownHeaders.Sequence] = result.Last.Sequence.ToString(
+                CultureInfo.InvariantCulture
+            );
         }
 
-        await (result.Outcome switch
-        {
-            WriteOutcome.Done => ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, Describe(result), result.Node),
-            WriteOutcome.Unavailable => ResponseWriter.WriteUnavailable(
-                context, ProblemType.NothingDone, result.Detail ?? "nothing was deleted: no master accepts writes now", result.Node),
-            WriteOutcome.Busy => ResponseWriter.WriteUnavailable(
-                context, ProblemType.Busy, result.Detail ?? "too many deletions are running", result.Node),
-            _ => ResponseWriter.WriteUnavailable(
-                context, ProblemType.OutcomeUnknown, $"the outcome is unknown: {result.Detail ?? "the response was lost"}", result.Node),
-        });
+        await (
+            result.Outcome switch
+            {
+                WriteOutcome.Done => ResponseWriter.WriteBodyAsync(
+                    context,
+                    KnownHeaders.Json,
+                    Describe(result),
+                    result.Node
+                ),
+                WriteOutcome.Unavailable => ResponseWriter.WriteUnavailable(
+                    context,
+                    ProblemType.NothingDone,
+                    result.Detail ?? "nothing was deleted: no master accepts writes now",
+                    result.Node
+                ),
+                WriteOutcome.Busy => ResponseWriter.WriteUnavailable(
+                    context,
+                    ProblemType.Busy,
+                    result.Detail ?? "too many deletions are running",
+                    result.Node
+                ),
+                _ => ResponseWriter.WriteUnavailable(
+                    context,
+                    ProblemType.OutcomeUnknown,
+                    $"the outcome is unknown: {result.Detail ?? "the response was lost"}",
+                    result.Node
+                ),
+            }
+        );
     }
 
     private static byte[] Describe(PrefixDeleteResult result) =>

@@ -21,7 +21,12 @@ internal sealed class RoleRoutes(INodeAccess nodes, IClusterEvents events)
     {
         Span<string?> node = [null];
         return target.TryGetParameters(["node"], node, out string? problem)
-            ? RespondAsync(context, nodes.StepDownAsync(node[0], context.RequestAborted), OperatorAction.StepDown, node[0])
+            ? RespondAsync(
+                context,
+                nodes.StepDownAsync(node[0], context.RequestAborted),
+                OperatorAction.StepDown,
+                node[0]
+            )
             : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
     }
 
@@ -33,16 +38,26 @@ internal sealed class RoleRoutes(INodeAccess nodes, IClusterEvents events)
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
 
-        bool isValid = int.TryParse(values[1], NumberStyles.None, CultureInfo.InvariantCulture, out int seconds)
+        bool isValid =
+            int.TryParse(values[1], NumberStyles.None, CultureInfo.InvariantCulture, out int seconds)
             && seconds <= MasterRegistry.MaxMaintenance.TotalSeconds;
         if (string.IsNullOrEmpty(values[0]))
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest("the parameter node is missing: the master to maintain"));
+            return Problems.WriteAsync(
+                context,
+                ApiProblem.BadRequest("the parameter node is missing: the master to maintain")
+            );
         }
 
         var time = TimeSpan.FromSeconds(seconds);
         return isValid
-            ? RespondAsync(context, nodes.StartMaintenanceAsync(values[0]!, time, context.RequestAborted), OperatorAction.Maintenance, values[0], time)
+            ? RespondAsync(
+                context,
+                nodes.StartMaintenanceAsync(values[0]!, time, context.RequestAborted),
+                OperatorAction.Maintenance,
+                values[0],
+                time
+            )
             : Problems.WriteAsync(context, ApiProblem.BadRequest(ForProblem));
     }
 
@@ -56,32 +71,59 @@ internal sealed class RoleRoutes(INodeAccess nodes, IClusterEvents events)
 
         if (string.IsNullOrEmpty(values[0]))
         {
-            return Problems.WriteAsync(context, ApiProblem.BadRequest("the parameter node is missing: the node that becomes the primary"));
+            return Problems.WriteAsync(
+                context,
+                ApiProblem.BadRequest("the parameter node is missing: the node that becomes the primary")
+            );
         }
 
         return values[1] is null or "yes"
             ? RespondAsync(
-                context, nodes.ForceElectionAsync(values[0]!, values[1] is not null, context.RequestAborted), OperatorAction.ForceElection, values[0])
+                context,
+                nodes.ForceElectionAsync(values[0]!, values[1] is not null, context.RequestAborted),
+                OperatorAction.ForceElection,
+                values[0]
+            )
             : Problems.WriteAsync(context, ApiProblem.BadRequest("the parameter accept-data-loss takes yes"));
     }
 
     private async Task RespondAsync(
-        HttpContext context, ValueTask<RoleResult> change, OperatorAction action, string? node, TimeSpan duration = default)
+        HttpContext context,
+        ValueTask<RoleResult> change,
+        OperatorAction action,
+        string? node,
+        TimeSpan duration = default
+    )
     {
         RoleResult result = await change;
         if (result.Outcome == RoleOutcome.Done)
         {
-            await events.ReportAsync(new OperatorRequest(action, node ?? result.Node, TokenPrincipal.NameOf(context), duration));
+            await events.ReportAsync(
+                new OperatorRequest(action, node ?? result.Node, TokenPrincipal.NameOf(context), duration)
+            );
         }
 
-        await (result.Outcome switch
-        {
-            RoleOutcome.Done => ServiceRoutes.ShowClusterAsync(context, nodes),
-            RoleOutcome.Refused => Problems.WriteAsync(context, new ApiProblem(
-                StatusCodes.Status409Conflict, ProblemType.Conflict, result.Detail ?? "this is not allowed now", Node: result.Node)),
-            RoleOutcome.UnknownNode => Problems.WriteAsync(context, ApiProblem.UnknownNode(node)),
-            _ => ResponseWriter.WriteUnavailable(
-                context, ProblemType.OutcomeUnknown, result.Detail ?? "no response arrived; check the state of the cluster", result.Node),
-        });
+        await (
+            result.Outcome switch
+            {
+                RoleOutcome.Done => ServiceRoutes.ShowClusterAsync(context, nodes),
+                RoleOutcome.Refused => Problems.WriteAsync(
+                    context,
+                    new ApiProblem(
+                        StatusCodes.Status409Conflict,
+                        ProblemType.Conflict,
+                        result.Detail ?? "this is not allowed now",
+                        Node: result.Node
+                    )
+                ),
+                RoleOutcome.UnknownNode => Problems.WriteAsync(context, ApiProblem.UnknownNode(node)),
+                _ => ResponseWriter.WriteUnavailable(
+                    context,
+                    ProblemType.OutcomeUnknown,
+                    result.Detail ?? "no response arrived; check the state of the cluster",
+                    result.Node
+                ),
+            }
+        );
     }
 }

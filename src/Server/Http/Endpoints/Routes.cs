@@ -19,7 +19,8 @@ internal static class Routes
 
         // The name of a route in metrics and in the audit log is its path as openapi.json has it.
         api.WithDisplayName(static route =>
-            ((RouteEndpointBuilder)route).RoutePattern.RawText!.Replace("**", "", StringComparison.Ordinal));
+            ((RouteEndpointBuilder)route).RoutePattern.RawText!.Replace("**", "", StringComparison.Ordinal)
+        );
 
         MapReads(api.MapGroup("").RequireAuthorization(RoleNames.Read).AbortedOnRevocation());
         MapWrites(api.MapGroup("").RequireAuthorization(RoleNames.Write).CountedAs(RequestKind.Write));
@@ -63,7 +64,12 @@ internal static class Routes
     {
         RouteGroupBuilder keyInPath = writes.MapGroup("").WithKeys(KeySource.Path);
         PlainRoutes plain = Create<PlainRoutes>(writes);
-        keyInPath.MapMethods("/v1/kv/{**key}", ["PUT", "DELETE", "PATCH", "POST"], Create<KeyWriteRoutes>(writes).InvokeAsync)
+        keyInPath
+            .MapMethods(
+                "/v1/kv/{**key}",
+                ["PUT", "DELETE", "PATCH", "POST"],
+                Create<KeyWriteRoutes>(writes).InvokeAsync
+            )
             .WithIdempotencyKey();
         keyInPath.MapPost("/local/{**key}", plain.PostLocalAsync);
         keyInPath.MapDelete("/local/{**key}", plain.DeleteLocalAsync);

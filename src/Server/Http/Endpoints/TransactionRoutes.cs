@@ -15,7 +15,8 @@ namespace Diststore.Server.Http.Endpoints;
 internal sealed class TransactionRoutes(IdempotentWriter writer, ServerOptions options, MemoryLimiter memory)
 {
     public Task InvokeAsync(HttpContext context, RequestTarget target) =>
-        target.TryGetNoParameters(out string? problem) && IdempotencyKeys.TryRead(context.Request.Headers, out string? idempotencyKey, out problem)
+        target.TryGetNoParameters(out string? problem)
+        && IdempotencyKeys.TryRead(context.Request.Headers, out string? idempotencyKey, out problem)
             ? InvokeAsync(context, idempotencyKey)
             : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
 
@@ -31,8 +32,14 @@ internal sealed class TransactionRoutes(IdempotentWriter writer, ServerOptions o
 
         if (transaction is not null)
         {
-            error ??= RequestAccess.ProblemWithReads(context, transaction.Conditions.Select(static condition => condition.Key))
-                ?? RequestAccess.ProblemWithWrites(context, transaction.Operations.Select(static operation => operation.Key));
+            error ??= RequestAccess.ProblemWithReads(
+                context,
+                transaction.Conditions.Select(static condition => condition.Key)
+            )
+                ?? RequestAccess.ProblemWithWrites(
+                    context,
+                    transaction.Operations.Select(static operation => operation.Key)
+                );
         }
 
         if (error is not null || transaction is null)
@@ -48,21 +55,32 @@ internal sealed class TransactionRoutes(IdempotentWriter writer, ServerOptions o
         };
         WriteResult result = await writer.WriteAsync(context, transaction);
         Write[] operations = transaction.Operations;
-        await (result.Outcome == WriteOutcome.ConditionFailed
-            ? Problems.WriteAsync(context, ApiProblem.ConditionsFailed(result.Node, result.Failed ?? []))
-            : ResponseWriter.WriteAsync(
-                context,
-                result,
-                null,
-                // Needs no room in the memory limiter: a committed transaction must not return "busy".
-                (context, result) => ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, Describe(operations, result), isFree: true)));
+        await (
+            result.Outcome == WriteOutcome.ConditionFailed
+                ? Problems.WriteAsync(context, ApiProblem.ConditionsFailed(result.Node, result.Failed ?? []))
+                : ResponseWriter.WriteAsync(
+                    context,
+                    result,
+                    null,
+                    // Needs no room in the memory limiter: a committed transaction must not return "busy".
+                    (context, result) =>
+                        ResponseWriter.WriteBodyAsync(
+                            context,
+                            KnownHeaders.Json,
+                            Describe(operations, result),
+                            isFree: true
+                        )
+                )
+        );
     }
 
     private static byte[] Describe(Write[] operations, WriteResult result) =>
         JsonText.Of(new TransactionResponse(operations.Zip(result.Results ?? [], ToBody)));
 
-    private static ResultBody ToBody(Write operation, OperationResult done) => new(
-        operation.Key,
-        done.Version == LogPosition.Zero ? null : done.Version.ToString(),
-        done.Number?.ToString(CultureInfo.InvariantCulture));
+    private static ResultBody ToBody(Write operation, OperationResult done) =>
+        new(
+            operation.Key,
+            done.Version == LogPosition.Zero ? null : done.Version.ToString(),
+            done.Number?.ToString(CultureInfo.InvariantCulture)
+        );
 }

@@ -15,7 +15,8 @@ namespace Diststore.Server.Http.Middleware;
 internal sealed class AccessMiddleware(RequestDelegate next, TokenAuthenticator tokens, AuditLog audit)
 {
     private static readonly ApiProblem NoIdempotencyKey = ApiProblem.BadRequest(
-        $"{KnownHeaders.IdempotencyKey} is not supported here, only for replicated writes of single keys and for transactions");
+        $"{KnownHeaders.IdempotencyKey} is not supported here, only for replicated writes of single keys and for transactions"
+    );
 
     public Task InvokeAsync(HttpContext context)
     {

@@ -32,7 +32,9 @@ internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit, Toke
     }
 
     private bool IsFailureOfStranger(HttpContext context) =>
-        context.Response.StatusCode >= StatusCodes.Status400BadRequest && !tokens.IsOpen && TokenPrincipal.Of(context) is null;
+        context.Response.StatusCode >= StatusCodes.Status400BadRequest
+        && !tokens.IsOpen
+        && TokenPrincipal.Of(context) is null;
 
     private static string Visible(ReadOnlySpan<char> query) =>
         string.Concat(query.ToArray().Select(static c => c is > ' ' and <= '~' ? c : '?'));

@@ -13,7 +13,10 @@ namespace Diststore.Server.Http.Middleware;
 /// a response.
 /// </summary>
 internal sealed partial class ErrorMiddleware(
-    RequestDelegate next, ServerOptions options, ILogger<ErrorMiddleware> logger)
+    RequestDelegate next,
+    ServerOptions options,
+    ILogger<ErrorMiddleware> logger
+)
 {
     public async Task InvokeAsync(HttpContext context)
     {
@@ -51,11 +54,15 @@ internal sealed partial class ErrorMiddleware(
                 return new ApiProblem(
                     StatusCodes.Status503ServiceUnavailable,
                     request.IsRead() ? ProblemType.NotKnown : ProblemType.OutcomeUnknown,
-                    "this node's store has failed, so the outcome of the request is unknown; ask another node");
+                    "this node's store has failed, so the outcome of the request is unknown; ask another node"
+                );
             default:
                 LogFailed(exception, request.Method);
                 return new ApiProblem(
-                    StatusCodes.Status500InternalServerError, ProblemType.Failed, "internal error; see the server's log");
+                    StatusCodes.Status500InternalServerError,
+                    ProblemType.Failed,
+                    "internal error; see the server's log"
+                );
         }
     }
 

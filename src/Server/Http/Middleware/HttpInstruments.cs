@@ -18,21 +18,42 @@ internal sealed class HttpInstruments
     private readonly KeyValuePair<string, object?> _node;
     private readonly Histogram<double> _duration;
 
-    public HttpInstruments(ServerOptions options, IMeterFactory meters, ConnectionLimit connections, RequestStats activity)
+    public HttpInstruments(
+        ServerOptions options,
+        IMeterFactory meters,
+        ConnectionLimit connections,
+        RequestStats activity
+    )
     {
         string node = options.Name;
         _node = NodeMeters.TagOf(node);
         Meter meter = meters.CreateFor(node, MeterName); // owned by the factory
-        _duration = meter.CreateHistogram("http.server.request.duration", "s", "Duration of HTTP server requests.", tags: null, NodeMeters.LatencyBuckets);
+        _duration = meter.CreateHistogram(
+            "http.server.request.duration",
+            "s",
+            "Duration of HTTP server requests.",
+            tags: null,
+            NodeMeters.LatencyBuckets
+        );
         meter.CreateObservableGauge(
-            "diststore.http.connections", () => new Measurement<int>(connections.Count, _node), "{connection}", "Open connections of clients.");
+            "diststore.http.connections",
+            () => new Measurement<int>(connections.Count, _node),
+            "{connection}",
+            "Open connections of clients."
+        );
         meter.CreateObservableCounter(
             "diststore.token.writes",
-            () => activity.ReadWritesByToken().Select(token => token.Key.Length == 0
-                ? new Measurement<long>(token.Value, _node)
-                : new Measurement<long>(token.Value, _node, new("token", token.Key))),
+            () =>
+                activity
+                    .ReadWritesByToken()
+                    .Select(token =>
+                        token.Key.Length == 0
+                            ? new Measurement<long>(token.Value, _node)
+                            : new Measurement<long>(token.Value, _node, new("token", token.Key))
+                    ),
             "{request}",
-            "Requests that write, by the name of the token.");
+            "Requests that write, by the name of the token."
+        );
     }
 
     /// <summary>Records a request that has ended.</summary>
@@ -43,8 +64,12 @@ internal sealed class HttpInstruments
         _duration.Record(
             duration.TotalSeconds,
             _node,
-            new("http.request.method", method is "GET" or "HEAD" or "POST" or "PUT" or "DELETE" or "PATCH" or "OPTIONS" ? method : "_OTHER"),
+            new(
+                "http.request.method",
+                method is "GET" or "HEAD" or "POST" or "PUT" or "DELETE" or "PATCH" or "OPTIONS" ? method : "_OTHER"
+            ),
             new("http.route", route.DisplayName),
-            new("http.response.status_code", Statuses[context.Response.StatusCode]));
+            new("http.response.status_code", Statuses[context.Response.StatusCode])
+        );
     }
 }

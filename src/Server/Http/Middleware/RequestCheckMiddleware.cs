@@ -15,7 +15,8 @@ internal sealed class RequestCheckMiddleware(RequestDelegate next, ServerOptions
         StatusCodes.Status501NotImplemented,
         ProblemType.NotImplemented,
         "the only supported transfer coding is chunked",
-        Closes: true);
+        Closes: true
+    );
 
     private readonly HostCheck _hosts = new(options.AllowedHosts);
 

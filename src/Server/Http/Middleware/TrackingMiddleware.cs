@@ -9,7 +9,12 @@ using Microsoft.AspNetCore.Http.Features;
 namespace Diststore.Server.Http.Middleware;
 
 /// <summary>Marks the connection as busy during a request, and counts the request.</summary>
-internal sealed class TrackingMiddleware(RequestDelegate next, RequestStats activity, HttpInstruments instruments, TimeProvider time)
+internal sealed class TrackingMiddleware(
+    RequestDelegate next,
+    RequestStats activity,
+    HttpInstruments instruments,
+    TimeProvider time
+)
 {
     public Task InvokeAsync(HttpContext context)
     {
@@ -62,7 +67,9 @@ internal sealed class TrackingMiddleware(RequestDelegate next, RequestStats acti
             connection.Activity.AddWrite();
 
             // The body of a refused request may never have been sent.
-            connection.Activity.AddBytes(status < StatusCodes.Status400BadRequest ? context.Request.ContentLength ?? 0 : 0);
+            connection.Activity.AddBytes(
+                status < StatusCodes.Status400BadRequest ? context.Request.ContentLength ?? 0 : 0
+            );
         }
         else
         {

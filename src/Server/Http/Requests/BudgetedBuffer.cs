@@ -135,5 +135,6 @@ internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expe
         return true;
     }
 
-    private int FirstSize(int needed) => Math.Min(MaxFirstSize, Math.Max(FirstBytes, (int)BitOperations.RoundUpToPowerOf2((uint)needed)));
+    private int FirstSize(int needed) =>
+        Math.Min(MaxFirstSize, Math.Max(FirstBytes, (int)BitOperations.RoundUpToPowerOf2((uint)needed)));
 }

@@ -10,10 +10,15 @@ namespace Diststore.Server.Http.Requests;
 internal static class ConditionalHeaders
 {
     /// <summary>Returns whether a request has a condition.</summary>
-    public static bool HasCondition(IHeaderDictionary headers) => headers.IfMatch.Count > 0 || headers.IfNoneMatch.Count > 0;
+    public static bool HasCondition(IHeaderDictionary headers) =>
+        headers.IfMatch.Count > 0 || headers.IfNoneMatch.Count > 0;
 
     /// <summary>Parses the condition of a request. It is null if the request has none.</summary>
-    public static bool TryRead(IHeaderDictionary headers, out Condition? condition, [NotNullWhen(false)] out string? problem)
+    public static bool TryRead(
+        IHeaderDictionary headers,
+        out Condition? condition,
+        [NotNullWhen(false)] out string? problem
+    )
     {
         condition = null;
         problem = null;
@@ -23,8 +28,16 @@ internal static class ConditionalHeaders
         }
 
         // If-Match uses the strong comparison, in which weak tags never match (section 8.8.3.2).
-        if (!TryRead(headers.IfMatch, "If-Match", weakMatches: false, out VersionMatch? match, out problem)
-            || !TryRead(headers.IfNoneMatch, "If-None-Match", weakMatches: true, out VersionMatch? noneMatch, out problem))
+        if (
+            !TryRead(headers.IfMatch, "If-Match", weakMatches: false, out VersionMatch? match, out problem)
+            || !TryRead(
+                headers.IfNoneMatch,
+                "If-None-Match",
+                weakMatches: true,
+                out VersionMatch? noneMatch,
+                out problem
+            )
+        )
         {
             return false;
         }
@@ -34,7 +47,12 @@ internal static class ConditionalHeaders
     }
 
     private static bool TryRead(
-        StringValues header, string name, bool weakMatches, out VersionMatch? match, [NotNullWhen(false)] out string? problem)
+        StringValues header,
+        string name,
+        bool weakMatches,
+        out VersionMatch? match,
+        [NotNullWhen(false)] out string? problem
+    )
     {
         match = null;
         problem = null;
@@ -60,7 +78,9 @@ internal static class ConditionalHeaders
         var versions = new List<LogPosition>();
         foreach (EntityTagHeaderValue tag in tags)
         {
-            bool isVersion = LogPosition.TryParse(tag.Tag.AsSpan().Trim('"'), out LogPosition version) && version != LogPosition.Zero;
+            bool isVersion =
+                LogPosition.TryParse(tag.Tag.AsSpan().Trim('"'), out LogPosition version)
+                && version != LogPosition.Zero;
             if (isVersion && (weakMatches || !tag.IsWeak))
             {
                 versions.Add(version);
@@ -76,6 +96,7 @@ internal static class ConditionalHeaders
     {
         ReadOnlySpan<char> text = tag.Tag.AsSpan();
         bool hasInvalidCharacters = text.ContainsAnyInRange('\0', '\x20') || text.Contains('\x7f');
-        return !hasInvalidCharacters && (!tag.IsWeak || tag.Tag.Buffer.AsSpan(0, tag.Tag.Offset).EndsWith("W/", StringComparison.Ordinal));
+        return !hasInvalidCharacters
+            && (!tag.IsWeak || tag.Tag.Buffer.AsSpan(0, tag.Tag.Offset).EndsWith("W/", StringComparison.Ordinal));
     }
 }

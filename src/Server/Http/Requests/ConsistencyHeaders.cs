@@ -25,7 +25,12 @@ internal static class ConsistencyHeaders
 
     /// <summary>Parses the headers, and the query of a route without other parameters.</summary>
     public static bool TryRead(
-        IHeaderDictionary headers, RequestTarget target, ReadScope scope, out ReadOptions options, [NotNullWhen(false)] out string? problem)
+        IHeaderDictionary headers,
+        RequestTarget target,
+        ReadScope scope,
+        out ReadOptions options,
+        [NotNullWhen(false)] out string? problem
+    )
     {
         Span<string?> consistency = [null];
         options = default;
@@ -35,7 +40,12 @@ internal static class ConsistencyHeaders
 
     /// <summary>Parses the headers and the value of the parameter <c>consistency</c>.</summary>
     public static bool TryRead(
-        IHeaderDictionary headers, string? consistency, ReadScope scope, out ReadOptions options, [NotNullWhen(false)] out string? problem)
+        IHeaderDictionary headers,
+        string? consistency,
+        ReadScope scope,
+        out ReadOptions options,
+        [NotNullWhen(false)] out string? problem
+    )
     {
         options = new ReadOptions(scope);
         problem = null;
@@ -54,7 +64,10 @@ internal static class ConsistencyHeaders
         }
 
         long sequence = 0;
-        if (hasMinSequence && !long.TryParse(minSequence.ToString(), NumberStyles.None, CultureInfo.InvariantCulture, out sequence))
+        if (
+            hasMinSequence
+            && !long.TryParse(minSequence.ToString(), NumberStyles.None, CultureInfo.InvariantCulture, out sequence)
+        )
         {
             problem = $"{MinSequence} must be a number from 0 to {long.MaxValue}, as in {KnownHeaders.Sequence}";
             return false;
@@ -96,10 +109,14 @@ internal static class ConsistencyHeaders
             }
         }
 
-        return options with { MaxStale = maxStale ?? TimeSpan.Zero };
+        return options with
+        {
+            MaxStale = maxStale ?? TimeSpan.Zero,
+        };
     }
 
-    private static bool Is(NameValueHeaderValue directive, string name) => directive.Name.Equals(name, StringComparison.OrdinalIgnoreCase);
+    private static bool Is(NameValueHeaderValue directive, string name) =>
+        directive.Name.Equals(name, StringComparison.OrdinalIgnoreCase);
 
     // Of repeated directives the strictest applies.
     private static TimeSpan Min(TimeSpan? one, TimeSpan other) => one < other ? one.Value : other;
@@ -111,7 +128,8 @@ internal static class ConsistencyHeaders
         ReadOnlySpan<char> digits = HeaderUtilities.RemoveQuotes(argument).AsSpan();
         return digits.IsEmpty || digits.ContainsAnyExceptInRange('0', '9') ? TimeSpan.Zero
             : long.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out long seconds)
-                && seconds <= TimeSpan.MaxValue.Ticks / TimeSpan.TicksPerSecond ? TimeSpan.FromSeconds(seconds)
+            && seconds <= TimeSpan.MaxValue.Ticks / TimeSpan.TicksPerSecond
+                ? TimeSpan.FromSeconds(seconds)
             : TimeSpan.MaxValue;
     }
 }

@@ -24,8 +24,9 @@ internal static class IdempotencyKeys
     private const int MaxLifetimeSeconds = 300;
     private const string NoPosition = "none";
 
-    private static readonly SearchValues<char> TokenCharacters =
-        SearchValues.Create("!#$%&'*+-.^_`|~:/0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz");
+    private static readonly SearchValues<char> TokenCharacters = SearchValues.Create(
+        "!#$%&'*+-.^_`|~:/0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+    );
 
     /// <summary>Parses the key, and checks the headers that go with it. The key is null if the request has none.</summary>
     public static bool TryRead(IHeaderDictionary headers, out string? key, [NotNullWhen(false)] out string? problem)
@@ -50,17 +51,32 @@ internal static class IdempotencyKeys
     /// Returns the token for a write of one key, or null if the request has no idempotency key. Its fingerprint covers
     /// the meaning of the request: the key, the parsed parameters and conditions, and the value.
     /// </summary>
-    public static IdempotencyToken? CreateToken(HttpRequest request, string? key, Write write) => key is null ? null : CreateToken(
-        request,
-        key,
-        [write.Key, ParametersOf(write), TagsOf(write.Condition?.IfMatch), TagsOf(write.Condition?.IfNoneMatch), write.ContentType],
-        write.Value);
+    public static IdempotencyToken? CreateToken(HttpRequest request, string? key, Write write) =>
+        key is null
+            ? null
+            : CreateToken(
+                request,
+                key,
+                [
+                    write.Key,
+                    ParametersOf(write),
+                    TagsOf(write.Condition?.IfMatch),
+                    TagsOf(write.Condition?.IfNoneMatch),
+                    write.ContentType,
+                ],
+                write.Value
+            );
 
     /// <summary>Returns the token for a request that its body defines, or null without an idempotency key.</summary>
     public static IdempotencyToken? CreateToken(HttpRequest request, string? key, byte[] body) =>
         key is null ? null : CreateToken(request, key, [], body);
 
-    private static IdempotencyToken CreateToken(HttpRequest request, string key, ReadOnlySpan<string?> texts, byte[]? body)
+    private static IdempotencyToken CreateToken(
+        HttpRequest request,
+        string key,
+        ReadOnlySpan<string?> texts,
+        byte[]? body
+    )
     {
         using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
         Append(hash, Encoding.UTF8.GetBytes(request.Method));
@@ -75,7 +91,11 @@ internal static class IdempotencyKeys
         // Each principal has its own keys, and keeps them when its token is replaced.
         Append(hash, request.HttpContext.User is TokenPrincipal principal ? principal.Id : []);
         Append(hash, Encoding.UTF8.GetBytes(key));
-        return new IdempotencyToken(InternalKeys.IdempotencyRecord(hash.GetHashAndReset()), fingerprint, ReadLifetime(request.Headers));
+        return new IdempotencyToken(
+            InternalKeys.IdempotencyRecord(hash.GetHashAndReset()),
+            fingerprint,
+            ReadLifetime(request.Headers)
+        );
     }
 
     private static string? FindProblem(IHeaderDictionary headers, string? key)
@@ -91,9 +111,11 @@ internal static class IdempotencyKeys
             return $"{KnownHeaders.IdempotencyLifetime} must be a whole number of seconds from 1 to {MaxLifetimeSeconds}";
         }
 
-        if (headers.TryGetValue(KnownHeaders.IdempotencyPosition, out StringValues position)
+        if (
+            headers.TryGetValue(KnownHeaders.IdempotencyPosition, out StringValues position)
             && position != NoPosition
-            && ReadPosition(headers) is null)
+            && ReadPosition(headers) is null
+        )
         {
             return $"{KnownHeaders.IdempotencyPosition} must be '{NoPosition}', or that header of an earlier response";
         }
@@ -108,13 +130,20 @@ internal static class IdempotencyKeys
 
     // Returns null if the header is missing or invalid.
     private static TimeSpan? ReadLifetime(IHeaderDictionary headers) =>
-        int.TryParse(headers[KnownHeaders.IdempotencyLifetime], NumberStyles.None, CultureInfo.InvariantCulture, out int seconds)
-            && seconds is >= 1 and <= MaxLifetimeSeconds
+        int.TryParse(
+            headers[KnownHeaders.IdempotencyLifetime],
+            NumberStyles.None,
+            CultureInfo.InvariantCulture,
+            out int seconds
+        ) && seconds is >= 1 and <= MaxLifetimeSeconds
             ? TimeSpan.FromSeconds(seconds)
             : null;
 
-    private static string ParametersOf(Write write) => string.Create(
-        CultureInfo.InvariantCulture, $"{(int)write.Kind} {write.Increment} {write.TimeToLive?.Ticks} {write.ExpiresAt?.UtcTicks}");
+    private static string ParametersOf(Write write) =>
+        string.Create(
+            CultureInfo.InvariantCulture,
+            $"{(int)write.Kind} {write.Increment} {write.TimeToLive?.Ticks} {write.ExpiresAt?.UtcTicks}"
+        );
 
     // A list without valid versions matches nothing. That differs from having no condition.
     private static string TagsOf(VersionMatch? match) =>

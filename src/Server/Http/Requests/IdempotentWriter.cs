@@ -24,11 +24,17 @@ internal sealed class IdempotentWriter(IDiststore diststore, TimeProvider time)
         IHeaderDictionary headers = context.Request.Headers;
         transaction = transaction with { IsRepeat = headers[KnownHeaders.IdempotencyRepeat] == KnownHeaders.True };
         return headers.ContainsKey(KnownHeaders.IdempotencyPosition)
-            ? diststore.WriteAsync(transaction.WithPosition(IdempotencyKeys.ReadPosition(headers)), context.RequestAborted)
+            ? diststore.WriteAsync(
+                transaction.WithPosition(IdempotencyKeys.ReadPosition(headers)),
+                context.RequestAborted
+            )
             : WriteWithOwnPositionAsync(transaction, context.RequestAborted);
     }
 
-    private async ValueTask<WriteResult> WriteWithOwnPositionAsync(Transaction transaction, CancellationToken cancellationToken)
+    private async ValueTask<WriteResult> WriteWithOwnPositionAsync(
+        Transaction transaction,
+        CancellationToken cancellationToken
+    )
     {
         CommittedPosition? position = _position.Value;
         WriteResult result = default;
@@ -44,6 +50,9 @@ internal sealed class IdempotentWriter(IDiststore diststore, TimeProvider time)
             position = result.Committed;
         }
 
-        return result with { Outcome = WriteOutcome.Unavailable };
+        return result with
+        {
+            Outcome = WriteOutcome.Unavailable,
+        };
     }
 }

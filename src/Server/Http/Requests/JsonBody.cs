@@ -23,7 +23,10 @@ internal static class JsonBody
     private const int MaxNameBytes = 100;
 
     private static readonly ApiProblem NotJson = new(
-        StatusCodes.Status415UnsupportedMediaType, ProblemType.UnsupportedMediaType, "this route takes application/json, in UTF-8");
+        StatusCodes.Status415UnsupportedMediaType,
+        ProblemType.UnsupportedMediaType,
+        "this route takes application/json, in UTF-8"
+    );
 
     private static readonly JsonSerializerOptions Options = new(JsonSerializerOptions.Strict)
     {
@@ -46,11 +49,17 @@ internal static class JsonBody
         ApiProblem? error = IsJson(request.ContentType)
             ? RequestBody.ProblemWithCondition(request.Headers) ?? RequestBody.ProblemWithHeaders(request)
             : NotJson;
-        return error is null ? await RequestBody.ReadAsync(request, MaxBytes, lease, ApiProblem.BodyTooLarge(MaxBytes)) : (null, error);
+        return error is null
+            ? await RequestBody.ReadAsync(request, MaxBytes, lease, ApiProblem.BodyTooLarge(MaxBytes))
+            : (null, error);
     }
 
     /// <summary>Converts a body. The error names the JSON path of the first invalid value.</summary>
-    public static bool TryParse<T>(ReadOnlySpan<byte> body, [NotNullWhen(true)] out T? value, [NotNullWhen(false)] out ApiProblem? error)
+    public static bool TryParse<T>(
+        ReadOnlySpan<byte> body,
+        [NotNullWhen(true)] out T? value,
+        [NotNullWhen(false)] out ApiProblem? error
+    )
         where T : class
     {
         value = null;
@@ -68,9 +77,14 @@ internal static class JsonBody
         catch (JsonException exception)
         {
             // The messages of the serializer contain .NET types.
-            string detail = exception is InvalidJsonValueException ? exception.Message : "unknown or repeated member, or invalid value";
+            string detail =
+                exception is InvalidJsonValueException
+                    ? exception.Message
+                    : "unknown or repeated member, or invalid value";
             string path = exception.Path is null or "$" ? "the body" : exception.Path;
-            error = ApiProblem.BadRequest($"{(path.StartsWith("$.", StringComparison.Ordinal) ? path[2..] : path)}: {detail}");
+            error = ApiProblem.BadRequest(
+                $"{(path.StartsWith("$.", StringComparison.Ordinal) ? path[2..] : path)}: {detail}"
+            );
             return false;
         }
     }
@@ -84,7 +98,9 @@ internal static class JsonBody
             {
                 if (reader.TokenType == JsonTokenType.PropertyName && reader.ValueSpan.Length > MaxNameBytes)
                 {
-                    return ApiProblem.BadRequest($"the body: unknown member, whose name has more than {MaxNameBytes} bytes");
+                    return ApiProblem.BadRequest(
+                        $"the body: unknown member, whose name has more than {MaxNameBytes} bytes"
+                    );
                 }
             }
 
@@ -92,9 +108,12 @@ internal static class JsonBody
         }
         catch (JsonException exception)
         {
-            return ApiProblem.BadRequest(string.Create(
-                CultureInfo.InvariantCulture,
-                $"the body is not valid JSON at line {exception.LineNumber + 1}, byte {exception.BytePositionInLine + 1}"));
+            return ApiProblem.BadRequest(
+                string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"the body is not valid JSON at line {exception.LineNumber + 1}, byte {exception.BytePositionInLine + 1}"
+                )
+            );
         }
     }
 
@@ -110,5 +129,8 @@ internal static class JsonBody
     private static bool IsJson(string? contentType) =>
         MediaTypeHeaderValue.TryParse(contentType, out MediaTypeHeaderValue? type)
         && type.MediaType.Equals("application/json", StringComparison.OrdinalIgnoreCase)
-        && (!type.Charset.HasValue || HeaderUtilities.RemoveQuotes(type.Charset).Equals("utf-8", StringComparison.OrdinalIgnoreCase));
+        && (
+            !type.Charset.HasValue
+            || HeaderUtilities.RemoveQuotes(type.Charset).Equals("utf-8", StringComparison.OrdinalIgnoreCase)
+        );
 }

@@ -14,18 +14,23 @@ internal static class JsonValues
     private const int MaxEscapedTextBytes = 6 * KeyRules.MaxBytes;
 
     /// <summary>Reads a string. Does not copy one that is too long for a key.</summary>
-    public static string ReadText(ref Utf8JsonReader reader) => reader.ValueSpan.Length <= MaxEscapedTextBytes
-        ? reader.GetString()!
-        : throw new InvalidJsonValueException($"the string is longer than {KeyRules.MaxBytes} bytes of UTF-8");
+    public static string ReadText(ref Utf8JsonReader reader) =>
+        reader.ValueSpan.Length <= MaxEscapedTextBytes
+            ? reader.GetString()!
+            : throw new InvalidJsonValueException($"the string is longer than {KeyRules.MaxBytes} bytes of UTF-8");
 
     /// <summary>Reads Base64 with padding and without whitespace (RFC 4648, section 4).</summary>
     public static byte[] ReadBase64(ref Utf8JsonReader reader)
     {
         // Some clients escape the slash.
-        ReadOnlySpan<byte> text = reader.ValueIsEscaped ? Encoding.UTF8.GetBytes(reader.GetString()!) : reader.ValueSpan;
-        if (reader.TokenType != JsonTokenType.String
+        ReadOnlySpan<byte> text = reader.ValueIsEscaped
+            ? Encoding.UTF8.GetBytes(reader.GetString()!)
+            : reader.ValueSpan;
+        if (
+            reader.TokenType != JsonTokenType.String
             || !Base64.IsValid(text, out int length)
-            || text.Length != Base64.GetMaxEncodedToUtf8Length(length))
+            || text.Length != Base64.GetMaxEncodedToUtf8Length(length)
+        )
         {
             throw new InvalidJsonValueException("the value is not Base64");
         }
@@ -70,9 +75,11 @@ internal delegate T JsonValueReader<out T>(ref Utf8JsonReader reader);
 /// <summary>Makes the serializer read values of a type with <paramref name="read"/>.</summary>
 internal sealed class JsonValueConverter<T>(JsonValueReader<T> read) : JsonConverter<T>
 {
-    public override T Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) => read(ref reader);
+    public override T Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>
+        read(ref reader);
 
-    public override void Write(Utf8JsonWriter writer, T value, JsonSerializerOptions options) => throw new NotSupportedException();
+    public override void Write(Utf8JsonWriter writer, T value, JsonSerializerOptions options) =>
+        throw new NotSupportedException();
 }
 
 /// <summary>A JSON array that refuses null, invalid elements, and more than <paramref name="maxElements"/>.</summary>
@@ -80,7 +87,8 @@ internal abstract class BoundedArray<T>(int maxElements) : Collection<T>
 {
     protected override void InsertItem(int index, T item)
     {
-        string? problem = item is null ? "null is not allowed here"
+        string? problem =
+            item is null ? "null is not allowed here"
             : Count == maxElements ? $"there are more than {maxElements} elements"
             : Problem(item);
         if (problem is not null)

@@ -13,7 +13,8 @@ internal static class LimitParameter
             return null;
         }
 
-        return int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out limit) && limit >= 1 && limit <= max
+        return
+            int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out limit) && limit >= 1 && limit <= max
             ? null
             : $"the parameter limit takes a number from 1 to {max}";
     }

@@ -10,7 +10,11 @@ internal sealed class MultiGetBody
     public KeyArray? Keys { get; init; }
 
     /// <summary>Converts a body to the keys that it asks for.</summary>
-    public static bool TryRead(ReadOnlySpan<byte> body, [NotNullWhen(true)] out string[]? keys, [NotNullWhen(false)] out ApiProblem? error)
+    public static bool TryRead(
+        ReadOnlySpan<byte> body,
+        [NotNullWhen(true)] out string[]? keys,
+        [NotNullWhen(false)] out ApiProblem? error
+    )
     {
         keys = null;
         if (JsonBody.TryParse(body, out MultiGetBody? request, out error))

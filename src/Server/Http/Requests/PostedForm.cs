@@ -20,27 +20,44 @@ internal sealed record PostedForm(string Key, byte[] Value, string ContentType, 
 {
     /// <summary>Reads a form. Returns it or the error. <paramref name="lease"/> holds its memory.</summary>
     public static async ValueTask<(PostedForm? Form, ApiProblem? Error)> ReadAsync(
-        HttpRequest request, ServerOptions options, MemoryLease lease)
+        HttpRequest request,
+        ServerOptions options,
+        MemoryLease lease
+    )
     {
         _ = MediaTypeHeaderValue.TryParse(request.ContentType, out MediaTypeHeaderValue? type);
         bool isMultipart = type?.MediaType.Equals("multipart/form-data", StringComparison.OrdinalIgnoreCase) == true;
-        if (!isMultipart && type?.MediaType.Equals("application/x-www-form-urlencoded", StringComparison.OrdinalIgnoreCase) != true)
+        if (
+            !isMultipart
+            && type?.MediaType.Equals("application/x-www-form-urlencoded", StringComparison.OrdinalIgnoreCase) != true
+        )
         {
-            return (null, new ApiProblem(
-                StatusCodes.Status415UnsupportedMediaType,
-                ProblemType.UnsupportedMediaType,
-                "this route takes a form: application/x-www-form-urlencoded or multipart/form-data with the fields key and value"));
+            return (
+                null,
+                new ApiProblem(
+                    StatusCodes.Status415UnsupportedMediaType,
+                    ProblemType.UnsupportedMediaType,
+                    "this route takes a form: application/x-www-form-urlencoded or multipart/form-data with the fields key and value"
+                )
+            );
         }
 
         int maxBytes = (int)Math.Min(options.MaxFormBytes, Array.MaxLength);
-        (byte[]? body, ApiProblem? error) = await RequestBody.ReadAsync(request, maxBytes, lease, ApiProblem.TooLarge(options.MaxValueBytes));
+        (byte[]? body, ApiProblem? error) = await RequestBody.ReadAsync(
+            request,
+            maxBytes,
+            lease,
+            ApiProblem.TooLarge(options.MaxValueBytes)
+        );
         if (body is null)
         {
             return (null, error);
         }
 
         var fields = new FormFields(options.MaxValueBytes);
-        error = isMultipart ? await fields.ReadMultipartAsync(body, HeaderUtilities.RemoveQuotes(type!.Boundary).Value) : fields.ReadUrlEncoded(body);
+        error = isMultipart
+            ? await fields.ReadMultipartAsync(body, HeaderUtilities.RemoveQuotes(type!.Boundary).Value)
+            : fields.ReadUrlEncoded(body);
         (PostedForm? form, error) = error is null ? fields.ToForm() : (null, error);
         lease.Release(body.Length - (form?.Value.Length ?? 0));
         return (form, error);
@@ -81,10 +98,17 @@ internal sealed class FormFields(int maxValueBytes)
             Memory<byte> value = equals < 0 ? default : field[(equals + 1)..];
             int nameLength = PercentDecoder.DecodeInPlace(name.Span, plusIsSpace: true);
             int valueLength = PercentDecoder.DecodeInPlace(value.Span, plusIsSpace: true);
-            error = nameLength < 0 || valueLength < 0
-                ? ApiProblem.BadRequest("the form has an invalid percent-encoding: each % must be followed by two hexadecimal digits")
+            error =
+                nameLength < 0 || valueLength < 0
+                    ? ApiProblem.BadRequest(
+                        "the form has an invalid percent-encoding: each % must be followed by two hexadecimal digits"
+                    )
                 : field.IsEmpty ? null
-                : Add(Encoding.UTF8.GetString(name.Span[..Math.Min(nameLength, MaxNameBytes)]), value[..valueLength], type: null);
+                : Add(
+                    Encoding.UTF8.GetString(name.Span[..Math.Min(nameLength, MaxNameBytes)]),
+                    value[..valueLength],
+                    type: null
+                );
         }
 
         return error;
@@ -109,9 +133,16 @@ internal sealed class FormFields(int maxValueBytes)
             for (int part = 0; error is null && await reader.ReadNextSectionAsync() is { } section; part++)
             {
                 await section.Body.DrainAsync(CancellationToken.None);
-                ReadOnlyMemory<byte> value = body.AsMemory((int)section.BaseStreamOffset!.Value, (int)section.Body.Length);
-                error = part == MaxParts ? ApiProblem.BadRequest($"the form has more than {MaxParts} parts")
-                    : ContentDispositionHeaderValue.TryParse(section.ContentDisposition, out ContentDispositionHeaderValue? disposition)
+                ReadOnlyMemory<byte> value = body.AsMemory(
+                    (int)section.BaseStreamOffset!.Value,
+                    (int)section.Body.Length
+                );
+                error =
+                    part == MaxParts ? ApiProblem.BadRequest($"the form has more than {MaxParts} parts")
+                    : ContentDispositionHeaderValue.TryParse(
+                        section.ContentDisposition,
+                        out ContentDispositionHeaderValue? disposition
+                    )
                         ? Add(HeaderUtilities.RemoveQuotes(disposition.Name).Value ?? "", value, section.ContentType)
                     : ApiProblem.BadRequest("a part of the multipart form has no Content-Disposition");
             }
@@ -127,10 +158,15 @@ internal sealed class FormFields(int maxValueBytes)
     /// <summary>Checks the fields. Returns the form or the error.</summary>
     public (PostedForm? Form, ApiProblem? Error) ToForm()
     {
-        if (!_fields.TryGetValue("key", out (ReadOnlyMemory<byte> Bytes, string? Type) key)
-            || !_fields.TryGetValue("value", out (ReadOnlyMemory<byte> Bytes, string? Type) value))
+        if (
+            !_fields.TryGetValue("key", out (ReadOnlyMemory<byte> Bytes, string? Type) key)
+            || !_fields.TryGetValue("value", out (ReadOnlyMemory<byte> Bytes, string? Type) value)
+        )
         {
-            return (null, ApiProblem.BadRequest($"the form has no field {(_fields.ContainsKey("key") ? "value" : "key")}"));
+            return (
+                null,
+                ApiProblem.BadRequest($"the form has no field {(_fields.ContainsKey("key") ? "value" : "key")}")
+            );
         }
 
         if (value.Bytes.Length > maxValueBytes)
@@ -139,20 +175,34 @@ internal sealed class FormFields(int maxValueBytes)
         }
 
         string? problem = ProblemWithKey(key.Bytes.Span)
-            ?? (value.Type is not null ? KnownHeaders.ProblemWithContentType(value.Type)
-            : Utf8.IsValid(value.Bytes.Span) ? null
-            : "the value is not valid UTF-8; post other bytes as a raw body or as a part with a Content-Type");
+            ?? (
+                value.Type is not null ? KnownHeaders.ProblemWithContentType(value.Type)
+                : Utf8.IsValid(value.Bytes.Span) ? null
+                : "the value is not valid UTF-8; post other bytes as a raw body or as a part with a Content-Type"
+            );
         string? ttl = _fields.TryGetValue("ttl", out (ReadOnlyMemory<byte> Bytes, string? Type) field)
-            ? field.Bytes.Length > MaxTtlBytes ? "" : Encoding.UTF8.GetString(field.Bytes.Span)
+            ? field.Bytes.Length > MaxTtlBytes
+                ? ""
+                : Encoding.UTF8.GetString(field.Bytes.Span)
             : null;
         return problem is null && TimeToLive.TryParse(ttl, out TimeSpan? timeToLive, out problem)
-            ? (new PostedForm(Encoding.UTF8.GetString(key.Bytes.Span), value.Bytes.ToArray(), value.Type ?? PlainText, timeToLive), null)
+            ? (
+                new PostedForm(
+                    Encoding.UTF8.GetString(key.Bytes.Span),
+                    value.Bytes.ToArray(),
+                    value.Type ?? PlainText,
+                    timeToLive
+                ),
+                null
+            )
             : (null, ApiProblem.BadRequest(problem));
     }
 
     private ApiProblem? Add(string name, ReadOnlyMemory<byte> bytes, string? type) =>
-        name is not ("key" or "value" or "ttl") ? ApiProblem.BadRequest(
-            $"the field {RequestTarget.Printable(name)} is not known here; a form has key, value and, if it is to expire, ttl")
+        name is not ("key" or "value" or "ttl")
+            ? ApiProblem.BadRequest(
+                $"the field {RequestTarget.Printable(name)} is not known here; a form has key, value and, if it is to expire, ttl"
+            )
         : !_fields.TryAdd(name, (bytes, type)) ? ApiProblem.BadRequest($"the field {name} is given twice")
         : null;
 

@@ -12,12 +12,19 @@ namespace Diststore.Server.Http.Requests;
 internal static class RequestBody
 {
     /// <summary>Reads a value. Returns it or the error. <paramref name="lease"/> holds its memory.</summary>
-    public static ValueTask<(byte[]? Value, ApiProblem? Error)> ReadAsync(HttpRequest request, int maxBytes, MemoryLease lease) =>
-        ReadAsync(request, maxBytes, lease, ApiProblem.TooLarge(maxBytes));
+    public static ValueTask<(byte[]? Value, ApiProblem? Error)> ReadAsync(
+        HttpRequest request,
+        int maxBytes,
+        MemoryLease lease
+    ) => ReadAsync(request, maxBytes, lease, ApiProblem.TooLarge(maxBytes));
 
     /// <summary>Reads a body. Returns it or the error; <paramref name="tooLong"/> if it is too long.</summary>
     public static async ValueTask<(byte[]? Value, ApiProblem? Error)> ReadAsync(
-        HttpRequest request, int maxBytes, MemoryLease lease, ApiProblem tooLong)
+        HttpRequest request,
+        int maxBytes,
+        MemoryLease lease,
+        ApiProblem tooLong
+    )
     {
         if (request.ContentLength > maxBytes)
         {
@@ -44,20 +51,30 @@ internal static class RequestBody
             return new ApiProblem(
                 StatusCodes.Status415UnsupportedMediaType,
                 ProblemType.UnsupportedMediaType,
-                "Content-Encoding is not supported; send the value unencoded");
+                "Content-Encoding is not supported; send the value unencoded"
+            );
         }
 
         // A partial PUT would replace the whole value (RFC 9110, section 14.5).
-        return request.Headers.ContentRange.Count > 0 ? ApiProblem.BadRequest("Content-Range is not supported; send the whole value")
-            : request.ContentType is { } type && KnownHeaders.ProblemWithContentType(type) is { } problem ? ApiProblem.BadRequest(problem)
+        return request.Headers.ContentRange.Count > 0
+                ? ApiProblem.BadRequest("Content-Range is not supported; send the whole value")
+            : request.ContentType is { } type && KnownHeaders.ProblemWithContentType(type) is { } problem
+                ? ApiProblem.BadRequest(problem)
             : null;
     }
 
     /// <summary>Returns the error for a request with conditions on a route that would ignore them, or null.</summary>
     public static ApiProblem? ProblemWithCondition(IHeaderDictionary headers) =>
-        ConditionalHeaders.HasCondition(headers) ? ApiProblem.BadRequest("If-Match and If-None-Match are only supported on /v1/kv/{key}") : null;
+        ConditionalHeaders.HasCondition(headers)
+            ? ApiProblem.BadRequest("If-Match and If-None-Match are only supported on /v1/kv/{key}")
+            : null;
 
-    private static async ValueTask<ApiProblem?> FillAsync(BudgetedBuffer buffer, HttpRequest request, MemoryLease lease, ApiProblem tooLong)
+    private static async ValueTask<ApiProblem?> FillAsync(
+        BudgetedBuffer buffer,
+        HttpRequest request,
+        MemoryLease lease,
+        ApiProblem tooLong
+    )
     {
         PipeReader reader = request.BodyReader;
         ClientProgress? client = request.HttpContext.Features.Get<ClientProgress>();
@@ -82,7 +99,8 @@ internal static class RequestBody
                 }
             }
         }
-        catch (Exception exception) when (exception is (IOException or OperationCanceledException) and not BadHttpRequestException)
+        catch (Exception exception)
+            when (exception is (IOException or OperationCanceledException) and not BadHttpRequestException)
         {
             return ApiProblem.BadRequest("the body cannot be read: it was cut short, or its chunks are malformed");
         }
@@ -110,8 +128,9 @@ internal static class RequestBody
     // The token is not passed to ReadAsync: after a cancelled read, Kestrel assumes that the read is still in progress.
     private static async ValueTask<ReadResult> ReadAtMinimumRateAsync(PipeReader reader, MemoryLease lease)
     {
-        await using CancellationTokenRegistration tooSlow =
-            lease.EnforceMinimumRate().UnsafeRegister(static reader => ((PipeReader)reader!).CancelPendingRead(), reader);
+        await using CancellationTokenRegistration tooSlow = lease
+            .EnforceMinimumRate()
+            .UnsafeRegister(static reader => ((PipeReader)reader!).CancelPendingRead(), reader);
         return await reader.ReadAsync();
     }
 }

@@ -19,8 +19,10 @@ internal static class TimeToLive
 
         // The parser ignores trailing NULs.
         decimal seconds = 0;
-        return (!text.Contains('\0', StringComparison.Ordinal)
-            && decimal.TryParse(text, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out seconds))
+        return (
+            !text.Contains('\0', StringComparison.Ordinal)
+            && decimal.TryParse(text, NumberStyles.AllowDecimalPoint, CultureInfo.InvariantCulture, out seconds)
+        )
             ? TryCreate(seconds, out timeToLive, out problem)
             : TryCreate(0, out timeToLive, out problem);
     }
@@ -28,9 +30,14 @@ internal static class TimeToLive
     /// <summary>Converts a number of seconds. Refuses one that is not positive or too large.</summary>
     public static bool TryCreate(decimal seconds, out TimeSpan? timeToLive, [NotNullWhen(false)] out string? problem)
     {
-        timeToLive = seconds >= 0 && seconds <= (decimal)Write.MaxTimeToLive.TotalSeconds
-            ? TimeSpan.FromTicks((long)(seconds * TimeSpan.TicksPerSecond)) : null;
-        problem = timeToLive > TimeSpan.Zero ? null : $"ttl must be a number of seconds above 0 and up to {Write.MaxTimeToLive.TotalSeconds:F0}";
+        timeToLive =
+            seconds >= 0 && seconds <= (decimal)Write.MaxTimeToLive.TotalSeconds
+                ? TimeSpan.FromTicks((long)(seconds * TimeSpan.TicksPerSecond))
+                : null;
+        problem =
+            timeToLive > TimeSpan.Zero
+                ? null
+                : $"ttl must be a number of seconds above 0 and up to {Write.MaxTimeToLive.TotalSeconds:F0}";
         return problem is null;
     }
 }

@@ -26,8 +26,10 @@ internal sealed class TransactionBody
             return error;
         }
 
-        if (request.Operations.Any(operation => operation.Value?.Length > maxValueBytes)
-            || request.Conditions.Any(condition => condition.Value?.Length > maxValueBytes))
+        if (
+            request.Operations.Any(operation => operation.Value?.Length > maxValueBytes)
+            || request.Conditions.Any(condition => condition.Value?.Length > maxValueBytes)
+        )
         {
             return ApiProblem.TooLarge(maxValueBytes);
         }
@@ -39,7 +41,8 @@ internal sealed class TransactionBody
 
         transaction = new Transaction(
             [.. request.Operations.Select(static operation => operation.ToWrite())],
-            [.. request.Conditions.Select(static condition => condition.ToKeyCondition())]);
+            [.. request.Conditions.Select(static condition => condition.ToKeyCondition())]
+        );
         return null;
     }
 }
@@ -60,9 +63,15 @@ internal sealed class ConditionBody
             : KeyRules.FindError(Key);
     }
 
-    public KeyCondition ToKeyCondition() => Value is not null
-        ? KeyCondition.HasValue(Key!, Value)
-        : new KeyCondition(Key!, Version is { } version ? Condition.Is(version) : Exists == true ? Condition.Exists : Condition.Absent);
+    public KeyCondition ToKeyCondition() =>
+        Value is not null
+            ? KeyCondition.HasValue(Key!, Value)
+            : new KeyCondition(
+                Key!,
+                Version is { } version ? Condition.Is(version)
+                    : Exists == true ? Condition.Exists
+                    : Condition.Absent
+            );
 }
 
 /// <summary>An operation of a transaction. Exactly one of the first four members is set, to the key.</summary>
@@ -83,7 +92,8 @@ internal sealed class OperationBody
     public string? Problem()
     {
         string?[] keys = [Put, Delete, Add, Touch];
-        return keys.Count(static key => key is not null) != 1 ? "an operation needs exactly one of put, delete, add and touch"
+        return keys.Count(static key => key is not null) != 1
+                ? "an operation needs exactly one of put, delete, add and touch"
             : KeyRules.FindError(Key!) is { } problem ? problem
             : Put is null && Value is not null ? "only put takes value"
             : Put is null && ContentType is not null ? "only put takes contentType"
@@ -94,18 +104,24 @@ internal sealed class OperationBody
             : Add is not null && By is null ? "add needs by"
             : Touch is not null && Ttl is null && ExpiresAt is null ? "touch needs ttl or expiresAt"
             : Ttl is not null && ExpiresAt is not null ? "ttl and expiresAt cannot be combined"
-            : Touch is null && Ttl == Timeout.InfiniteTimeSpan ? "only touch takes ttl \"none\"; without ttl, a value does not expire"
-            : ContentType is null ? null : KnownHeaders.ProblemWithContentType(ContentType);
+            : Touch is null && Ttl == Timeout.InfiniteTimeSpan
+                ? "only touch takes ttl \"none\"; without ttl, a value does not expire"
+            : ContentType is null ? null
+            : KnownHeaders.ProblemWithContentType(ContentType);
     }
 
-    public Write ToWrite() => new(
-        Key!,
-        Value,
-        ContentType,
-        Ttl == Timeout.InfiniteTimeSpan ? null : Ttl,
-        ExpiresAt: ExpiresAt,
-        Kind: Touch is not null ? WriteKind.Touch : Add is not null ? WriteKind.Add : WriteKind.PutOrDelete,
-        Increment: By ?? 0);
+    public Write ToWrite() =>
+        new(
+            Key!,
+            Value,
+            ContentType,
+            Ttl == Timeout.InfiniteTimeSpan ? null : Ttl,
+            ExpiresAt: ExpiresAt,
+            Kind: Touch is not null ? WriteKind.Touch
+                : Add is not null ? WriteKind.Add
+                : WriteKind.PutOrDelete,
+            Increment: By ?? 0
+        );
 }
 
 /// <summary>The conditions of a transaction, each with a key of its own.</summary>

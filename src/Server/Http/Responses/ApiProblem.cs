@@ -28,70 +28,109 @@ internal sealed record ApiProblem(
     int Size = 0,
     StringValues CacheControl = default,
     int[]? Failed = null,
-    CommittedPosition? Position = null)
+    CommittedPosition? Position = null
+)
 {
-    public static ApiProblem BadRequest(string detail) => new(StatusCodes.Status400BadRequest, ProblemType.BadRequest, detail);
+    public static ApiProblem BadRequest(string detail) =>
+        new(StatusCodes.Status400BadRequest, ProblemType.BadRequest, detail);
 
     public static ApiProblem NoRoute { get; } =
-        new(StatusCodes.Status404NotFound, ProblemType.NoSuchRoute, "there is no such route; /openapi/v1.json lists them");
+        new(
+            StatusCodes.Status404NotFound,
+            ProblemType.NoSuchRoute,
+            "there is no such route; /openapi/v1.json lists them"
+        );
 
     public static ApiProblem Method(string[] allowed)
     {
         string allow = string.Join(", ", allowed);
-        return new(StatusCodes.Status405MethodNotAllowed, ProblemType.MethodNotAllowed, $"this route supports {allow}", allow);
+        return new(
+            StatusCodes.Status405MethodNotAllowed,
+            ProblemType.MethodNotAllowed,
+            $"this route supports {allow}",
+            allow
+        );
     }
 
-    public static ApiProblem Forbidden(string detail) => new(StatusCodes.Status403Forbidden, ProblemType.Forbidden, detail);
+    public static ApiProblem Forbidden(string detail) =>
+        new(StatusCodes.Status403Forbidden, ProblemType.Forbidden, detail);
 
-    public static ApiProblem TooLarge(int maxValueBytes) => new(
-        StatusCodes.Status413PayloadTooLarge, ProblemType.TooLarge, $"the value is longer than the limit of {maxValueBytes} bytes", Closes: true);
+    public static ApiProblem TooLarge(int maxValueBytes) =>
+        new(
+            StatusCodes.Status413PayloadTooLarge,
+            ProblemType.TooLarge,
+            $"the value is longer than the limit of {maxValueBytes} bytes",
+            Closes: true
+        );
 
-    public static ApiProblem BodyTooLarge(int maxBytes) => new(
-        StatusCodes.Status413PayloadTooLarge, ProblemType.TooLarge, $"the body is longer than the limit of {maxBytes} bytes", Closes: true);
+    public static ApiProblem BodyTooLarge(int maxBytes) =>
+        new(
+            StatusCodes.Status413PayloadTooLarge,
+            ProblemType.TooLarge,
+            $"the body is longer than the limit of {maxBytes} bytes",
+            Closes: true
+        );
 
     /// <summary>The <see cref="MemoryLimiter"/> has too little memory left for the request.</summary>
-    public static ApiProblem Busy { get; } = new(
-        StatusCodes.Status503ServiceUnavailable,
-        ProblemType.Busy,
-        "busy: requests and responses in progress use all of Limits:MaxBytesInFlight; nothing was done, try again",
-        Closes: true);
+    public static ApiProblem Busy { get; } =
+        new(
+            StatusCodes.Status503ServiceUnavailable,
+            ProblemType.Busy,
+            "busy: requests and responses in progress use all of Limits:MaxBytesInFlight; nothing was done, try again",
+            Closes: true
+        );
 
     /// <summary>The body arrived too slowly while other requests needed memory.</summary>
-    public static ApiProblem TooSlow { get; } = new(
-        StatusCodes.Status408RequestTimeout,
-        ProblemType.Malformed,
-        $"the body arrived at less than {MemoryLimiter.MinBytesPerSecond} bytes per second while memory was short; nothing was done",
-        Closes: true);
+    public static ApiProblem TooSlow { get; } =
+        new(
+            StatusCodes.Status408RequestTimeout,
+            ProblemType.Malformed,
+            $"the body arrived at less than {MemoryLimiter.MinBytesPerSecond} bytes per second while memory was short; nothing was done",
+            Closes: true
+        );
 
-    public static ApiProblem ConditionFailed(string? node) => new(
-        StatusCodes.Status412PreconditionFailed,
-        ProblemType.ConditionFailed,
-        "the version of the key does not satisfy If-Match or If-None-Match",
-        Node: node);
+    public static ApiProblem ConditionFailed(string? node) =>
+        new(
+            StatusCodes.Status412PreconditionFailed,
+            ProblemType.ConditionFailed,
+            "the version of the key does not satisfy If-Match or If-None-Match",
+            Node: node
+        );
 
-    public static ApiProblem ConditionsFailed(string? node, int[] failed) => new(
-        StatusCodes.Status412PreconditionFailed,
-        ProblemType.ConditionFailed,
-        "a condition of the transaction is not met; nothing was done",
-        Node: node,
-        Failed: failed);
+    public static ApiProblem ConditionsFailed(string? node, int[] failed) =>
+        new(
+            StatusCodes.Status412PreconditionFailed,
+            ProblemType.ConditionFailed,
+            "a condition of the transaction is not met; nothing was done",
+            Node: node,
+            Failed: failed
+        );
 
-    public static ApiProblem IdempotencyKeyReused(string? node) => new(
-        StatusCodes.Status422UnprocessableEntity,
-        ProblemType.IdempotencyKeyReused,
-        $"this {KnownHeaders.IdempotencyKey} was already used for a different request; nothing was done",
-        Node: node);
+    public static ApiProblem IdempotencyKeyReused(string? node) =>
+        new(
+            StatusCodes.Status422UnprocessableEntity,
+            ProblemType.IdempotencyKeyReused,
+            $"this {KnownHeaders.IdempotencyKey} was already used for a different request; nothing was done",
+            Node: node
+        );
 
-    public static ApiProblem OutdatedPosition(string? node, CommittedPosition? position) => new(
-        StatusCodes.Status409Conflict,
-        ProblemType.OutdatedPosition,
-        $"the {KnownHeaders.IdempotencyPosition} is outdated, so this attempt did nothing; if all earlier attempts were "
-            + "refused too, send the request again with the position of this response",
-        Node: node,
-        Position: position);
+    public static ApiProblem OutdatedPosition(string? node, CommittedPosition? position) =>
+        new(
+            StatusCodes.Status409Conflict,
+            ProblemType.OutdatedPosition,
+            $"the {KnownHeaders.IdempotencyPosition} is outdated, so this attempt did nothing; if all earlier attempts were "
+                + "refused too, send the request again with the position of this response",
+            Node: node,
+            Position: position
+        );
 
     public static ApiProblem Range(int size) =>
-        new(StatusCodes.Status416RangeNotSatisfiable, ProblemType.Range, $"the range is outside the value, which has {size} bytes", Size: size);
+        new(
+            StatusCodes.Status416RangeNotSatisfiable,
+            ProblemType.Range,
+            $"the range is outside the value, which has {size} bytes",
+            Size: size
+        );
 
     public static ApiProblem UnknownNode(string? name) =>
         new(StatusCodes.Status404NotFound, ProblemType.NoSuchNode, $"there is no live node named {name}");

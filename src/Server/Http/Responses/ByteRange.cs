@@ -12,12 +12,19 @@ namespace Diststore.Server.Http.Responses;
 internal static class ByteRange
 {
     /// <summary>Reduces the body to the requested range. Returns false if the range is outside the value.</summary>
-    public static bool TryApply(IHeaderDictionary request, Entry entry, HttpResponse response, ref ReadOnlyMemory<byte> body)
+    public static bool TryApply(
+        IHeaderDictionary request,
+        Entry entry,
+        HttpResponse response,
+        ref ReadOnlyMemory<byte> body
+    )
     {
-        if (!MatchesIfRange(request.IfRange.ToString(), entry)
+        if (
+            !MatchesIfRange(request.IfRange.ToString(), entry)
             || !RangeHeaderValue.TryParse(request.Range.ToString(), out RangeHeaderValue? range)
             || !range.Unit.Equals("bytes", StringComparison.OrdinalIgnoreCase)
-            || range.Ranges.Count != 1)
+            || range.Ranges.Count != 1
+        )
         {
             return true;
         }

@@ -13,11 +13,13 @@ internal static class JsonText
     public static readonly JsonWriterOptions Readable = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
     // An attribute cannot set the encoder.
-    private static readonly ResponseBodies Bodies = new(new JsonSerializerOptions(JsonSerializerDefaults.Web)
-    {
-        Encoder = Readable.Encoder,
-        Converters = { new JsonStringEnumConverter(JsonNamingPolicy.KebabCaseLower), new TimeConverter() },
-    });
+    private static readonly ResponseBodies Bodies = new(
+        new JsonSerializerOptions(JsonSerializerDefaults.Web)
+        {
+            Encoder = Readable.Encoder,
+            Converters = { new JsonStringEnumConverter(JsonNamingPolicy.KebabCaseLower), new TimeConverter() },
+        }
+    );
 
     /// <summary>Serializes one of the types in <see cref="ResponseBodies"/>.</summary>
     public static byte[] Of<T>(T body) => JsonSerializer.SerializeToUtf8Bytes(body, typeof(T), Bodies);
@@ -38,7 +40,11 @@ internal static class JsonText
 
     private sealed class TimeConverter : JsonConverter<DateTimeOffset>
     {
-        public override DateTimeOffset Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) => reader.GetDateTimeOffset();
+        public override DateTimeOffset Read(
+            ref Utf8JsonReader reader,
+            Type typeToConvert,
+            JsonSerializerOptions options
+        ) => reader.GetDateTimeOffset();
 
         public override void Write(Utf8JsonWriter writer, DateTimeOffset value, JsonSerializerOptions options) =>
             writer.WriteStringValue(Rfc3339.Format(value));

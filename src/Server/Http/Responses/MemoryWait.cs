@@ -39,7 +39,10 @@ internal sealed class MemoryWait(long bytes, Func<Task>? retry)
 
     /// <summary>Returns the scheduled retry of a request; null if there is none.</summary>
     public static MemoryWait? Of(HttpContext context) =>
-        context.Response.StatusCode == ApiProblem.Busy.Status && context.Features.Get<MemoryWait>() is { _lease: null } wait ? wait : null;
+        context.Response.StatusCode == ApiProblem.Busy.Status
+        && context.Features.Get<MemoryWait>() is { _lease: null } wait
+            ? wait
+            : null;
 
     /// <summary>Waits for memory and repeats the read.</summary>
     public async Task ServeAsync(HttpContext context, MemoryLimiter memory, RequestDelegate serve)

@@ -19,8 +19,9 @@ internal sealed class NodeHeaders
     private static readonly ConcurrentDictionary<string, NodeHeaders> Cache = new(StringComparer.Ordinal);
 
     // Allowed in a token after its first letter (RFC 8941, section 3.3.4).
-    private static readonly SearchValues<char> TokenCharacters =
-        SearchValues.Create("!#$%&'*+-.^_`|~:/0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz");
+    private static readonly SearchValues<char> TokenCharacters = SearchValues.Create(
+        "!#$%&'*+-.^_`|~:/0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+    );
 
     private readonly StringValues _name;
     private readonly StringValues[] _cacheStatus; // two per Forwarding: without and with "stored"
@@ -34,7 +35,10 @@ internal sealed class NodeHeaders
 
         // RFC 9211, sections 2.1 and 2.2. A key has one response, so "uri-miss" is more exact than "miss".
         string[] states = ["hit", "fwd=uri-miss", "fwd=stale", "fwd=request"];
-        _cacheStatus = [.. states.SelectMany(state => new StringValues[] { $"{cache}; {state}", $"{cache}; {state}; stored" })];
+        _cacheStatus =
+        [
+            .. states.SelectMany(state => new StringValues[] { $"{cache}; {state}", $"{cache}; {state}; stored" }),
+        ];
     }
 
     /// <summary>Sets the node name, unless it is unknown.</summary>
@@ -65,7 +69,10 @@ internal sealed class NodeHeaders
 
     // Rounds up. The value may have expired since it was read.
     private static long WholeSeconds(TimeSpan timeToLive) =>
-        Math.Max(0, (timeToLive.Ticks / TimeSpan.TicksPerSecond) + (timeToLive.Ticks % TimeSpan.TicksPerSecond > 0 ? 1 : 0));
+        Math.Max(
+            0,
+            (timeToLive.Ticks / TimeSpan.TicksPerSecond) + (timeToLive.Ticks % TimeSpan.TicksPerSecond > 0 ? 1 : 0)
+        );
 
     private static NodeHeaders Of(string node)
     {
@@ -83,6 +90,7 @@ internal sealed class NodeHeaders
 
     // Returns a token if possible, otherwise a quoted string (RFC 8941, sections 3.3.3 and 3.3.4).
     private static string Item(string name) =>
-        name.Length > 0 && char.IsAsciiLetter(name[0]) && !name.AsSpan().ContainsAnyExcept(TokenCharacters) ? name
-        : $"\"{name.Replace("\\", "\\\\", StringComparison.Ordinal).Replace("\"", "\\\"", StringComparison.Ordinal)}\"";
+        name.Length > 0 && char.IsAsciiLetter(name[0]) && !name.AsSpan().ContainsAnyExcept(TokenCharacters)
+            ? name
+            : $"\"{name.Replace("\\", "\\\\", StringComparison.Ordinal).Replace("\"", "\\\"", StringComparison.Ordinal)}\"";
 }

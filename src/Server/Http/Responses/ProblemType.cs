@@ -84,11 +84,12 @@ internal static class ProblemType
     public const string Failed = "failed";
 
     /// <summary>Returns the code for a request that Kestrel rejected with this status.</summary>
-    public static string FromStatus(int status) => status switch
-    {
-        408 or 431 => Malformed,
-        _ => BadRequest,
-    };
+    public static string FromStatus(int status) =>
+        status switch
+        {
+            408 or 431 => Malformed,
+            _ => BadRequest,
+        };
 
     /// <summary>Returns whether a later attempt can succeed.</summary>
     public static bool IsTransient(string type) => type is NothingDone or NotKnown or Busy;

@@ -42,9 +42,11 @@ internal static class Problems
     }
 
     /// <summary>Returns whether a status refuses a request for its token, its host or its origin.</summary>
-    public static bool IsRefusal(int status) => status is StatusCodes.Status401Unauthorized
-        or StatusCodes.Status403Forbidden
-        or StatusCodes.Status421MisdirectedRequest;
+    public static bool IsRefusal(int status) =>
+        status
+            is StatusCodes.Status401Unauthorized
+                or StatusCodes.Status403Forbidden
+                or StatusCodes.Status421MisdirectedRequest;
 
     private static void SetHeaders(IHeaderDictionary headers, ApiProblem error, bool json)
     {

@@ -51,7 +51,11 @@ internal sealed class ReadResponseWriter(ServerOptions options)
         {
             (body, mediaType) = (json, $"{mediaType}+json");
         }
-        else if (request.Headers.Range.Count > 0 && request.IsGet() && !ByteRange.TryApply(request.Headers, entry, context.Response, ref body))
+        else if (
+            request.Headers.Range.Count > 0
+            && request.IsGet()
+            && !ByteRange.TryApply(request.Headers, entry, context.Response, ref body)
+        )
         {
             return Problems.WriteAsync(context, ApiProblem.Range(body.Length) with { Read = result });
         }
@@ -83,7 +87,9 @@ internal sealed class ReadResponseWriter(ServerOptions options)
         }
 
         context.Response.Headers.Append(HeaderNames.Vary, HeaderNames.Accept);
-        return context.Request.GetTypedHeaders().Accept.Any(static type => type.Quality != 0 && (type.SubType == "json" || type.Suffix == "json"))
+        return context
+            .Request.GetTypedHeaders()
+            .Accept.Any(static type => type.Quality != 0 && (type.SubType == "json" || type.Suffix == "json"))
             ? CollectionValues.ToJson(kind, entry.Value!)
             : null;
     }
@@ -102,24 +108,49 @@ internal sealed class ReadResponseWriter(ServerOptions options)
         NodeHeaders.Set(headers, result);
     }
 
-    private Task WriteMiss(HttpContext context, in ReadResult result) => result.Outcome switch
-    {
-        // A node that looked only in its own store knows nothing about the freshness of the result.
-        ReadOutcome.NotFound => Problems.WriteAsync(context, new ApiProblem(
-            StatusCodes.Status404NotFound,
-            ProblemType.NoSuchKey,
-            result.Detail ?? "there is no such key",
-            Node: result.Node,
-            Read: result.Forwarding == Forwarding.None ? null : result,
-            CacheControl: _cacheControl)),
-        ReadOutcome.NotCached => Problems.WriteAsync(context, new ApiProblem(
-            StatusCodes.Status504GatewayTimeout,
-            ProblemType.NotCached,
-            result.Detail ?? "this node has no copy that is fresh enough",
-            Node: result.Node)),
-        ReadOutcome.UnknownNode => Problems.WriteAsync(
-            context, new ApiProblem(StatusCodes.Status404NotFound, ProblemType.NoSuchNode, result.Detail ?? "there is no live node with this name")),
-        ReadOutcome.Busy => ResponseWriter.WriteUnavailable(context, ProblemType.Busy, result.Detail ?? "too many reads are waiting", result.Node),
-        _ => ResponseWriter.WriteUnavailable(context, ProblemType.NotKnown, result.Detail ?? "no node that knows the value responded", result.Node),
-    };
+    private Task WriteMiss(HttpContext context, in ReadResult result) =>
+        result.Outcome switch
+        {
+            // A node that looked only in its own store knows nothing about the freshness of the result.
+            ReadOutcome.NotFound => Problems.WriteAsync(
+                context,
+                new ApiProblem(
+                    StatusCodes.Status404NotFound,
+                    ProblemType.NoSuchKey,
+                    result.Detail ?? "there is no such key",
+                    Node: result.Node,
+                    Read: result.Forwarding == Forwarding.None ? null : result,
+                    CacheControl: _cacheControl
+                )
+            ),
+            ReadOutcome.NotCached => Problems.WriteAsync(
+                context,
+                new ApiProblem(
+                    StatusCodes.Status504GatewayTimeout,
+                    ProblemType.NotCached,
+                    result.Detail ?? "this node has no copy that is fresh enough",
+                    Node: result.Node
+                )
+            ),
+            ReadOutcome.UnknownNode => Problems.WriteAsync(
+                context,
+                new ApiProblem(
+                    StatusCodes.Status404NotFound,
+                    ProblemType.NoSuchNode,
+                    result.Detail ?? "there is no live node with this name"
+                )
+            ),
+            ReadOutcome.Busy => ResponseWriter.WriteUnavailable(
+                context,
+                ProblemType.Busy,
+                result.Detail ?? "too many reads are waiting",
+                result.Node
+            ),
+            _ => ResponseWriter.WriteUnavailable(
+                context,
+                ProblemType.NotKnown,
+                result.Detail ?? "no node that knows the value responded",
+                result.Node
+            ),
+        };
 }

@@ -41,7 +41,8 @@ internal sealed record ClusterResponse(
     bool FailoverPossible,
     string? NoFailoverBecause,
     VoterStatus[] Voters,
-    string[] Warnings);
+    string[] Warnings
+);
 
 internal sealed record MastersBody(
     int Number,
@@ -51,7 +52,8 @@ internal sealed record MastersBody(
     string? Learner,
     string[] InSync,
     bool Writable,
-    IEnumerable<MissingBody> Missing);
+    IEnumerable<MissingBody> Missing
+);
 
 internal sealed record MissingBody(string Name, DateTimeOffset Since, bool Maintenance);
 
@@ -64,7 +66,8 @@ internal sealed record NodeBody(
     string Last,
     long Epoch,
     string? Url,
-    string? Version);
+    string? Version
+);
 
 internal sealed record StatsResponse(string Node, IEnumerable<ProcessBody> Processes);
 
@@ -81,9 +84,15 @@ internal sealed record ProcessBody(
     double? WriteP99Ms,
     int Connections,
     SyncEstimate? Sync,
-    DiskBody? Disk);
+    DiskBody? Disk
+);
 
 internal sealed record DiskBody(double? FsyncP99Ms, long? FreeBytes, long? SizeBytes);
 
 internal sealed record HotKeysResponse(
-    string Node, double Seconds, double ReadsPerSecond, IEnumerable<HotKey> Keys, IEnumerable<RankHolders> Ranks);
+    string Node,
+    double Seconds,
+    double ReadsPerSecond,
+    IEnumerable<HotKey> Keys,
+    IEnumerable<RankHolders> Ranks
+);

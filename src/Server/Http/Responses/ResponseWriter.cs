@@ -25,7 +25,12 @@ internal static class ResponseWriter
     public const int BufferedBytes = ClientPorts.ResponseBufferBytes + PieceBytes;
 
     /// <summary>Writes the result of a write. <paramref name="done"/> writes the body after a success.</summary>
-    public static Task WriteAsync(HttpContext context, in WriteResult result, string? nodeAsked, Func<HttpContext, WriteResult, Task> done)
+    public static Task WriteAsync(
+        HttpContext context,
+        in WriteResult result,
+        string? nodeAsked,
+        Func<HttpContext, WriteResult, Task> done
+    )
     {
         switch (result.Outcome)
         {
@@ -33,23 +38,48 @@ internal static class ResponseWriter
                 SetWritten(context, result);
                 return done(context, result);
             case WriteOutcome.NotFound:
-                return Problems.WriteAsync(context, new ApiProblem(
-                    StatusCodes.Status404NotFound, ProblemType.NoSuchKey, result.Detail ?? "there is no such key", Node: result.Node));
+                return Problems.WriteAsync(
+                    context,
+                    new ApiProblem(
+                        StatusCodes.Status404NotFound,
+                        ProblemType.NoSuchKey,
+                        result.Detail ?? "there is no such key",
+                        Node: result.Node
+                    )
+                );
             case WriteOutcome.ConditionFailed:
                 return Problems.WriteAsync(context, ApiProblem.ConditionFailed(result.Node));
             case WriteOutcome.OverQuota:
                 string why = result.Detail ?? "the masters have reached their storage quota";
-                return Problems.WriteAsync(context, new ApiProblem(
-                    StatusCodes.Status507InsufficientStorage,
-                    ProblemType.OverQuota,
-                    $"nothing was stored: {why}",
-                    Node: result.Node));
+                return Problems.WriteAsync(
+                    context,
+                    new ApiProblem(
+                        StatusCodes.Status507InsufficientStorage,
+                        ProblemType.OverQuota,
+                        $"nothing was stored: {why}",
+                        Node: result.Node
+                    )
+                );
             case WriteOutcome.Conflict:
-                return Problems.WriteAsync(context, new ApiProblem(
-                    StatusCodes.Status409Conflict, ProblemType.Conflict, $"nothing was done: {result.Detail}", Node: result.Node));
+                return Problems.WriteAsync(
+                    context,
+                    new ApiProblem(
+                        StatusCodes.Status409Conflict,
+                        ProblemType.Conflict,
+                        $"nothing was done: {result.Detail}",
+                        Node: result.Node
+                    )
+                );
             case WriteOutcome.TooLarge:
-                return Problems.WriteAsync(context, new ApiProblem(
-                    StatusCodes.Status413PayloadTooLarge, ProblemType.TooLarge, $"nothing was done: {result.Detail}", Node: result.Node));
+                return Problems.WriteAsync(
+                    context,
+                    new ApiProblem(
+                        StatusCodes.Status413PayloadTooLarge,
+                        ProblemType.TooLarge,
+                        $"nothing was done: {result.Detail}",
+                        Node: result.Node
+                    )
+                );
             case WriteOutcome.IdempotencyKeyReused:
                 return Problems.WriteAsync(context, ApiProblem.IdempotencyKeyReused(result.Node));
             case WriteOutcome.Outdated:
@@ -77,7 +107,13 @@ internal static class ResponseWriter
     /// Writes a response with a body; for HEAD only its headers. If <paramref name="isFree"/>, it reserves no memory:
     /// it must succeed even if no memory is left.
     /// </summary>
-    public static Task WriteBodyAsync(HttpContext context, StringValues contentType, byte[] body, string? node = null, bool isFree = false)
+    public static Task WriteBodyAsync(
+        HttpContext context,
+        StringValues contentType,
+        byte[] body,
+        string? node = null,
+        bool isFree = false
+    )
     {
         HttpResponse response = context.Response;
         response.Headers.ContentType = contentType;
@@ -149,13 +185,18 @@ internal static class ResponseWriter
             return Task.CompletedTask;
         }
 
-        if (body.Length > PieceBytes || (body.Length >= Http2Requests.BufferedBytes && Http2Requests.Includes(context.Request)))
+        if (
+            body.Length > PieceBytes
+            || (body.Length >= Http2Requests.BufferedBytes && Http2Requests.Includes(context.Request))
+        )
         {
             return SendPiecesAsync(context, body, isFree);
         }
 
         ValueTask<FlushResult> sent = response.BodyWriter.WriteAsync(body);
-        return sent.IsCompletedSuccessfully ? Task.CompletedTask : isFree ? sent.AsTask() : AwaitClient(context, sent.AsTask());
+        return sent.IsCompletedSuccessfully ? Task.CompletedTask
+            : isFree ? sent.AsTask()
+            : AwaitClient(context, sent.AsTask());
     }
 
     /// <summary>Sends a body. <paramref name="lease"/> holds its memory and <see cref="BufferedBytes"/>.</summary>
@@ -186,7 +227,9 @@ internal static class ResponseWriter
         {
             int length = Math.Min(PieceBytes, body.Length - start);
             ValueTask<FlushResult> sent = writer.WriteAsync(body.Slice(start, length));
-            FlushResult flushed = sent.IsCompletedSuccessfully ? sent.Result : await AwaitClient(context, sent.AsTask(), lease);
+            FlushResult flushed = sent.IsCompletedSuccessfully
+                ? sent.Result
+                : await AwaitClient(context, sent.AsTask(), lease);
             if (flushed.IsCompleted)
             {
                 return;
@@ -211,8 +254,10 @@ internal static class ResponseWriter
 
     private static async Task<FlushResult> AwaitClient(HttpContext context, Task<FlushResult> sent, MemoryLease? lease)
     {
-        await using CancellationTokenRegistration tooSlow =
-            lease?.EnforceMinimumRate().UnsafeRegister(static context => ((HttpContext)context!).Abort(), context) ?? default;
+        await using CancellationTokenRegistration tooSlow = lease
+            ?.EnforceMinimumRate()
+            .UnsafeRegister(static context => ((HttpContext)context!).Abort(), context)
+            ?? default;
         return await sent;
     }
 

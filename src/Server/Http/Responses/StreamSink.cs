@@ -7,7 +7,12 @@ namespace Diststore.Server.Http.Responses;
 /// Streams a response to one client. Writes wait while the client is behind, and fail if it reads nothing for
 /// <paramref name="timeout"/>. Not thread-safe.
 /// </summary>
-internal sealed class StreamSink(PipeWriter writer, TimeSpan timeout, TimeProvider time, CancellationToken cancellationToken)
+internal sealed class StreamSink(
+    PipeWriter writer,
+    TimeSpan timeout,
+    TimeProvider time,
+    CancellationToken cancellationToken
+)
 {
     // Bytes that are collected before they are sent.
     private const int BufferBytes = 16 * 1024;

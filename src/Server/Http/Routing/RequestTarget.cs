@@ -32,14 +32,16 @@ internal readonly struct RequestTarget
     public int KeyStart { get; init; }
 
     /// <summary>The path. It starts with a slash.</summary>
-    public ReadOnlySpan<char> Path => _pathEnd <= 0 || _pathStart < 0 ? "/" : _raw.AsSpan(_pathStart, _pathEnd - _pathStart);
+    public ReadOnlySpan<char> Path =>
+        _pathEnd <= 0 || _pathStart < 0 ? "/" : _raw.AsSpan(_pathStart, _pathEnd - _pathStart);
 
     /// <summary>The host and the optional port of an absolute target; empty if the target is only a path.</summary>
     public ReadOnlySpan<char> Authority
     {
         get
         {
-            ReadOnlySpan<char> authority = _authorityStart > 0 ? _raw.AsSpan(_authorityStart, _authorityEnd - _authorityStart) : default;
+            ReadOnlySpan<char> authority =
+                _authorityStart > 0 ? _raw.AsSpan(_authorityStart, _authorityEnd - _authorityStart) : default;
             return authority[(authority.LastIndexOf('@') + 1)..];
         }
     }
@@ -51,7 +53,11 @@ internal readonly struct RequestTarget
     public static RequestTarget Of(HttpContext context)
     {
         // RequestCheckMiddleware refuses invalid targets.
-        _ = TryParse(context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget, out RequestTarget target, out _);
+        _ = TryParse(
+            context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget,
+            out RequestTarget target,
+            out _
+        );
         string pattern = (context.GetEndpoint() as RouteEndpoint)?.RoutePattern.RawText ?? "";
         return target with { KeyStart = pattern.IndexOf('{', StringComparison.Ordinal) };
     }
@@ -112,7 +118,11 @@ internal readonly struct RequestTarget
     /// Decodes the query. <paramref name="values"/> receives the values of <paramref name="names"/>, null if absent.
     /// An unknown or repeated parameter is a problem. Otherwise a misspelled one would be ignored silently.
     /// </summary>
-    public bool TryGetParameters(ReadOnlySpan<string> names, Span<string?> values, [NotNullWhen(false)] out string? problem)
+    public bool TryGetParameters(
+        ReadOnlySpan<string> names,
+        Span<string?> values,
+        [NotNullWhen(false)] out string? problem
+    )
     {
         problem = null;
         ReadOnlySpan<char> query = Query;
@@ -126,17 +136,33 @@ internal readonly struct RequestTarget
 
             int equals = part.IndexOf('=');
             ReadOnlySpan<char> rest = equals < 0 ? default : part[(equals + 1)..];
-            if (!PercentDecoder.TryDecode(equals < 0 ? part : part[..equals], plusIsSpace: true, "a parameter's name", out string name, out problem)
-                || !PercentDecoder.TryDecode(rest, plusIsSpace: true, $"the parameter {Printable(name)}", out string value, out problem))
+            if (
+                !PercentDecoder.TryDecode(
+                    equals < 0 ? part : part[..equals],
+                    plusIsSpace: true,
+                    "a parameter's name",
+                    out string name,
+                    out problem
+                )
+                || !PercentDecoder.TryDecode(
+                    rest,
+                    plusIsSpace: true,
+                    $"the parameter {Printable(name)}",
+                    out string value,
+                    out problem
+                )
+            )
             {
                 break;
             }
 
             int index = names.IndexOf(name);
-            problem = index < 0 ? $"the parameter {Printable(name)} is not known here"
+            problem =
+                index < 0 ? $"the parameter {Printable(name)} is not known here"
                 : values[index] is not null ? $"the parameter {name} is given twice"
                 // Probably an unset variable of a script.
-                : name == "node" && value.Length == 0 ? "the parameter node is empty; omit it to use the node that handles the request"
+                : name == "node" && value.Length == 0
+                    ? "the parameter node is empty; omit it to use the node that handles the request"
                 : null;
             if (problem is not null)
             {

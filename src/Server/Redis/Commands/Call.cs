@@ -37,7 +37,9 @@ internal readonly record struct Call(CommandInfo Info, Command Command, KeySpace
 
     /// <summary>Returns the error if a value would be too long, or null. Call it before the value is built.</summary>
     public string? CheckLength(long bytes) =>
-        bytes > Keys.MaxValueBytes ? $"ERR string exceeds maximum allowed size of {Keys.MaxValueBytes} bytes (Limits:MaxValueBytes)" : null;
+        bytes > Keys.MaxValueBytes
+            ? $"ERR string exceeds maximum allowed size of {Keys.MaxValueBytes} bytes (Limits:MaxValueBytes)"
+            : null;
 
     /// <summary>Reads an expiry as Unix milliseconds. Returns the error, or null.</summary>
     public string? ReadExpiry(int index, TimeUnit unit, bool mustBePositive, out long at)
@@ -65,7 +67,10 @@ internal readonly record struct Call(CommandInfo Info, Command Command, KeySpace
     public string? ReadRanks(int count, out Range range)
     {
         bool isValid = Numbers.TryParse(this[2], out long first) & Numbers.TryParse(this[3], out long last);
-        (first, last) = (Math.Max(0, first < 0 ? count + first : first), Math.Min(count - 1, last < 0 ? count + last : last));
+        (first, last) = (
+            Math.Max(0, first < 0 ? count + first : first),
+            Math.Min(count - 1, last < 0 ? count + last : last)
+        );
         range = first > last ? 0..0 : (int)first..((int)last + 1);
         return isValid ? null : Errors.NoInteger;
     }

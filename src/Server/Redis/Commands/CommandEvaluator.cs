@@ -8,9 +8,7 @@ namespace Diststore.Server.Redis.Commands;
 /// <summary>Evaluates Redis commands: entries in, entries and a reply out. Thread-safe.</summary>
 public sealed class CommandEvaluator : ICommandEvaluator
 {
-    private CommandEvaluator()
-    {
-    }
+    private CommandEvaluator() { }
 
     /// <summary>The evaluator. It has no state.</summary>
     public static CommandEvaluator Instance { get; } = new();
@@ -30,7 +28,8 @@ public sealed class CommandEvaluator : ICommandEvaluator
         string? error;
         try
         {
-            error = !keys.HasValuesFor(command) ? Errors.TooLarge
+            error =
+                !keys.HasValuesFor(command) ? Errors.TooLarge
                 : command.Parts is { } parts ? EvaluateTransaction(command, parts, keys, reply, lua)
                 : Evaluate(command, keys, reply, lua);
         }
@@ -59,16 +58,27 @@ public sealed class CommandEvaluator : ICommandEvaluator
 
         // The session has checked the command, but it may run another release.
         CommandInfo? info = CommandTable.Find(command.Arguments[0]);
-        Func<Call, string?>? evaluate = lua is not null && info?.Kind == CommandKind.Script ? lua.Evaluate : info?.Evaluate;
+        Func<Call, string?>? evaluate =
+            lua is not null && info?.Kind == CommandKind.Script ? lua.Evaluate : info?.Evaluate;
         return info is null || evaluate is null ? Errors.UnknownCommand(command.Arguments)
-            : !info.Takes(command.Arguments.Length) || info.CountKeys(command.Arguments) != command.Keys.Length ? Errors.Arity(info.Name)
+            : !info.Takes(command.Arguments.Length) || info.CountKeys(command.Arguments) != command.Keys.Length
+                ? Errors.Arity(info.Name)
             : info.Grows && keys.IsNearlyFull ? Errors.OutOfMemory
-            : info.Type is { } type && keys.Find(command.Keys[0]) is { } head && CollectionValues.KindOf(head.ContentType) != type ? Errors.WrongType
+            : info.Type is { } type
+            && keys.Find(command.Keys[0]) is { } head
+            && CollectionValues.KindOf(head.ContentType) != type
+                ? Errors.WrongType
             : evaluate(new Call(info, command, keys, reply));
     }
 
     // The keys of EXEC itself are the watched ones. As in Redis, a part that fails does not stop the others.
-    private static string? EvaluateTransaction(Command exec, Command[] parts, KeySpace keys, RespWriter reply, LuaSandbox? lua)
+    private static string? EvaluateTransaction(
+        Command exec,
+        Command[] parts,
+        KeySpace keys,
+        RespWriter reply,
+        LuaSandbox? lua
+    )
     {
         if (keys.IsNearlyFull && parts.Any(static part => CommandTable.Find(part.Arguments[0]) is { Grows: true }))
         {

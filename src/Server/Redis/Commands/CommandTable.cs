@@ -56,14 +56,21 @@ internal sealed record CommandInfo(string Name, int Arity, CommandKind Kind, Fun
     public bool Grows { get; init; }
 
     /// <summary>Whether it needs the right to write.</summary>
-    public bool Writes { get; } = Kind is CommandKind.Write or CommandKind.Script or CommandKind.Publish || Name is "flushdb" or "flushall" or "script";
+    public bool Writes { get; } =
+        Kind is CommandKind.Write or CommandKind.Script or CommandKind.Publish
+        || Name is "flushdb" or "flushall" or "script";
 
     /// <summary>Returns whether a command has a valid number of arguments.</summary>
     public bool Takes(int arguments) => Arity > 0 ? arguments == Arity : arguments >= -Arity;
 
     /// <summary>Returns the number of keys of a command.</summary>
     public int CountKeys(byte[][] arguments) =>
-        Kind == CommandKind.Script ? (Numbers.TryParse(arguments[2], out long count) && count > 0 && count <= arguments.Length - 3 ? (int)count : 0)
+        Kind == CommandKind.Script
+            ? (
+                Numbers.TryParse(arguments[2], out long count) && count > 0 && count <= arguments.Length - 3
+                    ? (int)count
+                    : 0
+            )
         : LastKey >= 0 ? LastKey
         : (arguments.Length - 1) / KeyStep;
 
@@ -83,20 +90,42 @@ internal static class CommandTable
     [
         Text("get", 2, Read, StringCommands.Get),
         new("mget", -2, Read, StringCommands.GetMany) { ReadsValues = true, LastKey = -1 },
-        Text("strlen", 2, Read, StringCommands.Length) with { ReadsValues = false },
+        Text("strlen", 2, Read, StringCommands.Length) with
+        {
+            ReadsValues = false,
+        },
         Text("getrange", 4, Read, StringCommands.GetRange),
         Text("substr", 4, Read, StringCommands.GetRange),
         Text("getbit", 3, Read, StringCommands.GetBit),
         new("lcs", -3, Read, CommonSubsequence.Evaluate) { ReadsValues = true, LastKey = 2 },
         new("set", -3, Write, StringCommands.Set) { Grows = true },
         new("setex", 4, Write, static call => StringCommands.SetExpiring(call, TimeUnit.Seconds)) { Grows = true },
-        new("psetex", 4, Write, static call => StringCommands.SetExpiring(call, TimeUnit.Milliseconds)) { Grows = true },
+        new("psetex", 4, Write, static call => StringCommands.SetExpiring(call, TimeUnit.Milliseconds))
+        {
+            Grows = true,
+        },
         new("setnx", 3, Write, StringCommands.SetManyIfAbsent) { Grows = true },
-        new("mset", -3, Write, StringCommands.SetMany) { Grows = true, LastKey = -1, KeyStep = 2 },
-        new("msetnx", -3, Write, StringCommands.SetManyIfAbsent) { Grows = true, LastKey = -1, KeyStep = 2 },
+        new("mset", -3, Write, StringCommands.SetMany)
+        {
+            Grows = true,
+            LastKey = -1,
+            KeyStep = 2,
+        },
+        new("msetnx", -3, Write, StringCommands.SetManyIfAbsent)
+        {
+            Grows = true,
+            LastKey = -1,
+            KeyStep = 2,
+        },
         Text("getset", 3, Write, StringCommands.GetAndSet),
-        Text("getdel", 2, Write, StringCommands.GetAndDelete) with { Grows = false },
-        Text("getex", -2, Write, StringCommands.GetAndExpire) with { Grows = false },
+        Text("getdel", 2, Write, StringCommands.GetAndDelete) with
+        {
+            Grows = false,
+        },
+        Text("getex", -2, Write, StringCommands.GetAndExpire) with
+        {
+            Grows = false,
+        },
         Text("append", 3, Write, StringCommands.Append),
         Text("setrange", 4, Write, StringCommands.SetRange),
         Text("setbit", 4, Write, StringCommands.SetBit),
@@ -105,7 +134,6 @@ internal static class CommandTable
         Text("incrby", 3, Write, static call => StringCommands.Add(call, 1)),
         Text("decrby", 3, Write, static call => StringCommands.Add(call, -1)),
         Text("incrbyfloat", 3, Write, StringCommands.AddFloat),
-
         Hash("hget", 3, Read, HashCommands.Get),
         Hash("hmget", -3, Read, HashCommands.GetMany),
         Hash("hgetall", 2, Read, HashCommands.GetAll),
@@ -121,8 +149,10 @@ internal static class CommandTable
         Hash("hsetnx", 4, Write, HashCommands.SetIfAbsent),
         Hash("hincrby", 4, Write, HashCommands.Add),
         Hash("hincrbyfloat", 4, Write, HashCommands.AddFloat),
-        Hash("hdel", -3, Write, HashCommands.Delete) with { Grows = false },
-
+        Hash("hdel", -3, Write, HashCommands.Delete) with
+        {
+            Grows = false,
+        },
         List("llen", 2, Read, ListCommands.Count),
         List("lindex", 3, Read, ListCommands.Get),
         List("lrange", 4, Read, ListCommands.GetRange),
@@ -131,11 +161,22 @@ internal static class CommandTable
         List("lpushx", -3, Write, ListCommands.Push),
         List("rpushx", -3, Write, ListCommands.Push),
         List("lset", 4, Write, ListCommands.Set),
-        List("lpop", -2, Write, ListCommands.Pop) with { Grows = false },
-        List("rpop", -2, Write, ListCommands.Pop) with { Grows = false },
-        List("ltrim", 4, Write, ListCommands.Trim) with { Grows = false },
-        List("lrem", 4, Write, ListCommands.Remove) with { Grows = false },
-
+        List("lpop", -2, Write, ListCommands.Pop) with
+        {
+            Grows = false,
+        },
+        List("rpop", -2, Write, ListCommands.Pop) with
+        {
+            Grows = false,
+        },
+        List("ltrim", 4, Write, ListCommands.Trim) with
+        {
+            Grows = false,
+        },
+        List("lrem", 4, Write, ListCommands.Remove) with
+        {
+            Grows = false,
+        },
         Hash("scard", 2, Read, HashCommands.Count, ValueKind.Set),
         Hash("smembers", 2, Read, HashCommands.Members, ValueKind.Set),
         Hash("sismember", 3, Read, HashCommands.Exists, ValueKind.Set),
@@ -143,11 +184,16 @@ internal static class CommandTable
         Hash("srandmember", -2, Read, HashCommands.Draw, ValueKind.Set),
         Hash("sscan", -3, Read, HashCommands.Scan, ValueKind.Set),
         Hash("sadd", -3, Write, HashCommands.AddMembers, ValueKind.Set),
-        Hash("srem", -3, Write, HashCommands.Delete, ValueKind.Set) with { Grows = false },
-
+        Hash("srem", -3, Write, HashCommands.Delete, ValueKind.Set) with
+        {
+            Grows = false,
+        },
         Hash("zcard", 2, Read, HashCommands.Count, ValueKind.SortedSet),
         Hash("zscan", -3, Read, HashCommands.Scan, ValueKind.SortedSet),
-        Hash("zrem", -3, Write, HashCommands.Delete, ValueKind.SortedSet) with { Grows = false },
+        Hash("zrem", -3, Write, HashCommands.Delete, ValueKind.SortedSet) with
+        {
+            Grows = false,
+        },
         Sorted("zscore", 3, Read, SortedSetCommands.Score),
         Sorted("zrank", 3, Read, SortedSetCommands.Rank),
         Sorted("zrevrank", 3, Read, SortedSetCommands.Rank),
@@ -158,49 +204,74 @@ internal static class CommandTable
         Sorted("zrevrangebyscore", -4, Read, SortedSetCommands.GetRange),
         Sorted("zadd", -4, Write, SortedSetCommands.Add),
         Sorted("zincrby", 4, Write, SortedSetCommands.Add),
-        Sorted("zremrangebyscore", 4, Write, SortedSetCommands.RemoveScores) with { Grows = false },
-        Sorted("zremrangebyrank", 4, Write, SortedSetCommands.RemoveRanks) with { Grows = false },
-
+        Sorted("zremrangebyscore", 4, Write, SortedSetCommands.RemoveScores) with
+        {
+            Grows = false,
+        },
+        Sorted("zremrangebyrank", 4, Write, SortedSetCommands.RemoveRanks) with
+        {
+            Grows = false,
+        },
         new("exists", -2, Read, KeyCommands.Count) { LastKey = -1 },
         new("touch", -2, Read, KeyCommands.Count) { LastKey = -1 },
         new("type", 2, Read, KeyCommands.Type),
         new("del", -2, Write, KeyCommands.Delete) { LastKey = -1 },
         new("unlink", -2, Write, KeyCommands.Delete) { LastKey = -1 },
-        new("rename", 3, Write, static call => KeyCommands.Rename(call, replaces: true)) { ReadsValues = true, LastKey = 2 },
-        new("renamenx", 3, Write, static call => KeyCommands.Rename(call, replaces: false)) { ReadsValues = true, LastKey = 2 },
-        new("copy", -3, Write, KeyCommands.Copy) { ReadsValues = true, Grows = true, LastKey = 2 },
+        new("rename", 3, Write, static call => KeyCommands.Rename(call, replaces: true))
+        {
+            ReadsValues = true,
+            LastKey = 2,
+        },
+        new("renamenx", 3, Write, static call => KeyCommands.Rename(call, replaces: false))
+        {
+            ReadsValues = true,
+            LastKey = 2,
+        },
+        new("copy", -3, Write, KeyCommands.Copy)
+        {
+            ReadsValues = true,
+            Grows = true,
+            LastKey = 2,
+        },
         new("expire", -3, Write, static call => KeyCommands.Expire(call, TimeUnit.Seconds)) { ReadsValues = true },
-        new("pexpire", -3, Write, static call => KeyCommands.Expire(call, TimeUnit.Milliseconds)) { ReadsValues = true },
-        new("expireat", -3, Write, static call => KeyCommands.Expire(call, TimeUnit.UnixSeconds)) { ReadsValues = true },
-        new("pexpireat", -3, Write, static call => KeyCommands.Expire(call, TimeUnit.UnixMilliseconds)) { ReadsValues = true },
+        new("pexpire", -3, Write, static call => KeyCommands.Expire(call, TimeUnit.Milliseconds))
+        {
+            ReadsValues = true,
+        },
+        new("expireat", -3, Write, static call => KeyCommands.Expire(call, TimeUnit.UnixSeconds))
+        {
+            ReadsValues = true,
+        },
+        new("pexpireat", -3, Write, static call => KeyCommands.Expire(call, TimeUnit.UnixMilliseconds))
+        {
+            ReadsValues = true,
+        },
         new("persist", 2, Write, KeyCommands.Persist) { ReadsValues = true },
         new("ttl", 2, CommandKind.ReadAtPrimary, static call => KeyCommands.Expiry(call, TimeUnit.Seconds)),
         new("pttl", 2, CommandKind.ReadAtPrimary, static call => KeyCommands.Expiry(call, TimeUnit.Milliseconds)),
         new("expiretime", 2, CommandKind.ReadAtPrimary, static call => KeyCommands.Expiry(call, TimeUnit.UnixSeconds)),
-        new("pexpiretime", 2, CommandKind.ReadAtPrimary, static call => KeyCommands.Expiry(call, TimeUnit.UnixMilliseconds)),
+        new("pexpiretime", 2, CommandKind.ReadAtPrimary, static call =>
+            KeyCommands.Expiry(call, TimeUnit.UnixMilliseconds)
+        ),
         new("scan", -2, CommandKind.Alone),
         new("keys", 2, CommandKind.Alone),
         new("dbsize", 1, CommandKind.Alone),
         new("flushdb", -1, CommandKind.Alone),
         new("flushall", -1, CommandKind.Alone),
-
         new("watch", -2, CommandKind.ReadAtPrimary, static call => call.Ok()) { LastKey = -1 },
         new("unwatch", 1, Session),
         new("multi", 1, Session),
         new("exec", 1, Session),
         new("discard", 1, Session),
-
         new("eval", -3, CommandKind.Script) { ReadsValues = true },
         new("evalsha", -3, CommandKind.Script) { ReadsValues = true },
         new("script", -2, CommandKind.Alone),
-
         new("publish", 3, CommandKind.Publish),
         new("subscribe", -2, CommandKind.Listen),
         new("psubscribe", -2, CommandKind.Listen),
         new("unsubscribe", -1, CommandKind.Listen),
         new("punsubscribe", -1, CommandKind.Listen),
         new("pubsub", -2, CommandKind.Listen),
-
         new("hello", -1, Session),
         new("auth", -2, Session),
         new("select", 2, Session),
@@ -219,31 +290,57 @@ internal static class CommandTable
     ];
 
     private static readonly FrozenDictionary<string, CommandInfo>.AlternateLookup<ReadOnlySpan<char>> ByName =
-        All.ToFrozenDictionary(static command => command.Name, StringComparer.Ordinal).GetAlternateLookup<ReadOnlySpan<char>>();
+        All.ToFrozenDictionary(static command => command.Name, StringComparer.Ordinal)
+            .GetAlternateLookup<ReadOnlySpan<char>>();
 
     /// <summary>Finds a command by its name in any case.</summary>
     public static CommandInfo? Find(ReadOnlySpan<byte> name)
     {
         Span<char> lower = stackalloc char[MaxNameBytes];
-        return Ascii.ToLower(name, lower, out int length) == System.Buffers.OperationStatus.Done && ByName.TryGetValue(lower[..length], out CommandInfo? found)
+        return
+            Ascii.ToLower(name, lower, out int length) == System.Buffers.OperationStatus.Done
+            && ByName.TryGetValue(lower[..length], out CommandInfo? found)
             ? found
             : null;
     }
 
     // Commands for the value of one key, which must have that type.
-    private static CommandInfo Typed(ValueKind type, string name, int arity, CommandKind kind, Func<Call, string?> evaluate) =>
-        new(name, arity, kind, evaluate) { Type = type, ReadsValues = true, Grows = kind == Write };
+    private static CommandInfo Typed(
+        ValueKind type,
+        string name,
+        int arity,
+        CommandKind kind,
+        Func<Call, string?> evaluate
+    ) =>
+        new(name, arity, kind, evaluate)
+        {
+            Type = type,
+            ReadsValues = true,
+            Grows = kind == Write,
+        };
 
     private static CommandInfo Text(string name, int arity, CommandKind kind, Func<Call, string?> evaluate) =>
         Typed(ValueKind.String, name, arity, kind, evaluate);
 
     private static CommandInfo Hash(
-        string name, int arity, CommandKind kind, Func<Call, Dictionary<string, string>, string?> evaluate, ValueKind type = ValueKind.Hash) =>
-        Typed(type, name, arity, kind, HashCommands.Of(evaluate));
+        string name,
+        int arity,
+        CommandKind kind,
+        Func<Call, Dictionary<string, string>, string?> evaluate,
+        ValueKind type = ValueKind.Hash
+    ) => Typed(type, name, arity, kind, HashCommands.Of(evaluate));
 
-    private static CommandInfo List(string name, int arity, CommandKind kind, Func<Call, List<string>, string?> evaluate) =>
-        Typed(ValueKind.List, name, arity, kind, ListCommands.Of(evaluate));
+    private static CommandInfo List(
+        string name,
+        int arity,
+        CommandKind kind,
+        Func<Call, List<string>, string?> evaluate
+    ) => Typed(ValueKind.List, name, arity, kind, ListCommands.Of(evaluate));
 
-    private static CommandInfo Sorted(string name, int arity, CommandKind kind, Func<Call, List<SortedSetCommands.Member>, string?> evaluate) =>
-        Typed(ValueKind.SortedSet, name, arity, kind, SortedSetCommands.Of(evaluate));
+    private static CommandInfo Sorted(
+        string name,
+        int arity,
+        CommandKind kind,
+        Func<Call, List<SortedSetCommands.Member>, string?> evaluate
+    ) => Typed(ValueKind.SortedSet, name, arity, kind, SortedSetCommands.Of(evaluate));
 }

@@ -24,7 +24,9 @@ internal static class CommonSubsequence
             wantsRanges |= option == "IDX";
             wantsRangeLengths |= option == "WITHMATCHLEN";
             bool hasNumber = option == "MINMATCHLEN" && ++i < call.Count;
-            if (hasNumber ? !Numbers.TryParse(call[i], out minLength) : option is not ("LEN" or "IDX" or "WITHMATCHLEN"))
+            if (
+                hasNumber ? !Numbers.TryParse(call[i], out minLength) : option is not ("LEN" or "IDX" or "WITHMATCHLEN")
+            )
             {
                 return hasNumber ? Errors.NoInteger : Errors.Syntax;
             }
@@ -35,7 +37,8 @@ internal static class CommonSubsequence
             return "ERR If you want both the length and indexes, please just use IDX.";
         }
 
-        byte[] first = call.Keys.ValueOf(call.Key) ?? [], second = call.Keys.ValueOf(call.Command.Keys[1]) ?? [];
+        byte[] first = call.Keys.ValueOf(call.Key) ?? [],
+            second = call.Keys.ValueOf(call.Command.Keys[1]) ?? [];
         long cells = (first.Length + 1L) * (second.Length + 1L);
         if (cells > MaxCells)
         {
@@ -47,8 +50,13 @@ internal static class CommonSubsequence
         int length = matches.Sum(static match => match.Length);
         if (!wantsRanges)
         {
-            return wantsLength ? call.Integer(length)
-                : call.Value([.. Enumerable.Reverse(matches).SelectMany(match => first[match.First..(match.First + match.Length)])]);
+            return wantsLength
+                ? call.Integer(length)
+                : call.Value([
+                    .. Enumerable
+                        .Reverse(matches)
+                        .SelectMany(match => first[match.First..(match.First + match.Length)]),
+                ]);
         }
 
         matches.RemoveAll(match => match.Length < minLength);
@@ -68,12 +76,15 @@ internal static class CommonSubsequence
         {
             for (int j = 1; j <= second.Length; j++)
             {
-                lengths[i, j] = first[i - 1] == second[j - 1] ? (ushort)(lengths[i - 1, j - 1] + 1) : Math.Max(lengths[i - 1, j], lengths[i, j - 1]);
+                lengths[i, j] =
+                    first[i - 1] == second[j - 1]
+                        ? (ushort)(lengths[i - 1, j - 1] + 1)
+                        : Math.Max(lengths[i - 1, j], lengths[i, j - 1]);
             }
         }
 
         var matches = new List<Match>();
-        for ((int i, int j) = (first.Length, second.Length); i > 0 && j > 0;)
+        for ((int i, int j) = (first.Length, second.Length); i > 0 && j > 0; )
         {
             int common = 0;
             while (i > 0 && j > 0 && first[i - 1] == second[j - 1])

@@ -22,7 +22,11 @@ internal static class Databases
 
     private const string Encoded = "%/";
 
-    private static readonly string[] Prefixes = ["", .. Enumerable.Range(1, Count - 1).Select(static number => $"{Reserved}{number}/")];
+    private static readonly string[] Prefixes =
+    [
+        "",
+        .. Enumerable.Range(1, Count - 1).Select(static number => $"{Reserved}{number}/"),
+    ];
 
     /// <summary>Returns the prefix of the keys that are not encoded.</summary>
     public static string PrefixOf(int database) => Prefixes[database];
@@ -39,7 +43,9 @@ internal static class Databases
     {
         bool isNumber = Numbers.TryParse(argument, out long number);
         database = (int)number;
-        return !isNumber ? Errors.NoInteger : number is < 0 or >= Count ? Errors.NoDatabase : null;
+        return !isNumber ? Errors.NoInteger
+            : number is < 0 or >= Count ? Errors.NoDatabase
+            : null;
     }
 
     /// <summary>Returns the stored key; <see langword="null"/> if it would be longer than <see cref="KeyRules.MaxBytes"/>.</summary>
@@ -74,7 +80,8 @@ internal static class Databases
     public static byte[]? FromStored(int database, string stored)
     {
         (string plain, string binary) = (PrefixOf(database), BinaryPrefixOf(database));
-        byte[]? key = stored.StartsWith(binary, StringComparison.Ordinal) ? Decode(stored.AsSpan(binary.Length))
+        byte[]? key =
+            stored.StartsWith(binary, StringComparison.Ordinal) ? Decode(stored.AsSpan(binary.Length))
             : stored.StartsWith(plain, StringComparison.Ordinal) ? Encoding.UTF8.GetBytes(stored[plain.Length..])
             : null;
 
@@ -83,9 +90,14 @@ internal static class Databases
     }
 
     /// <summary>Returns the key that the clients of its database know; <see langword="null"/> if no database has the stored key.</summary>
-    public static byte[]? FromStored(string stored) => stored.StartsWith(Reserved, StringComparison.Ordinal)
-        ? Enumerable.Range(0, Count).Reverse().Select(database => FromStored(database, stored)).FirstOrDefault(static key => key is not null)
-        : Encoding.UTF8.GetBytes(stored);
+    public static byte[]? FromStored(string stored) =>
+        stored.StartsWith(Reserved, StringComparison.Ordinal)
+            ? Enumerable
+                .Range(0, Count)
+                .Reverse()
+                .Select(database => FromStored(database, stored))
+                .FirstOrDefault(static key => key is not null)
+            : Encoding.UTF8.GetBytes(stored);
 
     private static byte[] Decode(ReadOnlySpan<char> text)
     {
@@ -93,8 +105,14 @@ internal static class Databases
         for (int i = 0; i < text.Length; i++)
         {
             byte escaped = 0;
-            bool isEscape = text[i..] is ['%', _, _, ..]
-                && byte.TryParse(text.Slice(i + 1, 2), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out escaped);
+            bool isEscape =
+                text[i..] is ['%', _, _, ..]
+                && byte.TryParse(
+                    text.Slice(i + 1, 2),
+                    NumberStyles.AllowHexSpecifier,
+                    CultureInfo.InvariantCulture,
+                    out escaped
+                );
             key.Add(isEscape ? escaped : (byte)text[i]);
             i += isEscape ? 2 : 0;
         }

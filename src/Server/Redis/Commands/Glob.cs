@@ -7,15 +7,18 @@ internal static class Glob
     public const int MaxBytes = 256;
 
     /// <summary>Returns the error for a pattern that is too long, or null.</summary>
-    public static string? Check(byte[] pattern) => pattern.Length > MaxBytes ? $"ERR a pattern may have at most {MaxBytes} bytes" : null;
+    public static string? Check(byte[] pattern) =>
+        pattern.Length > MaxBytes ? $"ERR a pattern may have at most {MaxBytes} bytes" : null;
 
     /// <summary>Returns the bytes with which every match begins.</summary>
-    public static ReadOnlySpan<byte> PrefixOf(ReadOnlySpan<byte> pattern) => pattern.IndexOfAny("*?[\\"u8) is >= 0 and int end ? pattern[..end] : pattern;
+    public static ReadOnlySpan<byte> PrefixOf(ReadOnlySpan<byte> pattern) =>
+        pattern.IndexOfAny("*?[\\"u8) is >= 0 and int end ? pattern[..end] : pattern;
 
     /// <summary>Returns whether the whole text matches. Only the last <c>*</c> is tried again, so no pattern takes exponential time.</summary>
     public static bool Matches(ReadOnlySpan<byte> pattern, ReadOnlySpan<byte> text)
     {
-        int at = 0, index = 0;
+        int at = 0,
+            index = 0;
         (int At, int Index) star = (-1, 0);
         while (index < text.Length)
         {
@@ -49,7 +52,8 @@ internal static class Glob
             return first == '?' || (first == '\\' && at < pattern.Length ? pattern[at++] : first) == next;
         }
 
-        bool isNegated = at < pattern.Length && pattern[at] == '^', isFound = false;
+        bool isNegated = at < pattern.Length && pattern[at] == '^',
+            isFound = false;
         for (at += isNegated ? 1 : 0; at < pattern.Length && pattern[at] != ']'; at++)
         {
             (byte from, byte to, int skipped) = pattern[at..] switch

@@ -13,25 +13,28 @@ namespace Diststore.Server.Redis.Commands;
 internal static class HashCommands
 {
     /// <summary>Returns a command that decodes its hash first.</summary>
-    public static Func<Call, string?> Of(Func<Call, Dictionary<string, string>, string?> command) => call =>
-    {
-        if (call.Items() is not { } items)
+    public static Func<Call, string?> Of(Func<Call, Dictionary<string, string>, string?> command) =>
+        call =>
         {
-            return Errors.Malformed;
-        }
+            if (call.Items() is not { } items)
+            {
+                return Errors.Malformed;
+            }
 
-        var fields = new Dictionary<string, string>(items.Count / 2, StringComparer.Ordinal);
-        for (int i = 0; i < items.Count; i++)
-        {
-            fields[items[i]] = CollectionValues.HasPairs(call.Info.Type!.Value) ? items[++i] : "";
-        }
+            var fields = new Dictionary<string, string>(items.Count / 2, StringComparer.Ordinal);
+            for (int i = 0; i < items.Count; i++)
+            {
+                fields[items[i]] = CollectionValues.HasPairs(call.Info.Type!.Value) ? items[++i] : "";
+            }
 
-        return command(call, fields);
-    };
+            return command(call, fields);
+        };
 
-    public static string? Get(Call call, Dictionary<string, string> fields) => call.ItemOrNull(fields.GetValueOrDefault(call.Text(2)));
+    public static string? Get(Call call, Dictionary<string, string> fields) =>
+        call.ItemOrNull(fields.GetValueOrDefault(call.Text(2)));
 
-    public static string? GetMany(Call call, Dictionary<string, string> fields) => call.Array([.. call.Texts(2).Select(fields.GetValueOrDefault)]);
+    public static string? GetMany(Call call, Dictionary<string, string> fields) =>
+        call.Array([.. call.Texts(2).Select(fields.GetValueOrDefault)]);
 
     public static string? GetAll(Call call, Dictionary<string, string> fields)
     {
@@ -46,9 +49,11 @@ internal static class HashCommands
 
     public static string? Count(Call call, Dictionary<string, string> fields) => call.Integer(fields.Count);
 
-    public static string? Exists(Call call, Dictionary<string, string> fields) => call.Integer(fields.ContainsKey(call.Text(2)));
+    public static string? Exists(Call call, Dictionary<string, string> fields) =>
+        call.Integer(fields.ContainsKey(call.Text(2)));
 
-    public static string? Length(Call call, Dictionary<string, string> fields) => call.Integer(fields.GetValueOrDefault(call.Text(2), "").Length);
+    public static string? Length(Call call, Dictionary<string, string> fields) =>
+        call.Integer(fields.GetValueOrDefault(call.Text(2), "").Length);
 
     public static string? Set(Call call, Dictionary<string, string> fields)
     {
@@ -135,8 +140,11 @@ internal static class HashCommands
     public static string? Draw(Call call, Dictionary<string, string> fields)
     {
         long count = 1;
-        string? error = call.Count > 2 && !Numbers.TryParse(call[2], out count) ? Errors.NoInteger
-            : call.Count > 4 || (call.Count == 4 && (call.Info.Name, Call.Option(call[3])) != ("hrandfield", "WITHVALUES")) ? Errors.Syntax
+        string? error =
+            call.Count > 2 && !Numbers.TryParse(call[2], out count) ? Errors.NoInteger
+            : call.Count > 4
+            || (call.Count == 4 && (call.Info.Name, Call.Option(call[3])) != ("hrandfield", "WITHVALUES"))
+                ? Errors.Syntax
             : count < -Command.MaxKeys ? $"ERR value is out of range: at most {Command.MaxKeys} fields can be drawn"
             : null;
         if (error is not null)
@@ -146,12 +154,18 @@ internal static class HashCommands
 
         // Names are drawn with their values. Otherwise 10,000 look-ups of a long name would hash gigabytes.
         KeyValuePair<string, string>[] drawn = [.. fields];
-        drawn = count >= 0 || drawn.Length == 0 ? [.. drawn.Shuffle().Take(int.CreateSaturating(count))] : Random.Shared.GetItems(drawn, (int)-count);
+        drawn =
+            count >= 0 || drawn.Length == 0
+                ? [.. drawn.Shuffle().Take(int.CreateSaturating(count))]
+                : Random.Shared.GetItems(drawn, (int)-count);
         return call.Count switch
         {
             2 => call.ItemOrNull(drawn.FirstOrDefault().Key),
             3 => call.Array([.. drawn.Select(static field => field.Key)]),
-            _ => call.Array([.. drawn.SelectMany(static field => new[] { field.Key, field.Value })], inPairs: call.Reply.Protocol == 3),
+            _ => call.Array(
+                [.. drawn.SelectMany(static field => new[] { field.Key, field.Value })],
+                inPairs: call.Reply.Protocol == 3
+            ),
         };
     }
 
@@ -170,7 +184,9 @@ internal static class HashCommands
             return "ERR the pattern is too long for so many bytes";
         }
 
-        var matching = fields.Where(field => Glob.Matches(options.Pattern, Encoding.Latin1.GetBytes(field.Key))).ToDictionary();
+        var matching = fields
+            .Where(field => Glob.Matches(options.Pattern, Encoding.Latin1.GetBytes(field.Key)))
+            .ToDictionary();
         call.Reply.Array(2);
         call.Reply.Bulk("0");
         return call.Array(options.OmitsValues || call.Info.Type == ValueKind.Set ? matching.Keys : ItemsOf(matching));
@@ -180,7 +196,8 @@ internal static class HashCommands
     public static string? Store(Call call, IEnumerable<KeyValuePair<string, string>> fields) =>
         call.Store(call.Info.Type == ValueKind.Set ? [.. fields.Select(static field => field.Key)] : ItemsOf(fields));
 
-    private static byte[] NumberOf(Call call, Dictionary<string, string> fields) => Encoding.Latin1.GetBytes(fields.GetValueOrDefault(call.Text(2), "0"));
+    private static byte[] NumberOf(Call call, Dictionary<string, string> fields) =>
+        Encoding.Latin1.GetBytes(fields.GetValueOrDefault(call.Text(2), "0"));
 
     private static string[] ItemsOf(IEnumerable<KeyValuePair<string, string>> fields) =>
         [.. fields.SelectMany(static field => new[] { field.Key, field.Value })];

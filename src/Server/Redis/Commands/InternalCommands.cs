@@ -12,20 +12,44 @@ internal static class InternalCommands
     private const byte CommitName = 3;
 
     /// <summary>Returns a part of a transaction whose reply is known already, such as that of PING.</summary>
-    public static Command Literal(byte[] reply) => new([[LiteralName], reply], []);
+    public static Command Literal(byte[] reply) =>
+        new(
+            [
+                [LiteralName],
+                reply,
+            ],
+            []
+        );
 
     /// <summary>Returns a command that deletes stored keys.</summary>
-    public static Command Delete(string[] keys) => new([[DeleteName]], keys);
+    public static Command Delete(string[] keys) =>
+        new(
+            [
+                [DeleteName],
+            ],
+            keys
+        );
 
     /// <summary>Returns a command whose reply has all that is needed to evaluate commands with these keys in another process.</summary>
-    public static Command Load(string[] keys) => new([[LoadName]], keys, ReadsValues: true);
+    public static Command Load(string[] keys) =>
+        new(
+            [
+                [LoadName],
+            ],
+            keys,
+            ReadsValues: true
+        );
 
     /// <summary>Reads the reply to <see cref="Load"/>, which must be no error.</summary>
     public static KeySpace ReadLoaded(string[] keys, byte[] reply, int maxValueBytes)
     {
         using var reader = new BinaryReader(new MemoryStream(reply, 1, reply.Length - 1));
         (var now, bool isNearlyFull) = (new DateTimeOffset(reader.ReadInt64(), TimeSpan.Zero), reader.ReadBoolean());
-        var states = keys.ToDictionary(static key => key, key => KeyState.Of(ReadEntry(reader, key)), StringComparer.Ordinal);
+        var states = keys.ToDictionary(
+            static key => key,
+            key => KeyState.Of(ReadEntry(reader, key)),
+            StringComparer.Ordinal
+        );
         return new KeySpace(states, now, maxValueBytes, isNearlyFull);
     }
 
@@ -50,8 +74,18 @@ internal static class InternalCommands
         }
 
         // An absent key may have been set and deleted meanwhile, but a key that has expired meanwhile has changed.
-        LogPosition[] versions = [.. loaded.Stored.Values.Select(static state => state.Live?.Version ?? LogPosition.Zero)];
-        return new Command([[CommitName], bytes.ToArray()], [.. loaded.Stored.Keys], Versions: versions);
+        LogPosition[] versions =
+        [
+            .. loaded.Stored.Values.Select(static state => state.Live?.Version ?? LogPosition.Zero),
+        ];
+        return new Command(
+            [
+                [CommitName],
+                bytes.ToArray(),
+            ],
+            [.. loaded.Stored.Keys],
+            Versions: versions
+        );
     }
 
     /// <summary>Evaluates a command and returns true, if it is one of these.</summary>
@@ -69,7 +103,9 @@ internal static class InternalCommands
                 reply.Raw(WriteLoaded(command.Keys, keys));
                 return true;
             case [[CommitName], byte[] changes]:
-                bool isUnchanged = command.Keys.Select(key => keys.Find(key)?.Version ?? LogPosition.Zero).SequenceEqual(command.Versions!);
+                bool isUnchanged = command
+                    .Keys.Select(key => keys.Find(key)?.Version ?? LogPosition.Zero)
+                    .SequenceEqual(command.Versions!);
                 reply.Integer(isUnchanged && TryApply(changes, keys));
                 return true;
             default:
@@ -132,6 +168,12 @@ internal static class InternalCommands
         var version = new LogPosition(reader.ReadInt64(), reader.ReadInt64());
         (string type, long expiry, int length) = (reader.ReadString(), reader.ReadInt64(), reader.ReadInt32());
         DateTimeOffset? expiresAt = expiry == 0 ? null : new DateTimeOffset(expiry, TimeSpan.Zero);
-        return new Entry(key, length < 0 ? null : reader.ReadBytes(length), type == "" ? null : type, version, expiresAt);
+        return new Entry(
+            key,
+            length < 0 ? null : reader.ReadBytes(length),
+            type == "" ? null : type,
+            version,
+            expiresAt
+        );
     }
 }

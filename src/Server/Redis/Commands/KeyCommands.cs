@@ -7,7 +7,8 @@ namespace Diststore.Server.Redis.Commands;
 /// <summary>The commands for keys of any type, and for their expiry.</summary>
 internal static class KeyCommands
 {
-    public static string? Count(Call call) => call.Integer(call.Command.Keys.Count(key => call.Keys.Find(key) is not null));
+    public static string? Count(Call call) =>
+        call.Integer(call.Command.Keys.Count(key => call.Keys.Find(key) is not null));
 
     public static string? Delete(Call call) => call.Integer(call.Command.Keys.Count(call.Keys.Delete));
 
@@ -31,7 +32,11 @@ internal static class KeyCommands
     // The session has used the option DB for the second key.
     public static string? Copy(Call call) =>
         ReadCopyOptions(call.Command.Arguments, out _, out bool replaces)
-        ?? (call.Key == call.Command.Keys[1] ? "ERR source and destination objects are the same" : call.Integer(TryCopy(call, replaces)));
+        ?? (
+            call.Key == call.Command.Keys[1]
+                ? "ERR source and destination objects are the same"
+                : call.Integer(TryCopy(call, replaces))
+        );
 
     /// <summary>Reads the options of COPY. Returns the error, or null.</summary>
     public static string? ReadCopyOptions(byte[][] arguments, out int? database, out bool replaces)
@@ -62,9 +67,17 @@ internal static class KeyCommands
     public static string? Expire(Call call, TimeUnit unit)
     {
         string[] options = [.. call.Command.Arguments.Skip(3).Select(Call.Option)];
-        (bool nx, bool xx, bool gt, bool lt) = (options.Contains("NX"), options.Contains("XX"), options.Contains("GT"), options.Contains("LT"));
+        (bool nx, bool xx, bool gt, bool lt) = (
+            options.Contains("NX"),
+            options.Contains("XX"),
+            options.Contains("GT"),
+            options.Contains("LT")
+        );
         long at = 0;
-        string? error = Array.FindIndex(options, static option => option is not ("NX" or "XX" or "GT" or "LT")) is >= 0 and int unknown
+        string? error =
+            Array.FindIndex(options, static option => option is not ("NX" or "XX" or "GT" or "LT"))
+                is >= 0
+                    and int unknown
                 ? $"ERR Unsupported option {Errors.Quote(call[3 + unknown])}"
             : nx && (xx || gt || lt) ? "ERR NX and XX, GT or LT options at the same time are not compatible"
             : gt && lt ? "ERR GT and LT options at the same time are not compatible"
@@ -77,7 +90,13 @@ internal static class KeyCommands
         // A key without an expiry lives longest.
         EntryHead? head = call.Keys.Find(call.Key);
         long? current = head?.ExpiresAt?.ToUnixTimeMilliseconds();
-        if (head is null || (nx && current is not null) || (xx && current is null) || (gt && !(at > current)) || (lt && at >= current))
+        if (
+            head is null
+            || (nx && current is not null)
+            || (xx && current is null)
+            || (gt && !(at > current))
+            || (lt && at >= current)
+        )
         {
             return call.Integer(false);
         }
@@ -107,7 +126,9 @@ internal static class KeyCommands
         }
 
         long milliseconds = unit is TimeUnit.Seconds or TimeUnit.Milliseconds ? at - call.Now : at;
-        return call.Integer(unit is TimeUnit.Seconds or TimeUnit.UnixSeconds ? (milliseconds + 500) / 1000 : milliseconds);
+        return call.Integer(
+            unit is TimeUnit.Seconds or TimeUnit.UnixSeconds ? (milliseconds + 500) / 1000 : milliseconds
+        );
     }
 
     private static bool TryCopy(Call call, bool replaces)

@@ -12,9 +12,12 @@ internal static class ListCommands
     public static string? Count(Call call, List<string> items) => call.Integer(items.Count);
 
     public static string? Get(Call call, List<string> items) =>
-        items.Count == 0 ? call.ItemOrNull(null) : ReadIndex(call, items, out int? index) ?? call.ItemOrNull(index is { } at ? items[at] : null);
+        items.Count == 0
+            ? call.ItemOrNull(null)
+            : ReadIndex(call, items, out int? index) ?? call.ItemOrNull(index is { } at ? items[at] : null);
 
-    public static string? GetRange(Call call, List<string> items) => call.ReadRanks(items.Count, out Range range) ?? call.Array(items[range]);
+    public static string? GetRange(Call call, List<string> items) =>
+        call.ReadRanks(items.Count, out Range range) ?? call.Array(items[range]);
 
     /// <summary>LPUSH, RPUSH, and with an X at the end only to a list that exists.</summary>
     public static string? Push(Call call, List<string> items)
@@ -52,7 +55,14 @@ internal static class ListCommands
     public static string? Set(Call call, List<string> items)
     {
         int? index = null;
-        if ((items.Count == 0 ? "ERR no such key" : ReadIndex(call, items, out index) ?? (index is null ? "ERR index out of range" : null)) is { } error)
+        if (
+            (
+                items.Count == 0
+                    ? "ERR no such key"
+                    : ReadIndex(call, items, out index) ?? (index is null ? "ERR index out of range" : null)
+            ) is
+            { } error
+        )
         {
             return error;
         }
@@ -61,7 +71,8 @@ internal static class ListCommands
         return call.Store(items) ?? call.Ok();
     }
 
-    public static string? Trim(Call call, List<string> items) => call.ReadRanks(items.Count, out Range range) ?? call.Store(items[range]) ?? call.Ok();
+    public static string? Trim(Call call, List<string> items) =>
+        call.ReadRanks(items.Count, out Range range) ?? call.Store(items[range]) ?? call.Ok();
 
     /// <summary>Removes the first items with a value; with a negative count the last ones, and with 0 all.</summary>
     public static string? Remove(Call call, List<string> items)
@@ -82,7 +93,8 @@ internal static class ListCommands
     private static string? ReadIndex(Call call, List<string> items, out int? index)
     {
         bool isNumber = Numbers.TryParse(call[2], out long number);
-        index = number < -items.Count || number >= items.Count ? null : (int)(number < 0 ? items.Count + number : number);
+        index =
+            number < -items.Count || number >= items.Count ? null : (int)(number < 0 ? items.Count + number : number);
         return isNumber ? null : Errors.NoInteger;
     }
 }

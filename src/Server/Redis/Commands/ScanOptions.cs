@@ -13,7 +13,10 @@ internal readonly record struct ScanOptions(long Cursor, byte[] Pattern, string?
     /// <summary>Reads them. Returns the error, or null.</summary>
     public static string? Read(byte[][] arguments, int cursorAt, out ScanOptions options)
     {
-        bool isValid = Utf8Parser.TryParse(arguments[cursorAt], out long cursor, out int read) && read == arguments[cursorAt].Length && cursor >= 0;
+        bool isValid =
+            Utf8Parser.TryParse(arguments[cursorAt], out long cursor, out int read)
+            && read == arguments[cursorAt].Length
+            && cursor >= 0;
         options = new ScanOptions(cursor, [(byte)'*']);
         for (int i = cursorAt + 1; isValid && i < arguments.Length; i++)
         {

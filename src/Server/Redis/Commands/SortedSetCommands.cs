@@ -8,13 +8,23 @@ namespace Diststore.Server.Redis.Commands;
 internal static class SortedSetCommands
 {
     /// <summary>Returns a command that decodes its sorted set first.</summary>
-    public static Func<Call, string?> Of(Func<Call, List<Member>, string?> command) => HashCommands.Of((call, fields) =>
-    {
-        List<Member> members =
-            [.. fields.Select(static field => new Member(field.Key, Numbers.ParseFloat(Encoding.Latin1.GetBytes(field.Value)) ?? double.NaN))];
-        call.Keys.Spend(Call.ItemCost * 4L * members.Count); // to parse, sort and format the scores
-        return members.Exists(static member => double.IsNaN(member.Score)) ? Errors.Malformed : command(call, members);
-    });
+    public static Func<Call, string?> Of(Func<Call, List<Member>, string?> command) =>
+        HashCommands.Of(
+            (call, fields) =>
+            {
+                List<Member> members =
+                [
+                    .. fields.Select(static field => new Member(
+                        field.Key,
+                        Numbers.ParseFloat(Encoding.Latin1.GetBytes(field.Value)) ?? double.NaN
+                    )),
+                ];
+                call.Keys.Spend(Call.ItemCost * 4L * members.Count); // to parse, sort and format the scores
+                return members.Exists(static member => double.IsNaN(member.Score))
+                    ? Errors.Malformed
+                    : command(call, members);
+            }
+        );
 
     public static string? Score(Call call, List<Member> members)
     {
@@ -36,11 +46,25 @@ internal static class SortedSetCommands
     /// <summary>ZADD, and ZINCRBY, which is ZADD with the option INCR.</summary>
     public static string? Add(Call call, List<Member> members)
     {
-        string[] options = call.Info.Name == "zincrby" ? []
-            : [.. call.Command.Arguments.Skip(2).Select(Call.Option).TakeWhile(static option => option is "NX" or "XX" or "GT" or "LT" or "CH" or "INCR")];
-        (bool nx, bool xx, bool gt, bool lt) = (options.Contains("NX"), options.Contains("XX"), options.Contains("GT"), options.Contains("LT"));
+        string[] options =
+            call.Info.Name == "zincrby"
+                ? []
+                :
+                [
+                    .. call
+                        .Command.Arguments.Skip(2)
+                        .Select(Call.Option)
+                        .TakeWhile(static option => option is "NX" or "XX" or "GT" or "LT" or "CH" or "INCR"),
+                ];
+        (bool nx, bool xx, bool gt, bool lt) = (
+            options.Contains("NX"),
+            options.Contains("XX"),
+            options.Contains("GT"),
+            options.Contains("LT")
+        );
         (bool increments, int first) = (call.Info.Name == "zincrby" || options.Contains("INCR"), 2 + options.Length);
-        string? error = first == call.Count || (call.Count - first) % 2 == 1 ? Errors.Syntax
+        string? error =
+            first == call.Count || (call.Count - first) % 2 == 1 ? Errors.Syntax
             : nx && xx ? "ERR XX and NX options at the same time are not compatible"
             : (nx && (gt || lt)) || (gt && lt) ? "ERR GT, LT, and/or NX options at the same time are not compatible"
             : increments && call.Count - first > 2 ? "ERR INCR option supports a single increment-element pair"
@@ -51,15 +75,27 @@ internal static class SortedSetCommands
         {
             Member? former = all.GetValueOrDefault(call.Text(i + 1));
             double? score = Numbers.ParseFloat(call[i]) + (increments ? former?.Score ?? 0 : 0);
-            error = score is null ? Errors.NoFloat : score is double.NaN && !nx ? "ERR resulting score is not a number (NaN)" : null;
-            if (error is null && (former is null ? !xx : !nx && !(gt && score <= former.Score) && !(lt && score >= former.Score)))
+            error =
+                score is null ? Errors.NoFloat
+                : score is double.NaN && !nx ? "ERR resulting score is not a number (NaN)"
+                : null;
+            if (
+                error is null
+                && (former is null ? !xx : !nx && !(gt && score <= former.Score) && !(lt && score >= former.Score))
+            )
             {
                 all[call.Text(i + 1)] = last = new Member(call.Text(i + 1), score!.Value);
                 changed += score == former?.Score ? 0 : 1;
             }
         }
 
-        error ??= changed > 0 ? Store(call, all.Values.OrderBy(static one => one.Score).ThenBy(static one => one.Name, StringComparer.Ordinal)) : null;
+        error ??=
+            changed > 0
+                ? Store(
+                    call,
+                    all.Values.OrderBy(static one => one.Score).ThenBy(static one => one.Name, StringComparer.Ordinal)
+                )
+                : null;
         if (error is not null || !increments)
         {
             return error ?? call.Integer(options.Contains("CH") ? changed : all.Count - members.Count);
@@ -73,7 +109,10 @@ internal static class SortedSetCommands
     public static string? GetRange(Call call, List<Member> members)
     {
         string name = call.Info.Name;
-        (bool isReversed, bool isByScore) = (name.StartsWith("zrev", StringComparison.Ordinal), name.EndsWith("byscore", StringComparison.Ordinal));
+        (bool isReversed, bool isByScore) = (
+            name.StartsWith("zrev", StringComparison.Ordinal),
+            name.EndsWith("byscore", StringComparison.Ordinal)
+        );
         (bool hasScores, long offset, long count) = (false, 0, -1);
         for (int i = 4; i < call.Count; i++)
         {
@@ -101,13 +140,25 @@ internal static class SortedSetCommands
         }
 
         (Range ranks, Predicate<Member> includes) = (.., static _ => true);
-        string? error = isByScore ? ReadScores(call[isReversed ? 3 : 2], call[isReversed ? 2 : 3], out includes)
+        string? error =
+            isByScore ? ReadScores(call[isReversed ? 3 : 2], call[isReversed ? 2 : 3], out includes)
             : count != -1 ? "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX"
             : call.ReadRanks(members.Count, out ranks);
         members = isReversed ? [.. Enumerable.Reverse(members)] : members;
-        return error ?? Write(call, hasScores, !isByScore ? members[ranks]
-            : offset < 0 ? []
-            : [.. members.FindAll(includes).Skip(int.CreateSaturating(offset)).Take(count < 0 ? int.MaxValue : int.CreateSaturating(count))]);
+        return error
+            ?? Write(
+                call,
+                hasScores,
+                !isByScore ? members[ranks]
+                    : offset < 0 ? []
+                    :
+                    [
+                        .. members
+                            .FindAll(includes)
+                            .Skip(int.CreateSaturating(offset))
+                            .Take(count < 0 ? int.MaxValue : int.CreateSaturating(count)),
+                    ]
+            );
     }
 
     public static string? RemoveScores(Call call, List<Member> members) =>
@@ -146,8 +197,13 @@ internal static class SortedSetCommands
     private static string? ReadScores(byte[] min, byte[] max, out Predicate<Member> includes)
     {
         (bool isAbove, bool isBelow) = (min is [(byte)'(', ..], max is [(byte)'(', ..]);
-        (double? low, double? high) = (Numbers.ParseFloat(min.AsSpan(isAbove ? 1 : 0)), Numbers.ParseFloat(max.AsSpan(isBelow ? 1 : 0)));
-        includes = member => (isAbove ? member.Score > low : member.Score >= low) && (isBelow ? member.Score < high : member.Score <= high);
+        (double? low, double? high) = (
+            Numbers.ParseFloat(min.AsSpan(isAbove ? 1 : 0)),
+            Numbers.ParseFloat(max.AsSpan(isBelow ? 1 : 0))
+        );
+        includes = member =>
+            (isAbove ? member.Score > low : member.Score >= low)
+            && (isBelow ? member.Score < high : member.Score <= high);
         return low is null || high is null ? "ERR min or max is not a float" : null;
     }
 
@@ -155,7 +211,8 @@ internal static class SortedSetCommands
     internal sealed record Member(string Name, double Score)
     {
         /// <summary>The score as the shortest text that gives it again.</summary>
-        public string Text => double.IsInfinity(Score) ? (Score > 0 ? "inf" : "-inf")
+        public string Text =>
+            double.IsInfinity(Score) ? (Score > 0 ? "inf" : "-inf")
             : double.IsInteger(Score) && Math.Abs(Score) < 1e17 ? ((long)Score).ToString(CultureInfo.InvariantCulture)
             : Score.ToString(CultureInfo.InvariantCulture).Replace('E', 'e');
     }

@@ -15,13 +15,18 @@ internal static class StringCommands
     public static string? GetMany(Call call)
     {
         // A key can be named many times.
-        if (call.Command.Keys.Sum(key => (long)(call.Keys.Find(key)?.ValueBytes ?? 0)) > Math.Max(Command.MaxBytes, call.Keys.MaxValueBytes))
+        if (
+            call.Command.Keys.Sum(key => (long)(call.Keys.Find(key)?.ValueBytes ?? 0))
+            > Math.Max(Command.MaxBytes, call.Keys.MaxValueBytes)
+        )
         {
             return Errors.TooLarge;
         }
 
         call.Reply.Array(call.Command.Keys.Length);
-        Array.ForEach(call.Command.Keys, key => call.Reply.BulkOrNull(call.KindOf(key) == ValueKind.String ? call.Keys.ValueOf(key) : null));
+        Array.ForEach(call.Command.Keys, key =>
+            call.Reply.BulkOrNull(call.KindOf(key) == ValueKind.String ? call.Keys.ValueOf(key) : null)
+        );
         return null;
     }
 
@@ -37,7 +42,11 @@ internal static class StringCommands
         byte[] value = call.Keys.ValueOf(call.Key) ?? [];
         long first = Math.Max(0, start < 0 ? value.Length + start : start);
         long last = Math.Min(value.Length - 1, Math.Max(0, end < 0 ? value.Length + end : end));
-        call.Reply.Bulk(first > last || (end < 0 && start < 0 && start > end) ? [] : value.AsSpan((int)first, (int)(last - first + 1)));
+        call.Reply.Bulk(
+            first > last || (end < 0 && start < 0 && start > end)
+                ? []
+                : value.AsSpan((int)first, (int)(last - first + 1))
+        );
         return null;
     }
 
@@ -58,7 +67,12 @@ internal static class StringCommands
         bool stores = options.Condition is null || (options.Condition == "XX") == (head is not null);
         if (stores)
         {
-            call.Put(call.Key, call[2], null, options.Expiry == "KEEPTTL" ? head?.ExpiresAt?.ToUnixTimeMilliseconds() : options.ExpiresAt);
+            call.Put(
+                call.Key,
+                call[2],
+                null,
+                options.Expiry == "KEEPTTL" ? head?.ExpiresAt?.ToUnixTimeMilliseconds() : options.ExpiresAt
+            );
         }
 
         return options.Gets || !stores ? call.Value(former) : call.Ok();
@@ -66,7 +80,10 @@ internal static class StringCommands
 
     public static string? SetExpiring(Call call, TimeUnit unit)
     {
-        if ((call.ReadExpiry(2, unit, mustBePositive: true, out long at) ?? call.CheckLength(call[3].Length)) is { } error)
+        if (
+            (call.ReadExpiry(2, unit, mustBePositive: true, out long at) ?? call.CheckLength(call[3].Length)) is
+            { } error
+        )
         {
             return error;
         }
@@ -78,7 +95,12 @@ internal static class StringCommands
     public static string? SetMany(Call call) => CheckPairs(call) ?? PutPairs(call) ?? call.Ok();
 
     public static string? SetManyIfAbsent(Call call) =>
-        CheckPairs(call) ?? (call.Command.Keys.Any(key => call.Keys.Find(key) is not null) ? call.Integer(false) : PutPairs(call) ?? call.Integer(true));
+        CheckPairs(call)
+        ?? (
+            call.Command.Keys.Any(key => call.Keys.Find(key) is not null)
+                ? call.Integer(false)
+                : PutPairs(call) ?? call.Integer(true)
+        );
 
     public static string? GetAndSet(Call call)
     {
@@ -96,13 +118,19 @@ internal static class StringCommands
     public static string? GetAndExpire(Call call)
     {
         // Redis checks the time only if the key exists.
-        if (ReadOptions(call, first: 2, out Options options) is { } error && (error == Errors.Syntax || call.Keys.Find(call.Key) is not null))
+        if (
+            ReadOptions(call, first: 2, out Options options) is { } error
+            && (error == Errors.Syntax || call.Keys.Find(call.Key) is not null)
+        )
         {
             return error;
         }
 
         byte[]? value = call.Keys.ValueOf(call.Key);
-        if (call.Keys.Find(call.Key) is { } head && (options.ExpiresAt is not null || (options.Expiry == "PERSIST" && head.ExpiresAt is not null)))
+        if (
+            call.Keys.Find(call.Key) is { } head
+            && (options.ExpiresAt is not null || (options.Expiry == "PERSIST" && head.ExpiresAt is not null))
+        )
         {
             call.Put(call.Key, value!, head.ContentType, options.ExpiresAt);
         }
@@ -110,7 +138,8 @@ internal static class StringCommands
         return call.Value(value);
     }
 
-    public static string? Append(Call call) => Overwrite(call, call.Keys.Find(call.Key)?.ValueBytes ?? 0, call[2]) ?? Length(call);
+    public static string? Append(Call call) =>
+        Overwrite(call, call.Keys.Find(call.Key)?.ValueBytes ?? 0, call[2]) ?? Length(call);
 
     public static string? SetRange(Call call) =>
         !Numbers.TryParse(call[2], out long offset) ? Errors.NoInteger
@@ -118,7 +147,8 @@ internal static class StringCommands
         : call[3].Length == 0 ? Length(call)
         : Overwrite(call, Math.Min(offset, int.MaxValue), call[3]) ?? Length(call);
 
-    public static string? GetBit(Call call) => FindBit(call, out _, out int former, out int mask) ?? call.Integer((former & mask) != 0);
+    public static string? GetBit(Call call) =>
+        FindBit(call, out _, out int former, out int mask) ?? call.Integer((former & mask) != 0);
 
     public static string? SetBit(Call call) =>
         FindBit(call, out long offset, out int former, out int mask)
@@ -129,7 +159,8 @@ internal static class StringCommands
     /// <summary>Adds the argument, or 1 without one. Subtracts it if <paramref name="sign"/> is -1.</summary>
     public static string? Add(Call call, int sign)
     {
-        long step = 1, number = 0;
+        long step = 1,
+            number = 0;
         bool hasStep = call.Count == 2 || Numbers.TryParse(call[2], out step);
         if (hasStep && sign < 0 && step == long.MinValue)
         {
@@ -224,7 +255,10 @@ internal static class StringCommands
             {
                 options = options with { Gets = true };
             }
-            else if ((unit is null ? option == (first == 3 ? "KEEPTTL" : "PERSIST") : i + 1 < call.Count) && (options.Expiry ?? option) == option)
+            else if (
+                (unit is null ? option == (first == 3 ? "KEEPTTL" : "PERSIST") : i + 1 < call.Count)
+                && (options.Expiry ?? option) == option
+            )
             {
                 options = options with { Expiry = option };
                 expiry = unit is null ? null : (++i, unit.Value);
@@ -236,7 +270,9 @@ internal static class StringCommands
         }
 
         long at = 0;
-        string? error = expiry is var (index, counted) ? call.ReadExpiry(index, counted, mustBePositive: true, out at) : null;
+        string? error = expiry is var (index, counted)
+            ? call.ReadExpiry(index, counted, mustBePositive: true, out at)
+            : null;
         options = options with { ExpiresAt = expiry is null ? null : at };
         return error;
     }

@@ -10,11 +10,13 @@ internal static class Numbers
     private const int MaxIntegerBytes = 20; // otherwise a value of four million zeros would be read to its end
     private const int MaxFloatBytes = 512;
     private const int MaxDecimals = 17;
-    private const NumberStyles Float = NumberStyles.AllowLeadingSign | NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent;
+    private const NumberStyles Float =
+        NumberStyles.AllowLeadingSign | NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent;
 
     /// <summary>Parses a signed 64-bit integer. Rejects a plus sign, blanks, leading zeros and -0.</summary>
     public static bool TryParse(ReadOnlySpan<byte> text, out long number) =>
-        Utf8Parser.TryParse(text[..Math.Min(text.Length, MaxIntegerBytes)], out number, out int read) && read == text.Length
+        Utf8Parser.TryParse(text[..Math.Min(text.Length, MaxIntegerBytes)], out number, out int read)
+        && read == text.Length
         && text is [(byte)'0'] or [>= (byte)'1', ..] or [(byte)'-', >= (byte)'1', ..];
 
     /// <summary>Adds two integers. Returns the error, or null.</summary>
@@ -39,11 +41,13 @@ internal static class Numbers
         }
 
         // Redis has 80-bit numbers and prints 17 decimals, so that 0.1 + 0.2 is 0.3. Decimal numbers give the same for usual values.
-        sum = Encoding.ASCII.GetBytes(Math.Abs(a) + Math.Abs(b) < 1e28
+        sum = Encoding.ASCII.GetBytes(
+            Math.Abs(a) + Math.Abs(b) < 1e28
             && decimal.TryParse(left, Float, CultureInfo.InvariantCulture, out decimal x)
             && decimal.TryParse(right, Float, CultureInfo.InvariantCulture, out decimal y)
-            ? Math.Round(x + y, MaxDecimals).ToString("0.#################", CultureInfo.InvariantCulture)
-            : (a + b).ToString("F0", CultureInfo.InvariantCulture));
+                ? Math.Round(x + y, MaxDecimals).ToString("0.#################", CultureInfo.InvariantCulture)
+                : (a + b).ToString("F0", CultureInfo.InvariantCulture)
+        );
         return null;
     }
 
@@ -52,6 +56,7 @@ internal static class Numbers
         text.Length > MaxFloatBytes || text.ContainsAny(" \0"u8) ? null
         : Ascii.EqualsIgnoreCase(text is [(byte)'+' or (byte)'-', .. var rest] ? rest : text, "inf"u8)
             ? (text[0] == '-' ? double.NegativeInfinity : double.PositiveInfinity)
-        : double.TryParse(text, Float, CultureInfo.InvariantCulture, out double number) && !double.IsNaN(number) ? number
+        : double.TryParse(text, Float, CultureInfo.InvariantCulture, out double number) && !double.IsNaN(number)
+            ? number
         : null;
 }

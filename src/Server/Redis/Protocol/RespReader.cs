@@ -12,7 +12,12 @@ namespace Diststore.Server.Redis.Protocol;
 /// <param name="ErrorCloses">Whether an error ends the connection: the command is inline, or the rest cannot be read.</param>
 /// <param name="SkippedName">The name of a command that was skipped, in upper case, if it was read.</param>
 internal readonly record struct RespRequest(
-    byte[][] Arguments, int SizeBytes, string? Error = null, bool ErrorCloses = false, string? SkippedName = null);
+    byte[][] Arguments,
+    int SizeBytes,
+    string? Error = null,
+    bool ErrorCloses = false,
+    string? SkippedName = null
+);
 
 /// <summary>
 /// Reads commands from pieces of any size: arrays of bulk strings, and inline commands. It reads each byte once, and its memory
@@ -62,7 +67,8 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
         return null;
     }
 
-    private static RespRequest Broken(string problem) => new([], 0, $"ERR Protocol error: {problem}", ErrorCloses: true);
+    private static RespRequest Broken(string problem) =>
+        new([], 0, $"ERR Protocol error: {problem}", ErrorCloses: true);
 
     private RespRequest? ReadLine(ref ReadOnlySpan<byte> input)
     {
@@ -87,7 +93,9 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
         }
 
         line = line.EndsWith("\r"u8) ? line[..^1] : line;
-        return _announced > 0 ? BeginArgument(line) : line.StartsWith("*"u8) ? BeginCommand(line[1..]) : ReadInline(line);
+        return _announced > 0 ? BeginArgument(line)
+            : line.StartsWith("*"u8) ? BeginCommand(line[1..])
+            : ReadInline(line);
     }
 
     private RespRequest? BeginCommand(ReadOnlySpan<byte> digits)
@@ -106,7 +114,11 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
     {
         if (!line.StartsWith("$"u8) || !Numbers.TryParse(line[1..], out long length) || length is < 0 or > int.MaxValue)
         {
-            return Broken(line.StartsWith("$"u8) ? "invalid bulk length" : $"expected '$', got '{(line.IsEmpty ? ' ' : (char)line[0])}'");
+            return Broken(
+                line.StartsWith("$"u8)
+                    ? "invalid bulk length"
+                    : $"expected '$', got '{(line.IsEmpty ? ' ' : (char)line[0])}'"
+            );
         }
 
         (_length, _left) = ((int)length, length + 2);
@@ -118,12 +130,17 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
 
         if (total > _maxBytes || length > Math.Max(maxValueBytes, Command.MaxBytes))
         {
-            Skip($"ERR the command is too large: a value may have {maxValueBytes} bytes (Limits:MaxValueBytes), and all arguments about {_maxBytes}");
+            Skip(
+                $"ERR the command is too large: a value may have {maxValueBytes} bytes (Limits:MaxValueBytes), and all arguments about {_maxBytes}"
+            );
         }
 
         if (TryGrow(Command.ArgumentOverheadBytes + Math.Min(_length, FirstValueBytes)))
         {
-            Array.Resize(ref _arguments, _count < _arguments.Length ? _arguments.Length : Math.Min(_announced, 2 * _count));
+            Array.Resize(
+                ref _arguments,
+                _count < _arguments.Length ? _arguments.Length : Math.Min(_announced, 2 * _count)
+            );
             _arguments[_count] = new byte[Math.Min(_length, FirstValueBytes)];
         }
 
@@ -137,7 +154,8 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
         if (_error is null && filled < _length)
         {
             ReadOnlySpan<byte> piece = input[..(int)Math.Min(taken, _length - filled)];
-            int capacity = _arguments[_count].Length, needed = (int)filled + piece.Length;
+            int capacity = _arguments[_count].Length,
+                needed = (int)filled + piece.Length;
             int next = needed <= capacity ? capacity : (int)Math.Min(_length, Math.Max(needed, 4L * capacity));
             if (next == capacity || TryGrow(next - capacity))
             {
@@ -193,7 +211,8 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
                 }
                 else
                 {
-                    bool isEscape = line is [(byte)'\\', byte next, ..] && (quote == '"' || (quote != 0 && next == quote));
+                    bool isEscape =
+                        line is [(byte)'\\', byte next, ..] && (quote == '"' || (quote != 0 && next == quote));
                     word.Add(isEscape ? Unescape(ref line) : line[0]);
                 }
             }
@@ -207,13 +226,22 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
             word.Clear();
         }
 
-        return words.Count == 0 ? null : new RespRequest([.. words], words.Sum(static one => Command.ArgumentOverheadBytes + one.Length), ErrorCloses: true);
+        return words.Count == 0
+            ? null
+            : new RespRequest(
+                [.. words],
+                words.Sum(static one => Command.ArgumentOverheadBytes + one.Length),
+                ErrorCloses: true
+            );
     }
 
     // Leaves the line at the last byte of the escape.
     private static byte Unescape(ref ReadOnlySpan<byte> line)
     {
-        if (line is [_, (byte)'x', _, _, ..] && byte.TryParse(line[2..4], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out byte hex))
+        if (
+            line is [_, (byte)'x', _, _, ..]
+            && byte.TryParse(line[2..4], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out byte hex)
+        )
         {
             line = line[3..];
             return hex;

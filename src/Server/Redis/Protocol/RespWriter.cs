@@ -84,7 +84,8 @@ internal sealed class RespWriter(int protocol = 2)
     public void NullArray() => Raw(Protocol == 3 ? "_\r\n"u8 : "*-1\r\n"u8);
 
     /// <summary>Writes a text for people.</summary>
-    public void Verbatim(string text) => Sized(Protocol == 3 ? '=' : '$', Encoding.UTF8.GetBytes(Protocol == 3 ? $"txt:{text}" : text));
+    public void Verbatim(string text) =>
+        Sized(Protocol == 3 ? '=' : '$', Encoding.UTF8.GetBytes(Protocol == 3 ? $"txt:{text}" : text));
 
     /// <summary>Begins an array. Its elements follow.</summary>
     public void Array(int count) => Header('*', count);

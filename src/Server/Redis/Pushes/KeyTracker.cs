@@ -98,7 +98,8 @@ internal sealed partial class KeyTracker(Backend backend)
         }
     }
 
-    private static string? NameOf(string stored) => Databases.FromStored(stored) is { } key ? Encoding.Latin1.GetString(key) : null;
+    private static string? NameOf(string stored) =>
+        Databases.FromStored(stored) is { } key ? Encoding.Latin1.GetString(key) : null;
 
     private Task Start()
     {
@@ -117,7 +118,12 @@ internal sealed partial class KeyTracker(Backend backend)
             GatewayInvalidationReply? reply = await TryPollAsync(request);
             if (reply is { Page: { } page })
             {
-                request = request with { History = page.History, Since = page.Through, LastInvalidation = reply.LastInvalidation };
+                request = request with
+                {
+                    History = page.History,
+                    Since = page.Through,
+                    LastInvalidation = reply.LastInvalidation,
+                };
                 currentAsOf = page.IsComplete ? sent.Minus(page.Age, backend.Time) : currentAsOf;
                 string[] keys = [.. page.Changes.Select(static change => change.Key).Distinct()];
                 Invalidate(keys);
@@ -136,7 +142,10 @@ internal sealed partial class KeyTracker(Backend backend)
 
             if (reply is not { Page.IsComplete: false })
             {
-                await Task.Delay(isStale || reply is null or { IsBusy: true } ? Backend.RetryPause : PauseAfterChanges, backend.Time);
+                await Task.Delay(
+                    isStale || reply is null or { IsBusy: true } ? Backend.RetryPause : PauseAfterChanges,
+                    backend.Time
+                );
             }
         }
 
@@ -183,15 +192,25 @@ internal sealed partial class KeyTracker(Backend backend)
     {
         lock (_lock)
         {
-            (string Stored, string? Name)[] named = _prefixes.All.Count > 0 ? Array.ConvertAll(keys, static stored => (stored, NameOf(stored))) : [];
+            (string Stored, string? Name)[] named =
+                _prefixes.All.Count > 0 ? Array.ConvertAll(keys, static stored => (stored, NameOf(stored))) : [];
             foreach (string prefix in _prefixes.Names)
             {
-                foreach (IGrouping<string, Tracking> clients in _prefixes.Of(prefix).GroupBy(static client => client.Mailbox.Client.Prefix))
+                foreach (
+                    IGrouping<string, Tracking> clients in _prefixes
+                        .Of(prefix)
+                        .GroupBy(static client => client.Mailbox.Client.Prefix)
+                )
                 {
-                    Send(clients, [.. named
-                        .Where(key => key.Name?.StartsWith(prefix, StringComparison.Ordinal) == true)
-                        .Where(key => key.Stored.StartsWith(clients.Key, StringComparison.Ordinal))
-                        .Select(static key => key.Name!)]);
+                    Send(
+                        clients,
+                        [
+                            .. named
+                                .Where(key => key.Name?.StartsWith(prefix, StringComparison.Ordinal) == true)
+                                .Where(key => key.Stored.StartsWith(clients.Key, StringComparison.Ordinal))
+                                .Select(static key => key.Name!),
+                        ]
+                    );
                 }
             }
         }
@@ -213,24 +232,32 @@ internal sealed partial class KeyTracker(Backend backend)
             {
                 client.Mailbox.TryAdd(direct ??= backend.Pushes.Create(TailOf(3), isTailCounted: false, "invalidate"));
             }
-            else if (backend.Messages.Find(Channel, client.Redirect, redirected ??= backend.Pushes.Create(TailOf(2), false, "message", Channel)) is null)
+            else if (
+                backend.Messages.Find(
+                    Channel,
+                    client.Redirect,
+                    redirected ??= backend.Pushes.Create(TailOf(2), false, "message", Channel)
+                )
+                is null
+            )
             {
                 client.Mailbox.Close();
             }
         }
 
-        byte[] TailOf(int protocol) => RespWriter.Encode(writer =>
-        {
-            writer.Protocol = protocol;
-            if (keys is null)
+        byte[] TailOf(int protocol) =>
+            RespWriter.Encode(writer =>
             {
-                writer.Item(null);
-                return;
-            }
+                writer.Protocol = protocol;
+                if (keys is null)
+                {
+                    writer.Item(null);
+                    return;
+                }
 
-            writer.Array(keys.Length);
-            Array.ForEach(keys, writer.Item);
-        });
+                writer.Array(keys.Length);
+                Array.ForEach(keys, writer.Item);
+            });
     }
 
     [LoggerMessage(1202, LogLevel.Debug, "A poll for the keys that clients track has failed: {Reason}")]

@@ -18,11 +18,14 @@ internal sealed class Listeners<T>(int maxBytes)
     public IReadOnlyCollection<T> All => _byListener.Keys;
 
     /// <summary>The listeners that have at least the average share of the memory.</summary>
-    public T[] Largest => [.. All.Where(listener => NamesOf(listener).Sum(static name => (long)SizeOf(name)) * All.Count >= _bytes)];
+    public T[] Largest =>
+        [.. All.Where(listener => NamesOf(listener).Sum(static name => (long)SizeOf(name)) * All.Count >= _bytes)];
 
-    public IReadOnlyCollection<T> Of(string name) => _byName.TryGetValue(name, out HashSet<T>? listeners) ? listeners : Array.Empty<T>();
+    public IReadOnlyCollection<T> Of(string name) =>
+        _byName.TryGetValue(name, out HashSet<T>? listeners) ? listeners : Array.Empty<T>();
 
-    public IReadOnlyCollection<string> NamesOf(T listener) => _byListener.TryGetValue(listener, out HashSet<string>? names) ? names : Array.Empty<string>();
+    public IReadOnlyCollection<string> NamesOf(T listener) =>
+        _byListener.TryGetValue(listener, out HashSet<string>? names) ? names : Array.Empty<string>();
 
     /// <summary>Adds a name for a listener, unless it has it. Returns false at the limit.</summary>
     public bool TryAdd(T listener, string name)
@@ -56,8 +59,7 @@ internal sealed class Listeners<T>(int maxBytes)
     private static int SizeOf(string name) => OverheadBytes + (2 * name.Length);
 
     private static void Add<TKey, TValue>(Dictionary<TKey, HashSet<TValue>> sets, TKey key, TValue value)
-        where TKey : notnull =>
-        (sets.GetValueOrDefault(key) ?? (sets[key] = [])).Add(value);
+        where TKey : notnull => (sets.GetValueOrDefault(key) ?? (sets[key] = [])).Add(value);
 
     private static bool Remove<TKey, TValue>(Dictionary<TKey, HashSet<TValue>> sets, TKey key, TValue value)
         where TKey : notnull

@@ -59,7 +59,9 @@ internal sealed class Mailbox(int id, IClient client)
     {
         lock (_pushes)
         {
-            return _pushes.Count > 0 ? Task.CompletedTask : (_arrived ??= new(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
+            return _pushes.Count > 0
+                ? Task.CompletedTask
+                : (_arrived ??= new(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
         }
     }
 

@@ -12,7 +12,11 @@ namespace Diststore.Server.Redis.Pushes;
 /// The channels of a process. It publishes through the primary. While it has subscribers, it has a link there, and gets the messages of all
 /// channels. If the link is lost, it disconnects its subscribers, so that they know of the gap. Thread-safe.
 /// </summary>
-[SuppressMessage("Reliability", "CA1001", Justification = "A semaphore without a wait handle has nothing to dispose of.")]
+[SuppressMessage(
+    "Reliability",
+    "CA1001",
+    Justification = "A semaphore without a wait handle has nothing to dispose of."
+)]
 internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Guid id)
 {
     /// <summary>The maximum length of a channel, in bytes.</summary>
@@ -67,7 +71,10 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
             // After an unknown outcome, a request without messages waits for a primary. Otherwise all would be unknown until the failover.
             long number = Interlocked.Read(ref _unknowns);
             bool isSettled = number <= Interlocked.Read(ref _settled);
-            MessageReply reply = await ExchangeAsync(new MessageRequest(MessageRequestKind.Publish, id, number, isSettled ? messages : []), began);
+            MessageReply reply = await ExchangeAsync(
+                new MessageRequest(MessageRequestKind.Publish, id, number, isSettled ? messages : []),
+                began
+            );
             switch (reply.Outcome, isSettled)
             {
                 case (MessageOutcome.Done, true):
@@ -91,7 +98,12 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
     /// Adds channels or patterns, and reports each with the new number of subscriptions. Waits up to
     /// <see cref="Backend.MaxWait"/> for a primary. Returns the error, or null.
     /// </summary>
-    public async Task<string?> SubscribeAsync(Mailbox mailbox, string[] names, bool arePatterns, Action<string, int> confirm)
+    public async Task<string?> SubscribeAsync(
+        Mailbox mailbox,
+        string[] names,
+        bool arePatterns,
+        Action<string, int> confirm
+    )
     {
         long began = backend.Time.GetTimestamp();
         while (backend.Time.GetElapsedTime(began) < Backend.MaxWait)
@@ -193,7 +205,13 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
             {
                 opened.TrySetResult(true);
                 _matchingSince = backend.Time.GetTimestamp();
-                poll = reply.Messages is { } messages ? poll with { Number = poll.Number + 1, Receivers = Array.ConvertAll(messages, Deliver) } : poll;
+                poll = reply.Messages is { } messages
+                    ? poll with
+                    {
+                        Number = poll.Number + 1,
+                        Receivers = Array.ConvertAll(messages, Deliver),
+                    }
+                    : poll;
                 if (TryEnd(opened.Task, onlyIfUnused: !backend.Stopping.IsCancellationRequested, "this process stops"))
                 {
                     await ExchangeAsync(poll with { Kind = MessageRequestKind.Leave });
@@ -203,7 +221,10 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
                 reply = await ExchangeAsync(poll);
             }
 
-            reason = reply.Outcome == MessageOutcome.Gap ? "the primary has changed, or this process was too slow for it" : reason;
+            reason =
+                reply.Outcome == MessageOutcome.Gap
+                    ? "the primary has changed, or this process was too slow for it"
+                    : reason;
         }
         catch (Exception exception)
         {
@@ -220,7 +241,10 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
         Mailbox[] subscribers;
         lock (_lock)
         {
-            if (onlyIfUnused && (_channels.All.Count + _patterns.All.Count > 0 || backend.Time.GetElapsedTime(_wantedAt) < Linger))
+            if (
+                onlyIfUnused
+                && (_channels.All.Count + _patterns.All.Count > 0 || backend.Time.GetElapsedTime(_wantedAt) < Linger)
+            )
             {
                 return false;
             }
@@ -288,6 +312,10 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
         }
     }
 
-    [LoggerMessage(1201, LogLevel.Information, "Disconnected {Count} subscribers, because they may have missed messages: {Reason}")]
+    [LoggerMessage(
+        1201,
+        LogLevel.Information,
+        "Disconnected {Count} subscribers, because they may have missed messages: {Reason}"
+    )]
     private static partial void LogDisconnected(ILogger logger, int count, string reason);
 }

@@ -25,15 +25,21 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
     public Tracking? Tracking { get; private set; }
 
     /// <summary>Returns whether a command is one of these.</summary>
-    public static bool Has(CommandInfo info, byte[][] arguments) => info.Kind == CommandKind.Listen
-        || (info.Name == "client" && arguments.Length > 1 && Call.Option(arguments[1]) is "TRACKING" or "CACHING" or "GETREDIR");
+    public static bool Has(CommandInfo info, byte[][] arguments) =>
+        info.Kind == CommandKind.Listen
+        || (
+            info.Name == "client"
+            && arguments.Length > 1
+            && Call.Option(arguments[1]) is "TRACKING" or "CACHING" or "GETREDIR"
+        );
 
     /// <summary>Returns the error if a client may not use a channel or a pattern, or null.</summary>
     public static string? Check(IClient client, byte[] name, bool isPattern) =>
         !(isPattern ? Glob.PrefixOf(name) : name).StartsWith(Encoding.UTF8.GetBytes(client.Prefix))
             ? $"NOPERM this token is only for channels that begin with '{client.Prefix}'"
         : isPattern ? Glob.Check(name)
-        : name.Length > MessageRouter.MaxChannelBytes ? $"ERR a channel may have at most {MessageRouter.MaxChannelBytes} bytes"
+        : name.Length > MessageRouter.MaxChannelBytes
+            ? $"ERR a channel may have at most {MessageRouter.MaxChannelBytes} bytes"
         : null;
 
     /// <summary>Executes a command. Writes its replies, or returns the error.</summary>
@@ -46,7 +52,9 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
             case ("subscribe" or "psubscribe", _, _):
                 string? error = FindError(arguments[1..], arePatterns)
                     ?? BecomeSubscriber()
-                    ?? await backend.Messages.SubscribeAsync(mailbox, names, arePatterns, (one, count) => Confirm(name, one, count));
+                    ?? await backend.Messages.SubscribeAsync(mailbox, names, arePatterns, (one, count) =>
+                        Confirm(name, one, count)
+                    );
                 HoldConfirmations();
                 return error;
             case ("unsubscribe" or "punsubscribe", _, _):
@@ -65,7 +73,9 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
             case ("client", "TRACKING", > 2):
                 return await TrackAsync(arguments) ?? Ok();
             case ("client", "CACHING", 3): // all reads are tracked, which only causes more invalidations
-                return Tracking is null ? "ERR CLIENT CACHING can be called only when the client is in tracking mode" : Ok();
+                return Tracking is null
+                    ? "ERR CLIENT CACHING can be called only when the client is in tracking mode"
+                    : Ok();
             case ("client", "GETREDIR", 2):
                 replies.Integer(Tracking?.Redirect ?? -1);
                 return null;
@@ -84,8 +94,11 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
     }
 
     private string? FindError(byte[][] names, bool arePatterns) =>
-        names.Length > Command.MaxKeys ? $"ERR a command may have at most {Command.MaxKeys} channels"
-        : names.Select(name => Check(mailbox.Client, name, arePatterns)).FirstOrDefault(static error => error is not null);
+        names.Length > Command.MaxKeys
+            ? $"ERR a command may have at most {Command.MaxKeys} channels"
+            : names
+                .Select(name => Check(mailbox.Client, name, arePatterns))
+                .FirstOrDefault(static error => error is not null);
 
     private string? BecomeSubscriber() => mailbox.Client.TryBecomeSubscriber() ? null : Errors.MaxClients;
 
@@ -143,10 +156,17 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
         foreach (string[] some in backend.Messages.Names(arePatterns: false).Chunk(Pipeline.MaxCommandsAtOnce))
         {
             await mailbox.Client.YieldAsync();
-            matching.AddRange(some.Select(Encoding.Latin1.GetBytes).Where(name => Check(mailbox.Client, name, false) is null && Glob.Matches(pattern, name)));
+            matching.AddRange(
+                some.Select(Encoding.Latin1.GetBytes)
+                    .Where(name => Check(mailbox.Client, name, false) is null && Glob.Matches(pattern, name))
+            );
         }
 
-        if (!mailbox.Client.TryHoldReplies(replies.Length + matching.Sum(static name => name.Length + Command.ArgumentOverheadBytes)))
+        if (
+            !mailbox.Client.TryHoldReplies(
+                replies.Length + matching.Sum(static name => name.Length + Command.ArgumentOverheadBytes)
+            )
+        )
         {
             return Errors.NoMemory;
         }
@@ -184,10 +204,14 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
             _ when prefixes.Count > 0 && !isBroadcast => "ERR PREFIX option requires BCAST mode to be enabled",
             _ when prefixes.Count > MaxNames || prefixes.Exists(static prefix => prefix.Length > KeyRules.MaxBytes) =>
                 $"ERR at most {MaxNames} prefixes of at most {KeyRules.MaxBytes} bytes are allowed",
-            _ when redirect == 0 && replies.Protocol == 2 => "ERR CLIENT TRACKING needs HELLO 3, or the option REDIRECT",
-            _ when redirect != 0 && backend.Messages.Find(KeyTracker.Channel, int.CreateSaturating(redirect))?.Client.Prefix != mailbox.Client.Prefix =>
+            _ when redirect == 0 && replies.Protocol == 2 =>
+                "ERR CLIENT TRACKING needs HELLO 3, or the option REDIRECT",
+            _ when redirect != 0
+                    && backend.Messages.Find(KeyTracker.Channel, int.CreateSaturating(redirect))?.Client.Prefix
+                        != mailbox.Client.Prefix =>
                 $"ERR The client ID you want redirect to does not exist in this process, or has not subscribed to {KeyTracker.Channel}",
-            _ when Tracking?.IsBroadcast == !isBroadcast => "ERR You can't switch BCAST mode on/off before disabling tracking for this client",
+            _ when Tracking?.IsBroadcast == !isBroadcast =>
+                "ERR You can't switch BCAST mode on/off before disabling tracking for this client",
             _ => null,
         };
         if (error is null && Call.Option(arguments[2]) == "ON")

@@ -79,7 +79,8 @@ internal sealed class LuaSandbox
     public string? Evaluate(Call call)
     {
         byte[] reply = [];
-        string? error = !Numbers.TryParse(call[2], out long keys) ? Errors.NoInteger
+        string? error =
+            !Numbers.TryParse(call[2], out long keys) ? Errors.NoInteger
             : keys < 0 ? "ERR Number of keys can't be negative"
             : keys > call.Count - 3 ? "ERR Number of keys can't be greater than number of args"
             : Enter(call[1], call, out reply);
@@ -109,7 +110,11 @@ internal sealed class LuaSandbox
         LuaStatus status = _lua.PCall(_lua.GetTop() - 2, 1, 0);
         _isInLua = false;
         string? limit = _run.Limit
-            ?? (status != LuaStatus.OK ? _lua.ToString(-1, false) : _lua.RawLen(-1) > Command.MaxBytes ? "its reply has more than 4 MiB" : null);
+            ?? (
+                status != LuaStatus.OK ? _lua.ToString(-1, false)
+                : _lua.RawLen(-1) > Command.MaxBytes ? "its reply has more than 4 MiB"
+                : null
+            );
         reply = limit is null ? _lua.ToBuffer(-1, false) : [];
         _lua.SetTop(1);
         _run = new Run(default);
@@ -260,10 +265,14 @@ internal sealed class LuaSandbox
                 _reply.Status("PONG");
                 return null;
             case { Evaluate: null } or { Name: "watch" }:
-            case { Name: "copy" } when KeyCommands.ReadCopyOptions(arguments, out int? database, out _) is null && database is not null:
+            case { Name: "copy" }
+                when KeyCommands.ReadCopyOptions(arguments, out int? database, out _) is null && database is not null:
                 return "ERR This Redis command is not allowed from script";
             case var info:
-                byte[][] named = [.. Enumerable.Range(0, info.CountKeys(arguments)).Select(i => arguments[info.PositionOfKey(i)])];
+                byte[][] named =
+                [
+                    .. Enumerable.Range(0, info.CountKeys(arguments)).Select(i => arguments[info.PositionOfKey(i)]),
+                ];
                 string?[] stored = Array.ConvertAll(named, _run.Find);
                 return Array.IndexOf(stored, null) is >= 0 and int other
                     ? $"ERR a script may use only the keys that it gets in KEYS; pass '{Errors.Quote(named[other])}' there"

@@ -11,13 +11,18 @@ namespace Diststore.Server.Redis.Scripts;
 /// key has changed meanwhile; then it is repeated. Scripts with the same first key share a round. Otherwise only one of the clients of a
 /// hot key would win each round. Thread-safe.
 /// </summary>
-[SuppressMessage("Reliability", "CA1001", Justification = "A semaphore without a wait handle has nothing to dispose of.")]
+[SuppressMessage(
+    "Reliability",
+    "CA1001",
+    Justification = "A semaphore without a wait handle has nothing to dispose of."
+)]
 internal sealed class ScriptRunner(Backend backend)
 {
     /// <summary>The number of rounds in progress. Each holds up to 4 MiB of loaded values. Further ones wait.</summary>
     public const int MaxRounds = 64;
 
-    private const string TooBusy = "no primary answered in time, too many scripts are waiting, or other clients kept changing the keys";
+    private const string TooBusy =
+        "no primary answered in time, too many scripts are waiting, or other clients kept changing the keys";
 
     // No script begins later, so that there is time to commit it.
     private static readonly TimeSpan LastStart = Backend.MaxWait - TimeSpan.FromMilliseconds(500);
@@ -55,7 +60,9 @@ internal sealed class ScriptRunner(Backend backend)
     public async Task<string?> CompileAsync(byte[] source, long began)
     {
         string? error = Errors.NothingDone(TooBusy);
-        return await InRoundAsync(began, async () => error = await backend.WithinAsync<string?>(new(LuaThreads.RunAsync(Compile)), began, error)) ?? error;
+        return await InRoundAsync(began, async () =>
+            error = await backend.WithinAsync<string?>(new(LuaThreads.RunAsync(Compile)), began, error)
+        ) ?? error;
 
         string? Compile(LuaSandbox lua) => lua.Compile(source);
     }
@@ -67,11 +74,19 @@ internal sealed class ScriptRunner(Backend backend)
         var round = new List<(Job, Command)>();
         HashSet<string> all = [.. jobs[0].Commands[0].AllKeys];
         int bytes = 0;
-        foreach ((Job job, Command command) in jobs.SelectMany(static job => job.Commands.Select(command => (job, command))))
+        foreach (
+            (Job job, Command command) in jobs.SelectMany(static job => job.Commands.Select(command => (job, command)))
+        )
         {
             bytes += command.SizeBytes;
-            if (round.Count > 0 && (bytes > Pipeline.MaxBytes || all.Count + command.KeyCount > MultiGetRequest.MaxKeys
-                || (hasFailed && !command.AllKeys.All(all.Contains))))
+            if (
+                round.Count > 0
+                && (
+                    bytes > Pipeline.MaxBytes
+                    || all.Count + command.KeyCount > MultiGetRequest.MaxKeys
+                    || (hasFailed && !command.AllKeys.All(all.Contains))
+                )
+            )
             {
                 break;
             }
@@ -86,13 +101,14 @@ internal sealed class ScriptRunner(Backend backend)
 
     private async Task ServeAsync(string? key, List<Job> jobs)
     {
-        for (bool hasFailed = false; ;)
+        for (bool hasFailed = false; ; )
         {
             List<(Job Job, Command Command)> round;
             string[] keys;
             lock (_waiting)
             {
-                jobs.FindAll(IsLate).ForEach(static job => job.TrySetResult(new RunOutcome(null, Errors.NothingDone(TooBusy))));
+                jobs.FindAll(IsLate)
+                    .ForEach(static job => job.TrySetResult(new RunOutcome(null, Errors.NothingDone(TooBusy))));
                 jobs.RemoveAll(static job => job.Task.IsCompleted);
                 if (jobs.Count == 0)
                 {
@@ -103,7 +119,10 @@ internal sealed class ScriptRunner(Backend backend)
                 round = Take(jobs, hasFailed, out keys);
             }
 
-            if (await InRoundAsync(round[0].Job.Began, async () => hasFailed = !await RunRoundAsync(round, keys)) is { } bug)
+            if (
+                await InRoundAsync(round[0].Job.Began, async () => hasFailed = !await RunRoundAsync(round, keys)) is
+                { } bug
+            )
             {
                 round.ForEach(one => one.Job.TrySetResult(new RunOutcome(null, bug)));
             }
@@ -141,11 +160,17 @@ internal sealed class ScriptRunner(Backend backend)
         var loaded = new KeySpace([], backend.Time.GetUtcNow(), backend.MaxValueBytes);
         if (keys.Length > 0)
         {
-            RunOutcome load = await backend.RunAsync([InternalCommands.Load(keys)], mayWrite: false, began: first.Began);
+            RunOutcome load = await backend.RunAsync(
+                [InternalCommands.Load(keys)],
+                mayWrite: false,
+                began: first.Began
+            );
             if (load.Result is not { Replies: [[(byte)'+', ..] reply] })
             {
                 // The first command fails, unless the keys of the others may be the cause.
-                _ = (load.Result is null || keys.Length == round[0].Command.AllKeys.Distinct().Count()) && first.TrySetResult(load);
+                _ =
+                    (load.Result is null || keys.Length == round[0].Command.AllKeys.Distinct().Count())
+                    && first.TrySetResult(load);
                 return false;
             }
 
@@ -153,7 +178,10 @@ internal sealed class ScriptRunner(Backend backend)
         }
 
         List<byte[]> replies = await backend.WithinAsync<List<byte[]>>(
-            new(LuaThreads.RunAsync(lua => IsLate(first) ? [] : Evaluate(round, loaded, lua))), first.Began, late: []);
+            new(LuaThreads.RunAsync(lua => IsLate(first) ? [] : Evaluate(round, loaded, lua))),
+            first.Began,
+            late: []
+        );
         if (replies.Count == 0)
         {
             return true;
@@ -164,20 +192,35 @@ internal sealed class ScriptRunner(Backend backend)
         if (loaded.Changes.Count > 0)
         {
             // The keys of a transaction itself are the watched ones.
-            string[] watched = [.. round.Take(replies.Count).SelectMany(static one => one.Command.Parts is null ? [] : one.Command.Keys)];
-            RunOutcome commit = await backend.RunAsync([InternalCommands.Commit(loaded, watched)], mayWrite: true, began: first.Began);
+            string[] watched =
+            [
+                .. round
+                    .Take(replies.Count)
+                    .SelectMany(static one => one.Command.Parts is null ? [] : one.Command.Keys),
+            ];
+            RunOutcome commit = await backend.RunAsync(
+                [InternalCommands.Commit(loaded, watched)],
+                mayWrite: true,
+                began: first.Began
+            );
             if (commit.Result is { Replies: [[(byte)':', (byte)'0', ..]] })
             {
                 Interlocked.Add(ref _repeats, replies.Count);
                 return false;
             }
 
-            failure = commit.Result is null ? commit
-                : commit.Result.Replies[0] is not [(byte)':', ..] ? new RunOutcome(null, Errors.Unknown("the primary's reply was lost"))
+            failure =
+                commit.Result is null ? commit
+                : commit.Result.Replies[0] is not [(byte)':', ..]
+                    ? new RunOutcome(null, Errors.Unknown("the primary's reply was lost"))
                 : null;
         }
 
-        foreach (IGrouping<Job, byte[]> job in round.Zip(replies).GroupBy(static one => one.First.Job, static one => one.Second))
+        foreach (
+            IGrouping<Job, byte[]> job in round
+                .Zip(replies)
+                .GroupBy(static one => one.First.Job, static one => one.Second)
+        )
         {
             job.Key.TrySetResult(failure ?? new RunOutcome(new RunResult([.. job], [])));
         }
@@ -189,9 +232,18 @@ internal sealed class ScriptRunner(Backend backend)
     private List<byte[]> Evaluate(List<(Job Job, Command Command)> round, KeySpace keys, LuaSandbox lua)
     {
         var replies = new List<byte[]>();
-        long began = backend.Time.GetTimestamp(), bytes = 0;
-        while (replies.Count < round.Count && (replies.Count == 0
-            || (bytes + keys.UsedBytes < Pipeline.MaxBytes && backend.Time.GetElapsedTime(began) < LuaSandbox.MaxTime / 4)))
+        long began = backend.Time.GetTimestamp(),
+            bytes = 0;
+        while (
+            replies.Count < round.Count
+            && (
+                replies.Count == 0
+                || (
+                    bytes + keys.UsedBytes < Pipeline.MaxBytes
+                    && backend.Time.GetElapsedTime(began) < LuaSandbox.MaxTime / 4
+                )
+            )
+        )
         {
             keys.Begin();
             lua.StartClock();

@@ -33,7 +33,8 @@ internal sealed class ScriptStore(Backend backend)
         ReadResult read = await backend.GetAsync(Prefix + name, isStrong: false, began);
         read = read.Entry?.Value is null ? await backend.GetAsync(Prefix + name, isStrong: true, began) : read;
         return !MultiGetResult.IsKnown(read) ? (null, Errors.NothingDone(read.Detail))
-            : read.Entry?.Value is { Length: <= LuaSandbox.MaxSourceBytes } source && DigestOf(source) == name ? (source, null)
+            : read.Entry?.Value is { Length: <= LuaSandbox.MaxSourceBytes } source && DigestOf(source) == name
+                ? (source, null)
             : (null, Errors.NoScript);
     }
 
@@ -44,8 +45,10 @@ internal sealed class ScriptStore(Backend backend)
     public async ValueTask<string?> AddAsync(byte[] source, bool expires, long began)
     {
         string key = Prefix + DigestOf(source);
-        if ((await backend.GetAsync(key, isStrong: !expires, began)).Entry is { Value: { } stored } entry
-            && (expires || (entry.ExpiresAt is null && stored.AsSpan().SequenceEqual(source))))
+        if (
+            (await backend.GetAsync(key, isStrong: !expires, began)).Entry is { Value: { } stored } entry
+            && (expires || (entry.ExpiresAt is null && stored.AsSpan().SequenceEqual(source)))
+        )
         {
             return null;
         }
@@ -75,7 +78,9 @@ internal sealed class ScriptStore(Backend backend)
                 reply.Bulk(DigestOf(arguments[2]));
                 return null;
             case ("EXISTS", > 2 and <= 2 + Pipeline.MaxCommandsAtOnce):
-                string?[] errors = await Task.WhenAll(arguments[2..].Select(async digest => (await FindAsync(digest, began)).Error));
+                string?[] errors = await Task.WhenAll(
+                    arguments[2..].Select(async digest => (await FindAsync(digest, began)).Error)
+                );
                 if (Array.Find(errors, static error => error is not (null or Errors.NoScript)) is { } failure)
                 {
                     return failure;
@@ -95,7 +100,11 @@ internal sealed class ScriptStore(Backend backend)
     private static string NameOf(byte[] digest) => Errors.Quote(digest).ToLowerInvariant();
 
     // Each digest is looked up once. Otherwise one transaction could read and hash a script 29,000 times.
-    private async ValueTask<Command> ResolveAsync(Command command, long began, Dictionary<string, (byte[]?, string?)> found)
+    private async ValueTask<Command> ResolveAsync(
+        Command command,
+        long began,
+        Dictionary<string, (byte[]?, string?)> found
+    )
     {
         if (command.Parts is { } parts)
         {
@@ -105,7 +114,10 @@ internal sealed class ScriptStore(Backend backend)
                 resolved.Add(await ResolveAsync(part, began, found));
             }
 
-            return command with { Parts = [.. resolved] };
+            return command with
+            {
+                Parts = [.. resolved],
+            };
         }
 
         switch (CommandTable.Find(command.Arguments[0])?.Name)
@@ -122,7 +134,10 @@ internal sealed class ScriptStore(Backend backend)
                     : found[name] = await FindAsync(command.Arguments[1], began);
                 return source is null
                     ? InternalCommands.Literal(RespWriter.ErrorOf(error!))
-                    : command with { Arguments = ["EVAL"u8.ToArray(), source, .. command.Arguments.AsSpan(2)] };
+                    : command with
+                    {
+                        Arguments = ["EVAL"u8.ToArray(), source, .. command.Arguments.AsSpan(2)],
+                    };
             default:
                 return command;
         }

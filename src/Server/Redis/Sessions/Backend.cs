@@ -55,7 +55,10 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
 
     public ScriptRunner ScriptRunner => LazyInitializer.EnsureInitialized(ref field, () => new ScriptRunner(this));
 
-    public MessageRouter Messages => LazyInitializer.EnsureInitialized(ref field, () => new MessageRouter(this, (IMessageBus)store, RandomIds.Create(random)));
+    public MessageRouter Messages =>
+        LazyInitializer.EnsureInitialized(ref field, () =>
+            new MessageRouter(this, (IMessageBus)store, RandomIds.Create(random))
+        );
 
     public KeyTracker Tracker => field ?? LazyInitializer.EnsureInitialized(ref field, () => new KeyTracker(this));
 
@@ -68,7 +71,8 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     public ILogger Logger => logger;
 
     /// <summary>Starts a loop that outlives the request that has caused it. It must handle its exceptions.</summary>
-    public static void RunInBackground(Func<Task> loop) => ThreadPool.UnsafeQueueUserWorkItem(static loop => _ = loop(), loop, preferLocal: false);
+    public static void RunInBackground(Func<Task> loop) =>
+        ThreadPool.UnsafeQueueUserWorkItem(static loop => _ = loop(), loop, preferLocal: false);
 
     /// <summary>Returns the id of a new session.</summary>
     public int NextId() => Interlocked.Increment(ref _sessions);
@@ -83,7 +87,12 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     /// <param name="began">The timestamp at which the client's command began, if that was earlier.</param>
     /// <param name="clientGone">Shortens the wait to <see cref="MaxWaitWithoutClient"/>.</param>
     public async Task<RunOutcome> RunAsync(
-        Command[] commands, bool mayWrite, IdempotencyToken? unsettled = null, long? began = null, CancellationToken clientGone = default)
+        Command[] commands,
+        bool mayWrite,
+        IdempotencyToken? unsettled = null,
+        long? began = null,
+        CancellationToken clientGone = default
+    )
     {
         began ??= time.GetTimestamp();
         if (mayWrite && unsettled is not null && await SettleAsync(unsettled, began.Value) is { } failure)
@@ -91,12 +100,20 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
             return failure;
         }
 
-        RunOutcome outcome = await SendAsync(Transaction.OfRun(commands, mayWrite ? NewToken() : null, MaxValueBytes), began.Value, clientGone);
+        RunOutcome outcome = await SendAsync(
+            Transaction.OfRun(commands, mayWrite ? NewToken() : null, MaxValueBytes),
+            began.Value,
+            clientGone
+        );
         return mayWrite ? outcome : outcome with { Unsettled = unsettled };
     }
 
     /// <summary>The same for scripts, and for transactions with scripts.</summary>
-    public async Task<RunOutcome> RunScriptsAsync(Command[] commands, IdempotencyToken? unsettled, CancellationToken clientGone = default)
+    public async Task<RunOutcome> RunScriptsAsync(
+        Command[] commands,
+        IdempotencyToken? unsettled,
+        CancellationToken clientGone = default
+    )
     {
         long began = time.GetTimestamp();
         if (unsettled is not null && await SettleAsync(unsettled, began) is { } failure)
@@ -117,7 +134,9 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     public async Task<RunOutcome> PublishAsync(Command[] commands, IdempotencyToken? unsettled)
     {
         (int[]? counts, string? error) = await Messages.PublishAsync(
-            [.. commands.Select(static command => new Message(command.Arguments[1], command.Arguments[2]))], time.GetTimestamp());
+            [.. commands.Select(static command => new Message(command.Arguments[1], command.Arguments[2]))],
+            time.GetTimestamp()
+        );
         return new RunOutcome(counts is null ? null : new RunResult([.. counts.Select(ReplyOf)], []), error, unsettled);
 
         static byte[] ReplyOf(int count) => RespWriter.Encode(reply => reply.Integer(count));
@@ -137,8 +156,12 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     }
 
     /// <summary>Reads the first of many keys, at least one. A strong read returns them from one state.</summary>
-    public ValueTask<MultiGetResult> GetManyAsync(string[] keys, bool isStrong) => WithinAsync(
-        store.ReadManyAsync(new MultiGetRequest(keys, OptionsOf(isStrong))), time.GetTimestamp(), new MultiGetResult(LateRead, [], null));
+    public ValueTask<MultiGetResult> GetManyAsync(string[] keys, bool isStrong) =>
+        WithinAsync(
+            store.ReadManyAsync(new MultiGetRequest(keys, OptionsOf(isStrong))),
+            time.GetTimestamp(),
+            new MultiGetResult(LateRead, [], null)
+        );
 
     /// <summary>Lists a page of keys for a command that <paramref name="began"/> at that timestamp.</summary>
     public ValueTask<ListResult> ListAsync(ListQuery query, long began) =>
@@ -153,7 +176,8 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
         }
 
         Task<T> result = call.AsTask();
-        await ((Task)result).WaitAsync(TimeLeft(began, MaxWait), time)
+        await ((Task)result)
+            .WaitAsync(TimeLeft(began, MaxWait), time)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
         return result.IsCompleted ? await result : late;
     }
@@ -165,7 +189,10 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     // Returns the failure, or null.
     private async Task<RunOutcome?> SettleAsync(IdempotencyToken unsettled, long began)
     {
-        Transaction empty = Transaction.OfRun([InternalCommands.Literal([])], unsettled, MaxValueBytes) with { IsRepeat = true };
+        Transaction empty = Transaction.OfRun([InternalCommands.Literal([])], unsettled, MaxValueBytes) with
+        {
+            IsRepeat = true,
+        };
         RunOutcome outcome = await SendAsync(empty, began, CancellationToken.None);
         return outcome.Unsettled is null ? null : new RunOutcome(null, Errors.NothingDone(TooSlow), unsettled);
     }
@@ -181,11 +208,16 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
 
         using var attempts = new CancellationTokenSource(left, time);
         using CancellationTokenRegistration shortens = clientGone.UnsafeRegister(
-            _ => attempts.CancelAfter(TimeLeft(began, MaxWaitWithoutClient)), null);
+            _ => attempts.CancelAfter(TimeLeft(began, MaxWaitWithoutClient)),
+            null
+        );
         while (true)
         {
             WriteResult result = await WithinAsync(
-                store.WriteAsync(run, attempts.Token), began, new WriteResult(WriteOutcome.Unknown, default, "", TooSlow));
+                store.WriteAsync(run, attempts.Token),
+                began,
+                new WriteResult(WriteOutcome.Unknown, default, "", TooSlow)
+            );
             _position.Update(result);
             if (result.Run is not null)
             {
@@ -230,9 +262,10 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
         return left > TimeSpan.Zero ? left : TimeSpan.Zero;
     }
 
-    private static RunOutcome Failure(Transaction run, string reason) => run.IsRepeat
-        ? new RunOutcome(null, Errors.Unknown(reason), run.IdempotencyToken)
-        : new RunOutcome(null, Errors.NothingDone(reason));
+    private static RunOutcome Failure(Transaction run, string reason) =>
+        run.IsRepeat
+            ? new RunOutcome(null, Errors.Unknown(reason), run.IdempotencyToken)
+            : new RunOutcome(null, Errors.NothingDone(reason));
 
     private IdempotencyToken NewToken()
     {

@@ -103,13 +103,17 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
             return error;
         }
 
-        return await (name switch
-        {
-            "script" => DeleteAsync(ScriptStore.Prefix, static _ => true),
-            "flushall" => DeleteAsync("", static key => !key.StartsWith(ScriptStore.Prefix, StringComparison.Ordinal)),
-            _ when database == 0 => DeleteAsync("", static key => Databases.FromStored(0, key) is not null),
-            _ => DeleteAsync(Databases.PrefixOf(database), static _ => true),
-        });
+        return await (
+            name switch
+            {
+                "script" => DeleteAsync(ScriptStore.Prefix, static _ => true),
+                "flushall" => DeleteAsync("", static key =>
+                    !key.StartsWith(ScriptStore.Prefix, StringComparison.Ordinal)
+                ),
+                _ when database == 0 => DeleteAsync("", static key => Databases.FromStored(0, key) is not null),
+                _ => DeleteAsync(Databases.PrefixOf(database), static _ => true),
+            }
+        );
     }
 
     // Without the snapshot, clients that add keys faster than the pages delete them would keep it from ending.
@@ -172,7 +176,10 @@ internal sealed partial class Flush(Backend backend, IClient client, int databas
         return outcome.Error ?? Errors.In(outcome.Result!.Replies[0]);
     }
 
-    [LoggerMessage(1200, LogLevel.Warning,
-        "A flush of a Redis client has ended before all keys were deleted: {Reason}")]
+    [LoggerMessage(
+        1200,
+        LogLevel.Warning,
+        "A flush of a Redis client has ended before all keys were deleted: {Reason}"
+    )]
     private static partial void LogEnded(ILogger logger, string reason);
 }

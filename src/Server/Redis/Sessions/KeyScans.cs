@@ -18,12 +18,13 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
     private readonly string _tokenPrefix = client.Prefix;
 
     /// <summary>Executes the command. Writes its reply, or returns the error.</summary>
-    public Task<string?> ExecuteAsync(string name, byte[][] arguments) => name switch
-    {
-        "scan" => ScanAsync(arguments),
-        "keys" => KeysAsync(arguments[1]),
-        _ => CountAsync(),
-    };
+    public Task<string?> ExecuteAsync(string name, byte[][] arguments) =>
+        name switch
+        {
+            "scan" => ScanAsync(arguments),
+            "keys" => KeysAsync(arguments[1]),
+            _ => CountAsync(),
+        };
 
     /// <summary>Returns the prefix of the keys that have both prefixes; null if there are none.</summary>
     public static string? Narrow(string prefix, string other)
@@ -48,14 +49,22 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         long? next = null;
         if (Narrow(Databases.PrefixOf(database)) is { } prefix)
         {
-            ListResult page = await backend.ListAsync(new ListQuery(prefix, null, ListQuery.MaxLimit, IsStrong: true, Cursor: options.Cursor), _began);
+            ListResult page = await backend.ListAsync(
+                new ListQuery(prefix, null, ListQuery.MaxLimit, IsStrong: true, Cursor: options.Cursor),
+                _began
+            );
             if (!page.IsAvailable)
             {
                 return Errors.NothingDone(page.Detail);
             }
 
-            ListedKey[] typed = Array.FindAll(page.Keys, key => options.Type is null
-                || options.Type.Equals(CollectionValues.NameOf(CollectionValues.KindOf(key.ContentType)), StringComparison.OrdinalIgnoreCase));
+            ListedKey[] typed = Array.FindAll(page.Keys, key =>
+                options.Type is null
+                || options.Type.Equals(
+                    CollectionValues.NameOf(CollectionValues.KindOf(key.ContentType)),
+                    StringComparison.OrdinalIgnoreCase
+                )
+            );
             await MatchAsync(typed, options.Pattern, keys);
             next = page.NextCursor;
         }
@@ -110,14 +119,23 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         return error;
     }
 
-    private async Task<string?> ReadPagesAsync(string prefix, ListFields fields, Func<ListResult, ValueTask<string?>> read)
+    private async Task<string?> ReadPagesAsync(
+        string prefix,
+        ListFields fields,
+        Func<ListResult, ValueTask<string?>> read
+    )
     {
         string? after = null;
         do
         {
-            ListResult page = await backend.ListAsync(new ListQuery(prefix, after, ListQuery.MaxLimit, IsStrong: true, fields), _began);
-            string? error = page.IsAvailable ? await read(page)
-                : after is null || backend.Time.GetElapsedTime(_began) < Backend.MaxWait ? Errors.NothingDone(page.Detail)
+            ListResult page = await backend.ListAsync(
+                new ListQuery(prefix, after, ListQuery.MaxLimit, IsStrong: true, fields),
+                _began
+            );
+            string? error =
+                page.IsAvailable ? await read(page)
+                : after is null || backend.Time.GetElapsedTime(_began) < Backend.MaxWait
+                    ? Errors.NothingDone(page.Detail)
                 : $"ERR there are too many keys to read them within {Backend.MaxWait.TotalSeconds} s; use SCAN";
             if (error is not null)
             {
@@ -125,8 +143,7 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
             }
 
             after = page.Next;
-        }
-        while (after is not null);
+        } while (after is not null);
         return null;
     }
 

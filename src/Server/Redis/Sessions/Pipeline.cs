@@ -13,7 +13,13 @@ namespace Diststore.Server.Redis.Sessions;
 /// <param name="Kind">Where it runs.</param>
 /// <param name="IsStrong">Whether a read needs the newest values.</param>
 internal readonly record struct Step(
-    CommandInfo? Info, Command? Command, byte[]? Reply, int SizeBytes, CommandKind Kind = CommandKind.Session, bool IsStrong = false)
+    CommandInfo? Info,
+    Command? Command,
+    byte[]? Reply,
+    int SizeBytes,
+    CommandKind Kind = CommandKind.Session,
+    bool IsStrong = false
+)
 {
     /// <summary>Executes a command that runs alone. It writes the reply, or returns the error.</summary>
     public Func<Task<string?>>? Work { get; init; }
@@ -124,8 +130,10 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
             return default;
         }
 
-        return HasFailed || first.Kind != CommandKind.Read || command.Keys.Length > MultiGetRequest.MaxKeys ? new ValueTask(RunAsync(int.MaxValue))
-            : first.Info!.Name == "get" && (!first.IsStrong || _steps.Count == 1) ? GetAsync(command.Keys[0], first.IsStrong)
+        return HasFailed || first.Kind != CommandKind.Read || command.Keys.Length > MultiGetRequest.MaxKeys
+                ? new ValueTask(RunAsync(int.MaxValue))
+            : first.Info!.Name == "get" && (!first.IsStrong || _steps.Count == 1)
+                ? GetAsync(command.Keys[0], first.IsStrong)
             : new ValueTask(ReadAsync(first.IsStrong));
     }
 
@@ -164,7 +172,11 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         var keys = new List<string>();
         foreach (Step step in _steps)
         {
-            if (step.Kind != CommandKind.Read || step.IsStrong != isStrong || (keys.Count > 0 && keys.Count + step.Command!.Keys.Length > MaxCommandsAtOnce))
+            if (
+                step.Kind != CommandKind.Read
+                || step.IsStrong != isStrong
+                || (keys.Count > 0 && keys.Count + step.Command!.Keys.Length > MaxCommandsAtOnce)
+            )
             {
                 break;
             }
@@ -192,8 +204,12 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     private void FinishReads(IReadOnlyList<Entry?> entries, bool isForwarded)
     {
         (int next, long work) = (0, 0);
-        while (next < entries.Count && _steps.Peek() is { Command: { } command } step && next + command.Keys.Length <= entries.Count
-            && (next == 0 || (replies.Length + work < MaxBytes && HasRoomForReplies)))
+        while (
+            next < entries.Count
+            && _steps.Peek() is { Command: { } command } step
+            && next + command.Keys.Length <= entries.Count
+            && (next == 0 || (replies.Length + work < MaxBytes && HasRoomForReplies))
+        )
         {
             if (step.Info!.Name == "get")
             {
@@ -216,7 +232,8 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     // Most commands end here. It copies the value once.
     private void FinishGet(Entry? entry, bool isForwarded)
     {
-        string? error = CollectionValues.KindOf(entry?.ContentType) != ValueKind.String ? Errors.WrongType
+        string? error =
+            CollectionValues.KindOf(entry?.ContentType) != ValueKind.String ? Errors.WrongType
             : CanHold(entry?.Value?.Length ?? 0) ? null
             : Errors.NoMemory;
         if (error is null)
@@ -232,10 +249,18 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         var commands = new List<Command>();
         (int bytes, int keys, bool mayWrite) = (0, 0, false);
         CommandKind way = WayOf(_steps.Peek());
-        foreach (Step step in _steps.Where(static step => step.Reply is null).Take(way == CommandKind.Script ? MaxCommandsAtOnce : maxCommands))
+        foreach (
+            Step step in _steps
+                .Where(static step => step.Reply is null)
+                .Take(way == CommandKind.Script ? MaxCommandsAtOnce : maxCommands)
+        )
         {
             (bytes, keys) = (bytes + step.SizeBytes, keys + (step.Command?.KeyCount ?? 0));
-            if (step.Command is null || WayOf(step) != way || (commands.Count > 0 && (bytes > MaxBytes || keys > MultiGetRequest.MaxKeys)))
+            if (
+                step.Command is null
+                || WayOf(step) != way
+                || (commands.Count > 0 && (bytes > MaxBytes || keys > MultiGetRequest.MaxKeys))
+            )
             {
                 break;
             }
@@ -244,13 +269,14 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
             mayWrite |= step.Kind == CommandKind.Write;
         }
 
-        (RunResult? result, string? error, _unsettled) = HasFailed ? new RunOutcome(null, Errors.EarlierFailed, _unsettled)
+        (RunResult? result, string? error, _unsettled) =
+            HasFailed ? new RunOutcome(null, Errors.EarlierFailed, _unsettled)
             : way == CommandKind.Script ? await backend.RunScriptsAsync([.. commands], _unsettled, client.Gone)
             : way == CommandKind.Publish ? await backend.PublishAsync([.. commands], _unsettled)
             : await backend.RunAsync([.. commands], mayWrite, _unsettled, clientGone: client.Gone);
         HasFailed = result is null;
         byte[]? failure = error is null ? null : RespWriter.ErrorOf(error);
-        for (int i = 0; i < (result?.Replies.Length ?? commands.Count);)
+        for (int i = 0; i < (result?.Replies.Length ?? commands.Count); )
         {
             Step step = _steps.Peek();
             byte[] reply = step.Reply ?? failure ?? result!.Replies[i] ?? RespWriter.ErrorOf(Errors.ReplyLost);
@@ -270,7 +296,8 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         }
 
         // Scripts and messages take other ways than the commands that the primary evaluates.
-        static CommandKind WayOf(Step step) => step.Kind is CommandKind.Script or CommandKind.Publish ? step.Kind : CommandKind.Write;
+        static CommandKind WayOf(Step step) =>
+            step.Kind is CommandKind.Script or CommandKind.Publish ? step.Kind : CommandKind.Write;
     }
 
     // Writes the reply of the first command, and removes it.
@@ -291,7 +318,12 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
         {
             // A script chooses its own error. Otherwise it could have its writes logged as refused, or log a value.
             reply = step.Kind == CommandKind.Script && !HasFailed && reply is [(byte)'-', ..] ? "-ERR\r\n"u8 : reply;
-            client.OnCommand(step.Info!, command.Parts is null ? command.Keys : [.. command.Parts.SelectMany(static part => part.Keys)], reply, isForwarded);
+            client.OnCommand(
+                step.Info!,
+                command.Parts is null ? command.Keys : [.. command.Parts.SelectMany(static part => part.Keys)],
+                reply,
+                isForwarded
+            );
         }
     }
 

@@ -15,16 +15,24 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     private const string RedisVersion = "7.4.0";
     private const string DefaultUser = "default";
     private const string WrongToken = "WRONGPASS invalid username-password pair or user is disabled.";
-    private const string NoTokens = "ERR AUTH <password> called without any password configured for the default user. "
+    private const string NoTokens =
+        "ERR AUTH <password> called without any password configured for the default user. "
         + "Are you sure your configuration is correct?";
     private const int MaxNameBytes = 256;
 
     private static readonly (string Name, string Value)[] Settings =
-        [("databases", $"{Databases.Count}"), ("maxmemory-policy", "noeviction"), ("timeout", "0"), ("save", ""), ("appendonly", "yes")];
+    [
+        ("databases", $"{Databases.Count}"),
+        ("maxmemory-policy", "noeviction"),
+        ("timeout", "0"),
+        ("save", ""),
+        ("appendonly", "yes"),
+    ];
 
     // The reply to COMMAND, which is the same in RESP2 and RESP3.
-    private static readonly byte[] AllDescribed =
-        RespWriter.Encode(static reply => Describe(reply, [.. CommandTable.All]));
+    private static readonly byte[] AllDescribed = RespWriter.Encode(static reply =>
+        Describe(reply, [.. CommandTable.All])
+    );
 
     private byte[] _name = [];
     private byte[] _library = [];
@@ -38,13 +46,16 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
 
     // Every process says that it is a master: clients refuse to write to a replica.
     private (string Name, string Text)[] Sections =>
-    [
-        ("Server", $"redis_version:{RedisVersion}\r\nredis_mode:standalone\r\nserver_name:diststore\r\narch_bits:64"),
-        ("Memory", "maxmemory_policy:noeviction"),
-        ("Persistence", backend.Store.HasLostPrimary ? "loading:1" : "loading:0"),
-        ("Replication", "role:master\r\nconnected_slaves:0"),
-        ("Cluster", "cluster_enabled:0"),
-    ];
+        [
+            (
+                "Server",
+                $"redis_version:{RedisVersion}\r\nredis_mode:standalone\r\nserver_name:diststore\r\narch_bits:64"
+            ),
+            ("Memory", "maxmemory_policy:noeviction"),
+            ("Persistence", backend.Store.HasLostPrimary ? "loading:1" : "loading:0"),
+            ("Replication", "role:master\r\nconnected_slaves:0"),
+            ("Cluster", "cluster_enabled:0"),
+        ];
 
     /// <summary>Executes a command whose number of arguments was checked.</summary>
     public void Execute(string name, byte[][] arguments)
@@ -68,7 +79,10 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
                 error = NoTokens;
                 break;
             case ("auth", _, _):
-                error = arguments.Length > 3 ? Errors.Syntax : Authenticate(arguments.Length == 3 ? arguments[1] : null, arguments[^1]) ?? Ok();
+                error =
+                    arguments.Length > 3
+                        ? Errors.Syntax
+                        : Authenticate(arguments.Length == 3 ? arguments[1] : null, arguments[^1]) ?? Ok();
                 break;
             case ("select", _, _):
                 error = Databases.Parse(arguments[1], out int database) ?? Ok();
@@ -123,9 +137,10 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         reply.Bulk((ticks / TimeSpan.TicksPerMicrosecond).ToString(CultureInfo.InvariantCulture));
     }
 
-    private static string? CheckName(byte[] name) => name.Length > MaxNameBytes || name.AsSpan().ContainsAnyExceptInRange((byte)'!', (byte)'~')
-        ? $"ERR Client names cannot contain spaces, newlines or special characters, or more than {MaxNameBytes} bytes."
-        : null;
+    private static string? CheckName(byte[] name) =>
+        name.Length > MaxNameBytes || name.AsSpan().ContainsAnyExceptInRange((byte)'!', (byte)'~')
+            ? $"ERR Client names cannot contain spaces, newlines or special characters, or more than {MaxNameBytes} bytes."
+            : null;
 
     private string? Ok()
     {
@@ -134,13 +149,17 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     }
 
     private string? Authenticate(byte[]? name, byte[] token) =>
-        client.TryAuthenticate(name is null ? DefaultUser : Errors.Quote(name), Encoding.UTF8.GetString(token)) ? null : WrongToken;
+        client.TryAuthenticate(name is null ? DefaultUser : Errors.Quote(name), Encoding.UTF8.GetString(token))
+            ? null
+            : WrongToken;
 
     private string? Hello(byte[][] arguments)
     {
         long protocol = reply.Protocol;
         byte[] name = _name;
-        string? error = arguments.Length > 1 && !Numbers.TryParse(arguments[1], out protocol) ? "ERR Protocol version is not an integer or out of range"
+        string? error =
+            arguments.Length > 1 && !Numbers.TryParse(arguments[1], out protocol)
+                ? "ERR Protocol version is not an integer or out of range"
             : protocol is not (2 or 3) ? "NOPROTO unsupported protocol version"
             : null;
         for (int i = 2; i < arguments.Length && error is null; i++)
@@ -155,8 +174,9 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
 
         if (error is not null || client.Rights == Rights.None)
         {
-            return error ?? "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option "
-                + "can be used to authenticate the client and select the RESP protocol version at the same time";
+            return error
+                ?? "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option "
+                    + "can be used to authenticate the client and select the RESP protocol version at the same time";
         }
 
         (reply.Protocol, _name) = ((int)protocol, name);
@@ -173,15 +193,26 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
     private void Info(string[] asked)
     {
         bool isAll = asked.Length == 0 || asked.Any(static section => section is "ALL" or "DEFAULT" or "EVERYTHING");
-        reply.Verbatim(string.Join("\r\n", Sections
-            .Where(section => isAll || asked.Contains(section.Name, StringComparer.OrdinalIgnoreCase))
-            .Select(static section => $"# {section.Name}\r\n{section.Text}\r\n")));
+        reply.Verbatim(
+            string.Join(
+                "\r\n",
+                Sections
+                    .Where(section => isAll || asked.Contains(section.Name, StringComparer.OrdinalIgnoreCase))
+                    .Select(static section => $"# {section.Name}\r\n{section.Text}\r\n")
+            )
+        );
     }
 
     private void Config(byte[][] patterns)
     {
         (string Name, string Value)[] found = Array.FindAll(Settings, setting =>
-            patterns.Any(pattern => Glob.Matches(Encoding.UTF8.GetBytes(Errors.Quote(pattern).ToLowerInvariant()), Encoding.ASCII.GetBytes(setting.Name))));
+            patterns.Any(pattern =>
+                Glob.Matches(
+                    Encoding.UTF8.GetBytes(Errors.Quote(pattern).ToLowerInvariant()),
+                    Encoding.ASCII.GetBytes(setting.Name)
+                )
+            )
+        );
         reply.Map(found.Length);
         Array.ForEach([.. found.SelectMany(static setting => new[] { setting.Name, setting.Value })], reply.Bulk);
     }
@@ -201,8 +232,10 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
             case ("SETINFO", 4) when Call.Option(arguments[2]) is ("LIB-NAME" or "LIB-VER") and var attribute:
                 return Set(ref attribute == "LIB-NAME" ? ref _library : ref _libraryVersion, arguments[3]);
             case ("INFO", 2):
-                reply.Verbatim($"id={Id} addr={client.Address} name={Encoding.ASCII.GetString(_name)} db={Database} resp={reply.Protocol} "
-                    + $"lib-name={Encoding.ASCII.GetString(_library)} lib-ver={Encoding.ASCII.GetString(_libraryVersion)}\n");
+                reply.Verbatim(
+                    $"id={Id} addr={client.Address} name={Encoding.ASCII.GetString(_name)} db={Database} resp={reply.Protocol} "
+                        + $"lib-name={Encoding.ASCII.GetString(_library)} lib-ver={Encoding.ASCII.GetString(_libraryVersion)}\n"
+                );
                 return null;
             default:
                 return Errors.UnknownSubcommand(arguments);
@@ -255,7 +288,11 @@ internal sealed class ServerCommands(Backend backend, IClient client, RespWriter
         reply.Bulk(command.Name);
         reply.Integer(command.Arity);
         reply.Array(1);
-        reply.Status(command.Kind == CommandKind.Session ? "fast" : command.Writes ? "write" : "readonly");
+        reply.Status(
+            command.Kind == CommandKind.Session ? "fast"
+            : command.Writes ? "write"
+            : "readonly"
+        );
         reply.Integer(command.LastKey != 0);
         reply.Integer(command.LastKey);
         reply.Integer(command.LastKey == 0 ? 0 : command.KeyStep);

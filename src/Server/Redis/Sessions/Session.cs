@@ -64,7 +64,8 @@ internal sealed class Session
     public int HeldBytes => WaitingBytes + _watchedBytes + (_multi?.SizeBytes ?? 0);
 
     /// <summary>The client's mailbox while it has subscriptions or tracks keys, or has pushes left.</summary>
-    public Mailbox? Mailbox => _pushes is { } pushes && (IsListening || !pushes.Mailbox.IsEmpty) ? pushes.Mailbox : null;
+    public Mailbox? Mailbox =>
+        _pushes is { } pushes && (IsListening || !pushes.Mailbox.IsEmpty) ? pushes.Mailbox : null;
 
     /// <summary>Whether the client has subscriptions or tracks keys.</summary>
     public bool IsListening => _pushes is { IsSubscribed: true } or { Tracking: not null };
@@ -154,7 +155,9 @@ internal sealed class Session
     private void Translate()
     {
         _waitsForPipeline &= _pipeline.Count > 0;
-        while (!_waitsForPipeline && _pipeline.SizeBytes < Pipeline.MaxBytes && _requests.TryPeek(out RespRequest request))
+        while (
+            !_waitsForPipeline && _pipeline.SizeBytes < Pipeline.MaxBytes && _requests.TryPeek(out RespRequest request)
+        )
         {
             CommandInfo? info = request.Error is null ? CommandTable.Find(request.Arguments[0]) : null;
             if (_pipeline.Count > 0 && info is { Name: "auth" or "hello" or "reset" })
@@ -205,18 +208,34 @@ internal sealed class Session
     private string? FindError(in RespRequest request, CommandInfo? info) =>
         info is null ? request.Error ?? Errors.UnknownCommand(request.Arguments)
         : !info.Takes(request.Arguments.Length) ? Errors.Arity(info.Name)
-        : _client.Rights == Rights.None && info.Name is not ("auth" or "hello" or "quit" or "reset") ? "NOAUTH Authentication required."
-        : _client.Rights < Rights.Write && info.Writes ? $"NOPERM this token has no permissions to run the '{info.Name}' command"
-        : IsOnlySubscriber && info.Name is not ("subscribe" or "psubscribe" or "unsubscribe" or "punsubscribe" or "ping" or "quit" or "reset")
+        : _client.Rights == Rights.None && info.Name is not ("auth" or "hello" or "quit" or "reset")
+            ? "NOAUTH Authentication required."
+        : _client.Rights < Rights.Write && info.Writes
+            ? $"NOPERM this token has no permissions to run the '{info.Name}' command"
+        : IsOnlySubscriber
+        && info.Name
+            is not ("subscribe" or "psubscribe" or "unsubscribe" or "punsubscribe" or "ping" or "quit" or "reset")
             ? $"ERR Can't execute '{info.Name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
-        : info.Kind == CommandKind.Publish && (PushCommands.Check(_client, request.Arguments[1], isPattern: false)
-            ?? (request.Arguments[2].Length > Command.MaxBytes ? "ERR a message may have at most 4 MiB" : null)) is { } error ? error
-        : _multi is not null && info is ({ Kind: CommandKind.Alone or CommandKind.Publish or CommandKind.Listen }
-            or { Name: "auth" or "hello" or "save" or "shutdown" })
+        : info.Kind == CommandKind.Publish
+        && (
+            PushCommands.Check(_client, request.Arguments[1], isPattern: false)
+            ?? (request.Arguments[2].Length > Command.MaxBytes ? "ERR a message may have at most 4 MiB" : null)
+        )
+            is { } error
+            ? error
+        : _multi is not null
+        && info
+            is (
+                { Kind: CommandKind.Alone or CommandKind.Publish or CommandKind.Listen }
+                or { Name: "auth" or "hello" or "save" or "shutdown" }
+            )
             ? "ERR Command not allowed inside a transaction"
-        : info.CountKeys(request.Arguments) + (info.Name == "watch" || _multi is not null ? _watched.Count + (_multi?.KeyCount ?? 0) : 0)
-            > Command.MaxKeys ? $"ERR a command or a transaction may have at most {Command.MaxKeys} keys"
-        : _multi?.SizeBytes + request.SizeBytes > Command.MaxBytes && info.Name is not ("exec" or "discard" or "reset" or "quit")
+        : info.CountKeys(request.Arguments)
+            + (info.Name == "watch" || _multi is not null ? _watched.Count + (_multi?.KeyCount ?? 0) : 0)
+        > Command.MaxKeys
+            ? $"ERR a command or a transaction may have at most {Command.MaxKeys} keys"
+        : _multi?.SizeBytes + request.SizeBytes > Command.MaxBytes
+        && info.Name is not ("exec" or "discard" or "reset" or "quit")
             ? "ERR a transaction may have at most 4 MiB"
         : null;
 
@@ -293,21 +312,25 @@ internal sealed class Session
         }
 
         PushCommands pushes = _pushes;
-        _pipeline.Add(new Step(info, null, null, request.SizeBytes, info.Kind)
-        {
-            Work = () => pushes.ExecuteAsync(info.Name, request.Arguments),
-            IsSetup = info.Name != "pubsub",
-        });
+        _pipeline.Add(
+            new Step(info, null, null, request.SizeBytes, info.Kind)
+            {
+                Work = () => pushes.ExecuteAsync(info.Name, request.Arguments),
+                IsSetup = info.Name != "pubsub",
+            }
+        );
         _waitsForPipeline = true;
     }
 
     private void AddScriptLoad(CommandInfo info, RespRequest request)
     {
-        _pipeline.Add(new Step(info, null, null, request.SizeBytes, info.Kind)
-        {
-            Work = () => _backend.Scripts.ExecuteAsync(request.Arguments, Replies),
-            IsSetup = true,
-        });
+        _pipeline.Add(
+            new Step(info, null, null, request.SizeBytes, info.Kind)
+            {
+                Work = () => _backend.Scripts.ExecuteAsync(request.Arguments, Replies),
+                IsSetup = true,
+            }
+        );
         _waitsForPipeline = true;
     }
 
@@ -330,9 +353,12 @@ internal sealed class Session
     {
         if (_pushes?.Tracking is { } tracking)
         {
-            _backend.Tracker.Track(tracking, (command.Parts ?? [command])
-                .Where(static part => CommandTable.Find(part.Arguments[0]) is { Kind: not CommandKind.Write })
-                .SelectMany(static part => part.Keys));
+            _backend.Tracker.Track(
+                tracking,
+                (command.Parts ?? [command])
+                    .Where(static part => CommandTable.Find(part.Arguments[0]) is { Kind: not CommandKind.Write })
+                    .SelectMany(static part => part.Keys)
+            );
         }
     }
 
@@ -357,23 +383,31 @@ internal sealed class Session
     private void AddAlone(CommandInfo info, RespRequest request)
     {
         (int database, byte[][] arguments) = (_server.Database, request.Arguments);
-        _pipeline.Add(new Step(info, null, null, request.SizeBytes, info.Kind)
-        {
-            Keys = info.Name == "flushdb" && database > 0 ? [Databases.PrefixOf(database)] : [],
-            Work = () => info.Name switch
+        _pipeline.Add(
+            new Step(info, null, null, request.SizeBytes, info.Kind)
             {
-                _ when Flush.Is(info.Name, arguments) => _pipeline.FlushAsync(database, info.Name, arguments),
-                "script" => _backend.Scripts.ExecuteAsync(arguments, Replies),
-                _ => new KeyScans(_backend, _client, database, Replies).ExecuteAsync(info.Name, arguments),
-            },
-        });
+                Keys = info.Name == "flushdb" && database > 0 ? [Databases.PrefixOf(database)] : [],
+                Work = () =>
+                    info.Name switch
+                    {
+                        _ when Flush.Is(info.Name, arguments) => _pipeline.FlushAsync(database, info.Name, arguments),
+                        "script" => _backend.Scripts.ExecuteAsync(arguments, Replies),
+                        _ => new KeyScans(_backend, _client, database, Replies).ExecuteAsync(info.Name, arguments),
+                    },
+            }
+        );
     }
 
     private void AddCommand(CommandInfo info, in RespRequest request, string[] keys)
     {
         byte[][] arguments = request.Arguments;
-        bool readsValues = info.ReadsValues
-            || (info.Name == "set" && arguments.Length > 3 && arguments.Skip(3).Any(static option => Ascii.EqualsIgnoreCase(option, "GET"u8)));
+        bool readsValues =
+            info.ReadsValues
+            || (
+                info.Name == "set"
+                && arguments.Length > 3
+                && arguments.Skip(3).Any(static option => Ascii.EqualsIgnoreCase(option, "GET"u8))
+            );
         var command = new Command(arguments, keys, readsValues, _known.Protocol);
         int bytes = request.SizeBytes;
         foreach (string key in keys)
@@ -385,7 +419,16 @@ internal sealed class Session
         {
             _waitsForPipeline = info.Name == "watch";
             Track(command);
-            _pipeline.Add(new Step(info, command, null, bytes, info.Kind, IsStrong: !_readsCopies || _watched.Count > 0 || _pushes?.Tracking is not null));
+            _pipeline.Add(
+                new Step(
+                    info,
+                    command,
+                    null,
+                    bytes,
+                    info.Kind,
+                    IsStrong: !_readsCopies || _watched.Count > 0 || _pushes?.Tracking is not null
+                )
+            );
         }
         else if (info.Name == "watch")
         {
@@ -481,7 +524,14 @@ internal sealed class Session
         }
         else
         {
-            var command = new Command(["EXEC"u8.ToArray()], [.. _watched.Keys], false, _known.Protocol, [.. multi.Parts], [.. _watched.Values]);
+            var command = new Command(
+                ["EXEC"u8.ToArray()],
+                [.. _watched.Keys],
+                false,
+                _known.Protocol,
+                [.. multi.Parts],
+                [.. _watched.Values]
+            );
             Track(command);
             int bytes = multi.SizeBytes + _watchedBytes + Entry.OverheadBytes;
             _pipeline.Add(new Step(exec, command, null, bytes, multi.Kind));
@@ -495,7 +545,8 @@ internal sealed class Session
         EndTransaction();
     }
 
-    private void AddReply(CommandInfo? info, byte[] reply) => _pipeline.Add(new Step(info, null, reply, reply.Length + Command.ArgumentOverheadBytes));
+    private void AddReply(CommandInfo? info, byte[] reply) =>
+        _pipeline.Add(new Step(info, null, reply, reply.Length + Command.ArgumentOverheadBytes));
 
     private void OnWatched(IEnumerable<KeyVersion>? versions)
     {

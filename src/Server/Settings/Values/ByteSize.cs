@@ -30,8 +30,9 @@ public readonly record struct ByteSize(long Bytes) : IComparable
     {
         protected override object Parse(string text)
         {
-            (string name, int shift) =
-                Units.First(unit => text.EndsWith(unit.Name, StringComparison.OrdinalIgnoreCase));
+            (string name, int shift) = Units.First(unit =>
+                text.EndsWith(unit.Name, StringComparison.OrdinalIgnoreCase)
+            );
             string digits = text[..^name.Length].Trim();
             if (!long.TryParse(digits, NumberStyles.None, null, out long count) || count > long.MaxValue >> shift)
             {

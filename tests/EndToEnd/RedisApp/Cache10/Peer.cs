@@ -17,7 +17,8 @@ internal static class Peer
     public static void AddServices(IServiceCollection services, ConfigurationOptions redis)
     {
         services.AddSignalR().AddStackExchangeRedis(options => options.Configuration = redis);
-        services.AddFusionCache()
+        services
+            .AddFusionCache()
             .WithDefaultEntryOptions(static options => options.Duration = Minutes)
             .WithSystemTextJsonSerializer()
             .WithRegisteredDistributedCache()
@@ -34,20 +35,26 @@ internal static class Peer
         app.MapHub<Chat>("/chat");
         app.MapPost("/join/{id}/{group}", (string id, string group) => hub.Groups.AddToGroupAsync(id, group));
         app.MapPost("/leave/{id}/{group}", (string id, string group) => hub.Groups.RemoveFromGroupAsync(id, group));
-        app.MapPost("/group/{group}/{text}", (string group, string text) => hub.Clients.Group(group).SendAsync("say", text));
+        app.MapPost("/group/{group}/{text}", (string group, string text) =>
+            hub.Clients.Group(group).SendAsync("say", text)
+        );
         app.MapPost("/client/{id}/{text}", (string id, string text) => hub.Clients.Client(id).SendAsync("say", text));
-        app.MapPost("/ask/{id}/{text}", (string id, string text) => hub.Clients.Client(id).InvokeAsync<string>("ask", text, default));
+        app.MapPost("/ask/{id}/{text}", (string id, string text) =>
+            hub.Clients.Client(id).InvokeAsync<string>("ask", text, default)
+        );
         app.MapPost("/received", async () => await received.Reader.ReadAsync());
 
         IFusionCache cache = app.Services.GetRequiredService<IFusionCache>();
         app.MapPost("/set/{key}/{value}", async (string key, string value) => await cache.SetAsync(key, value));
         app.MapPost("/remove/{key}", async (string key) => await cache.RemoveAsync(key));
         app.MapPost("/get/{key}", async (string key) => await cache.GetOrDefaultAsync(key, "nothing"));
-        app.MapPost("/create/{key}", async (string key) => await cache.GetOrSetAsync(key, static async cancellationToken =>
-        {
-            await Task.Delay(500, cancellationToken); // polls: simulates a slow database
-            return $"{Environment.ProcessId}";
-        }));
+        app.MapPost("/create/{key}", async (string key) =>
+            await cache.GetOrSetAsync(key, static async cancellationToken =>
+            {
+                await Task.Delay(500, cancellationToken); // polls: simulates a slow database
+                return $"{Environment.ProcessId}";
+            })
+        );
 
         Uri url = await Site.StartAsync(app);
         await using HubConnection client = new HubConnectionBuilder().WithUrl(new Uri(url, "chat")).Build();
@@ -73,7 +80,9 @@ internal static class Peer
 
         static string[] Files() => Directory.GetFiles(".", "*.payload");
         SpinWait.SpinUntil(() => Files().Length == payloads, Minutes);
-        Console.Write($"{keys.GetAllKeys().Count} keys: {string.Join(' ', Files().Select(File.ReadAllText).Select(protector.Unprotect).Order())}");
+        Console.Write(
+            $"{keys.GetAllKeys().Count} keys: {string.Join(' ', Files().Select(File.ReadAllText).Select(protector.Unprotect).Order())}"
+        );
     }
 
     private sealed class Chat : Hub
