@@ -24,7 +24,9 @@ internal static class Page
     /// <param name="banner">A text above the products, or null.</param>
     /// <param name="offer">The product of the moment, or null.</param>
     /// <param name="prices">The prices of all products.</param>
-    /// <param name="cart">The session, which has the number of pieces of each product, or null if it cannot be read now.</param>
+    /// <param name="cart">
+    /// The session, which has the number of pieces of each product, or null if it cannot be read now.
+    /// </param>
     public static string Render(string instance, string? banner, string? offer, string[] prices, ISession? cart)
     {
         var rows = new StringBuilder();

@@ -7,8 +7,8 @@ public enum AddressOrder
     Random = 0,
 
     /// <summary>
-    /// Prefers the first address, for example a node on the same machine. While it fails, the client uses the others and
-    /// tries the first one again with one call every 10 seconds.
+    /// Prefers the first address, for example a node on the same machine. While it fails, the client uses the others
+    /// and tries the first one again with one call every 10 seconds.
     /// </summary>
     AsListed = 1,
 }

@@ -96,7 +96,9 @@ public sealed class DiststoreClient : IDisposable
 
     /// <summary>Reads a key and deserializes its value from JSON. Returns null if the key does not exist.</summary>
     /// <param name="key">The key.</param>
-    /// <param name="type">The metadata of the type, from a source-generated context. This works with native AOT.</param>
+    /// <param name="type">
+    /// The metadata of the type, from a source-generated context. This works with native AOT.
+    /// </param>
     /// <param name="options">The options of the read.</param>
     /// <param name="cancellationToken">Cancels the read.</param>
     /// <exception cref="JsonException">The value is not valid JSON for this type, or is null.</exception>
@@ -341,16 +343,20 @@ public sealed class DiststoreClient : IDisposable
         _writes.DeletePrefixAsync(null, cancellationToken);
 
     /// <summary>Waits for a lease, a lock that other processes cannot have at the same time.</summary>
-    /// <remarks>If the cluster does not respond, this waits until it does. Only the cancellation token limits the time.</remarks>
+    /// <remarks>
+    /// If the cluster does not respond, this waits until it does. Only the cancellation token limits the time.
+    /// </remarks>
     /// <param name="key">The key that stores the lease. It must have no other use.</param>
     /// <param name="term">
-    /// The time after which another process can take over from one that has failed, from 1 second to 10 minutes. Choose one
-    /// that is longer than a failover of the cluster. The client renews the lease after each third of it.
+    /// The time after which another process can take over from one that has failed, from 1 second to 10 minutes. Choose
+    /// one that is longer than a failover of the cluster. The client renews the lease after each third of it.
     /// </param>
     /// <param name="cancellationToken">Ends the wait.</param>
     /// <returns>The lease. The caller disposes of it to release it.</returns>
     /// <exception cref="InvalidOperationException">The key has a value that is not a lease.</exception>
-    /// <exception cref="DiststoreRequestException">The cluster rejected the request, for example because of the token.</exception>
+    /// <exception cref="DiststoreRequestException">
+    /// The cluster rejected the request, for example because of the token.
+    /// </exception>
     /// <exception cref="DiststoreResponseException">A response does not come from a Diststore server.</exception>
     public Task<DiststoreLease> AcquireLeaseAsync(
         string key,
@@ -358,10 +364,12 @@ public sealed class DiststoreClient : IDisposable
         CancellationToken cancellationToken = default
     ) => _leases.AcquireAsync(key, term, cancellationToken);
 
-    /// <summary>Acquires a lease like <see cref="AcquireLeaseAsync"/>, or returns null if another process has it.</summary>
+    /// <summary>
+    /// Acquires a lease like <see cref="AcquireLeaseAsync"/>, or returns null if another process has it.
+    /// </summary>
     /// <remarks>
-    /// This does not wait. So it takes over from a process that has failed only if this client has made an earlier attempt,
-    /// at least a term ago.
+    /// This does not wait. So it takes over from a process that has failed only if this client has made an earlier
+    /// attempt, at least a term ago.
     /// </remarks>
     /// <exception cref="InvalidOperationException">The key has a value that is not a lease.</exception>
     /// <exception cref="DiststoreException">The lease was not acquired, or the outcome is unknown.</exception>

@@ -27,8 +27,12 @@ public sealed class DiststoreClientOptions
     /// <summary>The maximum duration of a call including retries, up to 5 minutes. The default is 30 seconds.</summary>
     public TimeSpan Timeout { get; set; } = TimeSpan.FromSeconds(30);
 
-    /// <summary>The time to wait for the start of a response before the client tries another address. The default is 2 seconds.</summary>
-    /// <remarks>With several addresses it is at most half of a call's time. It doubles whenever it has passed.</remarks>
+    /// <summary>
+    /// The time to wait for the start of a response before the client tries another address. The default is 2 seconds.
+    /// </summary>
+    /// <remarks>
+    /// With several addresses it is at most half of a call's time. It doubles whenever it has passed.
+    /// </remarks>
     public TimeSpan AttemptTimeout { get; set; } = TimeSpan.FromSeconds(2);
 
     /// <summary>The time to wait for a connection. The default is 2 seconds.</summary>

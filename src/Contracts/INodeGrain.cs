@@ -16,15 +16,15 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
 {
     /// <summary>
     /// Reads replicated keys that this node can serve without calling others. A result is null if the node cannot serve
-    /// the key, or if the response would exceed <see cref="BatchLimits.MaxResponseBytes"/>; the first key is exempt from
-    /// this limit. Found entries have an <see cref="Origin"/>, so that a gateway can cache them.
+    /// the key, or if the response would exceed <see cref="BatchLimits.MaxResponseBytes"/>; the first key is exempt
+    /// from this limit. Found entries have an <see cref="Origin"/>, so that a gateway can cache them.
     /// </summary>
     [Alias("TryGetMany")]
     Task<ReadResult?[]> TryGetManyAsync(string[] keys);
 
     /// <summary>
-    /// Returns changed keys to a gateway that caches copies; <see langword="null"/> if the node serves no data now. Waits
-    /// a while for the first change.
+    /// Returns changed keys to a gateway that caches copies; <see langword="null"/> if the node serves no data now.
+    /// Waits a while for the first change.
     /// </summary>
     [Alias("GetGatewayInvalidations")]
     Task<GatewayInvalidationReply?> GetGatewayInvalidationsAsync(GatewayInvalidationRequest request);

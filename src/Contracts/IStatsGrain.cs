@@ -14,7 +14,9 @@ public interface IStatsGrain : IGrainWithStringKey
     [Alias("Read"), ResponseTimeout(CallTimeouts.Limit)]
     Task<NodeStats> ReadStatsAsync(bool withKeys);
 
-    /// <summary>Returns for each of at most <see cref="ProcessStats.MaxKeys"/> keys whether this node holds it.</summary>
+    /// <summary>
+    /// Returns for each of at most <see cref="ProcessStats.MaxKeys"/> keys whether this node holds it.
+    /// </summary>
     [Alias("Holds"), ResponseTimeout(CallTimeouts.Limit)]
     Task<bool[]> HoldsAsync(string[] keys);
 }

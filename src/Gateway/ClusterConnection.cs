@@ -103,7 +103,8 @@ internal sealed partial class ClusterConnection(
             client.Configure<ClientMessagingOptions>(messaging =>
             {
                 messaging.ResponseTimeout = NodePool.CallTimeout;
-                messaging.WaitForCancellationAcknowledgement = true; // the reply tells whether a cancelled write was done
+                // The reply tells whether a cancelled write was done.
+                messaging.WaitForCancellationAcknowledgement = true;
             });
             if (settings.Identity is { } identity)
             {

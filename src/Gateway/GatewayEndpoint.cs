@@ -12,7 +12,8 @@ internal sealed record GatewayEndpoint(string Host, int Port)
     public const int DefaultPort = 30000;
 
     /// <summary>
-    /// Parses <c>host</c> or <c>host:port</c>. IPv6 addresses need brackets and a port. Returns null if the text is invalid.
+    /// Parses <c>host</c> or <c>host:port</c>. IPv6 addresses need brackets and a port. Returns null if the text is
+    /// invalid.
     /// </summary>
     public static GatewayEndpoint? TryParse(string text)
     {

@@ -28,7 +28,8 @@ internal sealed class GatewayEndpoints(
     /// <summary>The timeout for resolving a name. Afterwards its previous addresses are used.</summary>
     public static readonly TimeSpan LookUpTimeout = TimeSpan.FromSeconds(2);
 
-    private readonly IPAddress[]?[] _known = new IPAddress[endpoints.Count][]; // by index in endpoints; arrays are replaced, not modified
+    // By index in endpoints; arrays are replaced, not modified.
+    private readonly IPAddress[]?[] _known = new IPAddress[endpoints.Count][];
     private readonly string?[] _problems = new string?[endpoints.Count];
 
     /// <inheritdoc/>

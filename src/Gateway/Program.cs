@@ -127,8 +127,8 @@ static async Task<int> RefuseAsync(string problem)
     return 1;
 }
 
-// Nodes check the token of administrative requests themselves. The method is asynchronous, so that the token stays in the
-// flow of this request.
+// Nodes check the token of administrative requests themselves. The method is asynchronous, so that the token stays in
+// the flow of this request.
 static async Task ForwardTokenAsync(HttpContext context, RequestDelegate next)
 {
     OperatorToken.Attach(context.Request.Headers.Authorization);

@@ -8,8 +8,8 @@ using Diststore.Storage.Files;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Reads as much as possible from a store whose files are damaged. Changes its files only if the engine cannot open them
-/// otherwise. Reads are thread-safe.
+/// Reads as much as possible from a store whose files are damaged. Changes its files only if the engine cannot open
+/// them otherwise. Reads are thread-safe.
 /// </summary>
 internal sealed class DamagedStore : IDisposable
 {
@@ -34,7 +34,9 @@ internal sealed class DamagedStore : IDisposable
     /// <summary>The store's state, as far as it can be read.</summary>
     public StoreState State { get; }
 
-    /// <summary>Pending batches that the store has applied. If the log has a hole there, only they have these entries.</summary>
+    /// <summary>
+    /// Pending batches that the store has applied. If the log has a hole there, only they have these entries.
+    /// </summary>
     public IReadOnlyList<Batch> Overtaken { get; private set; } = [];
 
     /// <summary>Whether the state and the log up to its end were read.</summary>
@@ -88,7 +90,9 @@ internal sealed class DamagedStore : IDisposable
         );
     }
 
-    /// <summary>Returns exactly this version of a key, applied or pending; null if it is not there or cannot be read.</summary>
+    /// <summary>
+    /// Returns exactly this version of a key, applied or pending; null if it is not there or cannot be read.
+    /// </summary>
     public Entry? Read(KeyVersion wanted)
     {
         try
@@ -105,7 +109,9 @@ internal sealed class DamagedStore : IDisposable
         }
     }
 
-    /// <summary>Returns the entry of a row, and the time from which a tombstone ages; null if it cannot be read.</summary>
+    /// <summary>
+    /// Returns the entry of a row, and the time from which a tombstone ages; null if it cannot be read.
+    /// </summary>
     public (Entry Entry, DateTimeOffset OrderedAt)? ReadRow(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
     {
         try

@@ -5,8 +5,9 @@ using System.Runtime.InteropServices;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Makes the records of a log readable that follow a damaged one. The engine skips the rest of a block there, because the length of the
-/// damaged record could be wrong. Here the checksum shows whether it is. The format is that of RocksDB's <c>db/log_format.h</c>.
+/// Makes the records of a log readable that follow a damaged one. The engine skips the rest of a block there, because
+/// the length of the damaged record could be wrong. Here the checksum shows whether it is. The format is that of
+/// RocksDB's <c>db/log_format.h</c>.
 /// </summary>
 internal static class EngineLog
 {

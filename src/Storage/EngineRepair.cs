@@ -43,8 +43,8 @@ internal static class EngineRepair
         RocksDbException.ThrowIf(error);
     }
 
-    // The engine knows the families only from table files, and drops the logged rows of others. Therefore each family gets a
-    // table without data.
+    // The engine knows the families only from table files, and drops the logged rows of others. Therefore each family
+    // gets a table without data.
     private static void AddFamilies(string path)
     {
         string folder = Path.Combine(path, "families");

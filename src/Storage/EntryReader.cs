@@ -160,7 +160,8 @@ internal sealed class EntryReader : IDisposable
         }
     }
 
-    // Entries from memory are one state if none has changed since the position that was applied before. Returns null otherwise.
+    // Entries from memory are one state if none has changed since the position that was applied before. Returns null
+    // otherwise.
     private ManyEntries? ReadUnchanged(IReadOnlyList<string> keys, long maxBytes)
     {
         long applied = _state().Applied.Sequence,

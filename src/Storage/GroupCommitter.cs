@@ -11,16 +11,16 @@ internal enum CompletionPoint
     Synced = 0,
 
     /// <summary>
-    /// Immediately. For writes that a crash may undo. All earlier <see cref="Synced"/> operations are on disk by then. A crash truncates
-    /// the WAL only at its end, so it undoes none of them.
+    /// Immediately. For writes that a crash may undo. All earlier <see cref="Synced"/> operations are on disk by then.
+    /// A crash truncates the WAL only at its end, so it undoes none of them.
     /// </summary>
     Written = 1,
 }
 
 /// <summary>
-/// Group commit. One thread runs the operations in order, writes one batch for each, and syncs RocksDB's write-ahead log once for all
-/// consecutive ones that need it. It then completes them itself, and may run the node that waits for them: see
-/// <see cref="NodeScheduler.LendThread"/>. So a lone write wakes one thread and not three.
+/// Group commit. One thread runs the operations in order, writes one batch for each, and syncs RocksDB's write-ahead
+/// log once for all consecutive ones that need it. It then completes them itself, and may run the node that waits for
+/// them: see <see cref="NodeScheduler.LendThread"/>. So a lone write wakes one thread and not three.
 /// </summary>
 internal sealed class GroupCommitter : IDisposable
 {

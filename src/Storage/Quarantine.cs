@@ -13,7 +13,9 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
 {
     private readonly QuarantineFolders _folders = new(options.Path);
     private readonly QuarantineReaders _readers = new(options.TimeProvider);
-    private readonly SemaphoreSlim _reading = new(1); // a damaged store can take minutes to open; other reads wait for it without a thread
+
+    // A damaged store can take minutes to open; other reads wait for it without a thread.
+    private readonly SemaphoreSlim _reading = new(1);
     private volatile IReadOnlyList<QuarantinedStore> _known = [];
 
     /// <inheritdoc cref="IQuarantine.All"/>
@@ -156,8 +158,8 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     }
 
     /// <summary>
-    /// Copies the local-only entries of newly kept stores, as far as they can be read. No other node has them. Repeats this after an
-    /// interruption.
+    /// Copies the local-only entries of newly kept stores, as far as they can be read. No other node has them. Repeats
+    /// this after an interruption.
     /// </summary>
     /// <returns>The number of copied entries.</returns>
     /// <exception cref="StoreFailedException">The store accepts no writes.</exception>

@@ -5,14 +5,18 @@ using Diststore.Storage.Files;
 
 namespace Diststore.Storage;
 
-/// <summary>Reads versions from kept stores. Opens them when they are needed, and closes them when they are idle. Thread-safe.</summary>
+/// <summary>
+/// Reads versions from kept stores. Opens them when they are needed, and closes them when they are idle. Thread-safe.
+/// </summary>
 internal sealed class QuarantineReaders : IDisposable
 {
     private const long CacheBytes = 4 << 20; // for each open store
     private static readonly TimeSpan IdleLimit = TimeSpan.FromSeconds(30);
 
     private readonly Lock _gate = new(); // also while a store is opened, because that can change its files
-    private readonly Dictionary<string, DamagedStore?> _open = new(StringComparer.Ordinal); // by folder; null if it cannot be read
+
+    // By folder; null if it cannot be read.
+    private readonly Dictionary<string, DamagedStore?> _open = new(StringComparer.Ordinal);
     private readonly ITimer _idle;
 
     public QuarantineReaders(TimeProvider time) =>

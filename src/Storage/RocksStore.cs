@@ -166,7 +166,9 @@ public sealed partial class RocksStore : IStore, IQuarantine
     /// Deletes the store in a folder, damaged or not. The next start creates a store with a new id. Use this only if
     /// another node holds the data.
     /// </summary>
-    /// <exception cref="StoreOpenException">A node is running on the folder, or it has other files and no store.</exception>
+    /// <exception cref="StoreOpenException">
+    /// A node is running on the folder, or it has other files and no store.
+    /// </exception>
     public static void Wipe(string path)
     {
         OwnerImpersonation.Run(path, () =>
@@ -178,7 +180,9 @@ public sealed partial class RocksStore : IStore, IQuarantine
     }
 
     /// <summary>Returns whether a stopped node has a store in a folder. Changes nothing.</summary>
-    /// <exception cref="StoreOpenException">A node is running on the folder, or it has other files and no store.</exception>
+    /// <exception cref="StoreOpenException">
+    /// A node is running on the folder, or it has other files and no store.
+    /// </exception>
     public static bool Exists(string path) => Directory.Exists(path) && OwnerImpersonation.Run(path, () =>
         {
             using DataDirectory directory = DataDirectory.AcquireStopped(path);
@@ -226,9 +230,10 @@ public sealed partial class RocksStore : IStore, IQuarantine
     }
 
     /// <summary>
-    /// Replaces the store in a folder with a new one from a backup. The new store has its own id and history and no view. Its
-    /// highest epoch is far beyond the backup's, so that no version is used twice. The old store stays in use until the new one
-    /// is complete. Its local-only entries stay. Root works with the permissions of the folder's owner, who also owns the files.
+    /// Replaces the store in a folder with a new one from a backup. The new store has its own id and history and no
+    /// view. Its highest epoch is far beyond the backup's, so that no version is used twice. The old store stays in use
+    /// until the new one is complete. Its local-only entries stay. Root works with the permissions of the folder's
+    /// owner, who also owns the files.
     /// </summary>
     /// <param name="file">The backup. It is read twice, so it must be seekable.</param>
     /// <param name="options">The folder and the cluster.</param>
@@ -297,8 +302,8 @@ public sealed partial class RocksStore : IStore, IQuarantine
 
     /// <inheritdoc/>
     /// <remarks>
-    /// Not fsynced. The page includes the cursor, so after a crash the learner's sync continues after the last page that
-    /// survived.
+    /// Not fsynced. The page includes the cursor, so after a crash the learner's sync continues after the last page
+    /// that survived.
     /// </remarks>
     public ValueTask<PageOutcome> WritePageAsync(long epoch, string? after, KeyPage page)
     {

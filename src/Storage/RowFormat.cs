@@ -29,9 +29,9 @@ internal readonly record struct StoredEntry(Entry? Entry, EntryHead? Head);
 /// <summary>
 /// The row format of the column families. A new field needs a new <see cref="MetaRows.Format"/>.
 /// <list type="bullet">
-/// <item>entries, local: key → version, flags (1: tombstone, 2: expires, 4: separate value), mark, expiry ticks (only with
-/// flag 2), media type, value (with flag 4 only its length). The mark of a tombstone is the time in UTC ticks from which
-/// it ages, that of a value its <see cref="EntryHash"/>.</item>
+/// <item>entries, local: key → version, flags (1: tombstone, 2: expires, 4: separate value), mark, expiry ticks (only
+/// with flag 2), media type, value (with flag 4 only its length). The mark of a tombstone is the time in UTC ticks from
+/// which it ages, that of a value its <see cref="EntryHash"/>.</item>
 /// <item>values, of entries with flag 4: key → version, value</item>
 /// <item>changes: sequence, key → nothing; for internal rows the bytes of key and value</item>
 /// <item>tombstones: ticks, sequence, key → nothing</item>
@@ -128,7 +128,10 @@ internal static class RowFormat
     /// <summary>Returns true if the value of an entry row has a row of its own.</summary>
     public static bool HasSeparateValue(ReadOnlySpan<byte> row) => (row[VersionBytes] & SeparateValueFlag) != 0;
 
-    /// <summary>Finds the value in the row of a separate value. Returns false if that belongs to another version than the entry row.</summary>
+    /// <summary>
+    /// Finds the value in the row of a separate value. Returns false if that belongs to another version than the entry
+    /// row.
+    /// </summary>
     public static bool TryReadValue(
         ReadOnlySpan<byte> entryRow,
         ReadOnlySpan<byte> valueRow,

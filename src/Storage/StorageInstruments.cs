@@ -67,7 +67,9 @@ internal sealed class StorageInstruments : IDisposable
     /// <summary>Number of written batches.</summary>
     public long Batches => Volatile.Read(ref _batchCount);
 
-    /// <summary>The free bytes as last read, or <see langword="null"/>. Reads them again in the background, for a disk may hang.</summary>
+    /// <summary>
+    /// The free bytes as last read, or <see langword="null"/>. Reads them again in the background, for a disk may hang.
+    /// </summary>
     public long? RecentFreeBytes
     {
         get

@@ -107,8 +107,8 @@ internal static class StoreRepair
         }
 
         /// <summary>
-        /// Searches versions that the change index lacks, too, because the log has a hole. Other damaged stores may have them in their
-        /// indexes. The digest shows whether any are still missing.
+        /// Searches versions that the change index lacks, too, because the log has a hole. Other damaged stores may
+        /// have them in their indexes. The digest shows whether any are still missing.
         /// </summary>
         public async Task FillHolesAsync(CancellationToken cancellationToken)
         {

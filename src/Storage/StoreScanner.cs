@@ -7,7 +7,9 @@ using Diststore.Storage.Bindings;
 
 namespace Diststore.Storage;
 
-/// <summary>Reads ranges of rows, one page or step a call. The caller must have entered the engine. Thread-safe.</summary>
+/// <summary>
+/// Reads ranges of rows, one page or step a call. The caller must have entered the engine. Thread-safe.
+/// </summary>
 internal sealed class StoreScanner(
     Engine engine,
     EntryRows entryRows,

@@ -218,8 +218,8 @@ internal sealed class StoreWriter
         _instruments.OnBatchWritten(batch.Bytes);
     }
 
-    // After the engine has written table files, the log gets all rows again. Otherwise one table would have the only copy of the store's id and
-    // epochs. No other node has them, so a repair would fail if that table is damaged.
+    // After the engine has written table files, the log gets all rows again. Otherwise one table would have the only
+    // copy of the store's id and epochs. No other node has them, so a repair would fail if that table is damaged.
     private void WriteMeta(RowBatch batch, StoreState old, StoreState next)
     {
         if (_manifestLength == _directory.ManifestLength)

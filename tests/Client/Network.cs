@@ -3,7 +3,9 @@ using System.Net.Sockets;
 
 namespace Diststore.Client.Tests;
 
-/// <summary>The connections of clients to a test node. A test can watch requests, answer them, and take the network down.</summary>
+/// <summary>
+/// The connections of clients to a test node. A test can watch requests, answer them, and take the network down.
+/// </summary>
 internal sealed class Network
 {
     private readonly ConcurrentQueue<Socket> _sockets = new();

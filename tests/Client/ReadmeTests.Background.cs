@@ -41,7 +41,8 @@ public sealed partial class ReadmeTests
                 }
                 catch (DiststoreUnavailableException e)
                 {
-                    // The cluster did not respond for WatchTimeout. Readers keep the last settings, and the loop goes on.
+                    // The cluster did not respond for WatchTimeout. Readers keep the last settings, and the loop goes
+                    // on.
                     logger.LogWarning(e, "The settings may be old");
                 }
             }
@@ -77,7 +78,8 @@ public sealed partial class ReadmeTests
             }
         }
 
-        // Optional: the application starts when it has the settings. It fails to start if, for example, the token is refused.
+        // Optional: the application starts when it has the settings. It fails to start if, for example, the token is
+        // refused.
         public override async Task StartAsync(CancellationToken cancellationToken)
         {
             await base.StartAsync(cancellationToken);
@@ -141,7 +143,8 @@ public sealed partial class ReadmeTests
                                 or DiststoreOutcomeUnknownException
                     )
                 {
-                    // The lease is lost, the cluster is away, or the host stops. If it does not stop, wait for the lease again.
+                    // The lease is lost, the cluster is away, or the host stops. If it does not stop, wait for the
+                    // lease again.
                 }
             }
         }

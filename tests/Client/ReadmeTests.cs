@@ -294,7 +294,8 @@ public sealed partial class ReadmeTests : IAsyncLifetime
 
         await using ServiceProvider provider = services.BuildServiceProvider();
         Assert.Null(await provider.GetRequiredService<DiststoreClient>().GetAsync("k"));
-        Assert.Equal(2, provider.GetRequiredService<IOptions<DiststoreClientOptions>>().Value.Addresses.Count); // one from the file
+        // One from the file.
+        Assert.Equal(2, provider.GetRequiredService<IOptions<DiststoreClientOptions>>().Value.Addresses.Count);
         Assert.NotNull(provider.GetRequiredKeyedService<DiststoreClient>("archive"));
     }
 

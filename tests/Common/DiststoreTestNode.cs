@@ -45,7 +45,9 @@ public sealed class DiststoreTestNode : IAsyncDisposable
     /// <summary>Starts a node. When this returns, the node accepts reads and writes.</summary>
     /// <param name="time">The clock by which entries expire, or null for the system's.</param>
     /// <param name="cancellationToken">Ends the start.</param>
-    /// <exception cref="InvalidOperationException">The node did not start within its timeouts, on a very busy machine.</exception>
+    /// <exception cref="InvalidOperationException">
+    /// The node did not start within its timeouts, on a very busy machine.
+    /// </exception>
     public static async Task<DiststoreTestNode> StartAsync(
         TimeProvider? time = null,
         CancellationToken cancellationToken = default

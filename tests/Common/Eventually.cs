@@ -18,7 +18,8 @@ internal static class Eventually
     /// Returns a value and null, or null and the problem. A network error counts as a problem too.
     /// </param>
     /// <param name="deadline">
-    /// The time limit, counted from this call. If the machine stands still meanwhile, it is <see cref="Timeout"/> longer.
+    /// The time limit, counted from this call. If the machine stands still meanwhile, it is <see cref="Timeout"/>
+    /// longer.
     /// </param>
     /// <param name="explain">Returns details for the failure message, such as the output of the programs.</param>
     public static async Task<T> GetAsync<T>(
@@ -76,7 +77,9 @@ internal static class Eventually
         [CallerArgumentExpression(nameof(condition))] string what = ""
     ) => TrueAsync(() => Task.FromResult(condition()), explain, what);
 
-    /// <summary>Polls until a condition holds whose calls may fail or hang meanwhile, as those to a cluster that changes.</summary>
+    /// <summary>
+    /// Polls until a condition holds whose calls may fail or hang meanwhile, as those to a cluster that changes.
+    /// </summary>
     public static Task TrueAsync(string what, Func<Task<bool>> condition, TimeSpan? within = null) =>
         TrueAsync(
             async () =>

@@ -48,8 +48,8 @@ internal static class Programs
     }
 
     /// <summary>
-    /// Returns the path of a program. It is the published one if the folder <c>DISTSTORE_PROGRAMS</c> has it, below the project's path.
-    /// Otherwise it is in the project's output directory.
+    /// Returns the path of a program. It is the published one if the folder <c>DISTSTORE_PROGRAMS</c> has it, below the
+    /// project's path. Otherwise it is in the project's output directory.
     /// </summary>
     public static string Built(string project, string assembly) =>
         Path.Combine(

@@ -1,8 +1,8 @@
 namespace Diststore.Tests.Common;
 
 /// <summary>
-/// The smallest and the largest value of each setting with a range. Tests compare them with the options of the programs and start
-/// processes with them.
+/// The smallest and the largest value of each setting with a range. Tests compare them with the options of the programs
+/// and start processes with them.
 /// </summary>
 internal static class SettingBounds
 {

@@ -3,8 +3,8 @@ using System.Diagnostics;
 namespace Diststore.Tests.Common;
 
 /// <summary>
-/// Notices when this machine stands still. After such a time, nodes take one another for dead and start again, so a test
-/// must allow for it. Thread-safe.
+/// Notices when this machine stands still. After such a time, nodes take one another for dead and start again, so a
+/// test must allow for it. Thread-safe.
 /// </summary>
 internal static class Stalls
 {
@@ -18,7 +18,9 @@ internal static class Stalls
 
     static Stalls() => new Thread(Run) { IsBackground = true, Name = "Stalls" }.Start();
 
-    /// <summary>The time in which the machine stood still until now. It does not count for limits of what the product takes.</summary>
+    /// <summary>
+    /// The time in which the machine stood still until now. It does not count for limits of what the product takes.
+    /// </summary>
     public static TimeSpan Total => new(Volatile.Read(ref _ticks));
 
     /// <summary>Returns whether the machine stood still within a time until now.</summary>

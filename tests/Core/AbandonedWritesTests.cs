@@ -9,7 +9,9 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests;
 
-/// <summary>A primary with a queue of commands that each fill a batch, change nothing, and take 100 ms of its clock.</summary>
+/// <summary>
+/// A primary with a queue of commands that each fill a batch, change nothing, and take 100 ms of its clock.
+/// </summary>
 public sealed class AbandonedWritesTests : IAsyncLifetime, ICommandEvaluator
 {
     private const int Commands = 300;

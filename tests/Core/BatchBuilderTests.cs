@@ -8,7 +8,9 @@ using Diststore.Core.Replication.Primary;
 
 namespace Diststore.Core.Tests;
 
-/// <summary>The outcome of requests, the entries that they write, and what the next request of the batch sees.</summary>
+/// <summary>
+/// The outcome of requests, the entries that they write, and what the next request of the batch sees.
+/// </summary>
 public sealed class BatchBuilderTests
 {
     private const long Epoch = 3;

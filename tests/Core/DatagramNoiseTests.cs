@@ -14,8 +14,8 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Diststore.Core.Tests;
 
 /// <summary>
-/// What comes in by datagram may be anything. <c>DISTSTORE_INPUTS</c> tries more than the suite does; a failure names the
-/// seed that <c>CsCheck_Seed</c> repeats.
+/// What comes in by datagram may be anything. <c>DISTSTORE_INPUTS</c> tries more than the suite does; a failure names
+/// the seed that <c>CsCheck_Seed</c> repeats.
 /// </summary>
 public sealed class DatagramNoiseTests
 {

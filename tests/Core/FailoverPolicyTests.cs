@@ -38,7 +38,9 @@ public sealed class FailoverPolicyTests
     );
     private static readonly RegistrySettings NoGrace = new();
 
-    /// <summary>The names of the cases. Each has a view, rounds of replies, and the expected next view with its reason.</summary>
+    /// <summary>
+    /// The names of the cases. Each has a view, rounds of replies, and the expected next view with its reason.
+    /// </summary>
     public static TheoryData<string> Names => [.. Cases.Keys];
 
     private static Dictionary<string, Case> Cases { get; } =
@@ -608,7 +610,8 @@ public sealed class FailoverPolicyTests
     [Fact]
     public void Positions_of_live_nodes_count_from_the_next_pings_on()
     {
-        // The copies of c end at 5-20. The log of b was read in the same round, so it may have been longer a moment later.
+        // The copies of c end at 5-20. The log of b was read in the same round, so it may have been longer a moment
+        // later.
         PingReply copies = Ping(C) with { View = Pair, Committed = new LogPosition(5, 20) };
         FailureDetector detector = Seen(
             FailureDetector.None,

@@ -117,7 +117,8 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         await StartAsync("d");
         ChangeFilter filter = ChangeFilter.OfPrefix("z");
 
-        Assert.True((await WatchAsync(new LogPosition(Epoch - 1, 1000), filter)).IsGone); // beyond the end of a finished epoch
+        // Beyond the end of a finished epoch.
+        Assert.True((await WatchAsync(new LogPosition(Epoch - 1, 1000), filter)).IsGone);
         Assert.True((await WatchAsync(new LogPosition(Epoch + 1000, 1), filter)).IsGone); // no primary had that epoch
         Assert.True((await WatchAsync(new LogPosition(Epoch - 1, 4), filter)).IsGone); // not of this history
         WatchReply ahead = await WatchAsync(At(1000), filter);
@@ -200,7 +201,8 @@ public sealed class FilteredWatchTests : IAsyncLifetime
         ChangesResult second = await ReadAsync(first.TokenAt(first.Through), ChangeFilter.OfPrefix("a"));
 
         Assert.Equal([("a/b", 2L)], first.Entries.Select(static entry => (entry.Key, entry.Version.Sequence)));
-        Assert.Equal((At(2), At(3)), (first.Through, first.ReadAt)); // it has seen the change at 3, so a loss of that change must be noticed
+        // It has seen the change at 3, so a loss of that change must be noticed.
+        Assert.Equal((At(2), At(3)), (first.Through, first.ReadAt));
         Assert.Equal([("a", 3L)], second.Entries.Select(static entry => (entry.Key, entry.Version.Sequence)));
     }
 

@@ -6,7 +6,9 @@ namespace Diststore.Core.Tests;
 
 internal static class FirstAttempts
 {
-    /// <summary>Writes as a process does that has made the token: it fetches a position, if the write needs one.</summary>
+    /// <summary>
+    /// Writes as a process does that has made the token: it fetches a position, if the write needs one.
+    /// </summary>
     public static async Task<WriteResult> WriteWithPositionAsync(this Node node, Transaction transaction)
     {
         WriteResult first = await node.WriteAsync(transaction);

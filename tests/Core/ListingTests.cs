@@ -18,7 +18,8 @@ public sealed class ListingTests : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        var settings = new NodeSettings { Name = OneNode.Name, ReplyTimeout = TimeSpan.FromSeconds(30) }; // also on a busy machine
+        // Also on a busy machine.
+        var settings = new NodeSettings { Name = OneNode.Name, ReplyTimeout = TimeSpan.FromSeconds(30) };
         _node = new Node(
             settings,
             _store,

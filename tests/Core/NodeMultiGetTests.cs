@@ -12,7 +12,9 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests;
 
-/// <summary>Multi-key reads at a node that is no master: it serves copies and fetches the other keys together.</summary>
+/// <summary>
+/// Multi-key reads at a node that is no master: it serves copies and fetches the other keys together.
+/// </summary>
 public sealed class NodeMultiGetTests : IAsyncLifetime
 {
     private static readonly Guid History = Guid.NewGuid();
@@ -82,7 +84,8 @@ public sealed class NodeMultiGetTests : IAsyncLifetime
 
         MultiGetResult result = await ReadAsync(default, [.. keys, "none"]);
         Assert.Equal([.. keys, null], result.Entries.Select(static entry => entry?.Key));
-        Assert.Equal((Forwarding.Miss, false), (result.Read.Forwarding, result.Read.IsStored)); // a missing key is not kept
+        // A missing key is not kept.
+        Assert.Equal((Forwarding.Miss, false), (result.Read.Forwarding, result.Read.IsStored));
         Assert.Equal([16], _pair.FetchCalls);
 
         MultiGetResult held = await ReadAsync(default, keys);

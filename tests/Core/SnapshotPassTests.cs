@@ -8,7 +8,9 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Diststore.Core.Tests;
 
-/// <summary>A watcher that starts with a snapshot can continue as long as the tombstones since its start are kept.</summary>
+/// <summary>
+/// A watcher that starts with a snapshot can continue as long as the tombstones since its start are kept.
+/// </summary>
 public sealed class SnapshotPassTests : IAsyncLifetime
 {
     private const int LongBytes = 400_000; // two of them are a page

@@ -94,7 +94,9 @@ public sealed class ViewChangeTests : IAsyncLifetime
         Assert.Equal(WriteOutcome.Created, (await write).Outcome);
     }
 
-    /// <summary>Writes of a batch that turns out too large wait for the next one, which a former primary never orders.</summary>
+    /// <summary>
+    /// Writes of a batch that turns out too large wait for the next one, which a former primary never orders.
+    /// </summary>
     [Fact]
     public async Task Writes_beyond_a_full_batch_are_answered_when_the_role_ends_during_its_reads()
     {

@@ -7,9 +7,9 @@ using Xunit.Abstractions;
 namespace Diststore.EndToEnd.Tests;
 
 /// <summary>
-/// Harms nodes under load, one after the other or two at once. All three are voters. <c>DISTSTORE_CRASH_ROUNDS</c> sets more rounds,
-/// <c>DISTSTORE_CRASH_MINUTES</c> how long they go on at least, and <c>DISTSTORE_CRASH_WRITERS</c> another load.
-/// <c>DISTSTORE_CRASH_SEED</c> repeats the victims of a failure.
+/// Harms nodes under load, one after the other or two at once. All three are voters. <c>DISTSTORE_CRASH_ROUNDS</c> sets
+/// more rounds, <c>DISTSTORE_CRASH_MINUTES</c> how long they go on at least, and <c>DISTSTORE_CRASH_WRITERS</c> another
+/// load. <c>DISTSTORE_CRASH_SEED</c> repeats the victims of a failure.
 /// </summary>
 [Trait("Category", "long")]
 public sealed class CrashTests(ITestOutputHelper output)

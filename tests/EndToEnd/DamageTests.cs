@@ -70,7 +70,8 @@ public sealed class DamageTests
         SiloProcess other = cluster[view.Primary!];
         Damage.FlipBytes(cluster.DataOf(damaged));
 
-        // If the engine merges tables just now, the node finds the damage first. Then the other master may give the backup.
+        // If the engine merges tables just now, the node finds the damage first. Then the other master may give the
+        // backup.
         Answer? broken = await other.Http.SendAsync(HttpMethod.Post, "/v1/cluster/backup").OrNothingAsync();
         Assert.True(
             broken is null or { Status: 503 } || broken.Node == other.Name,

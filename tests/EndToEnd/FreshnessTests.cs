@@ -68,7 +68,8 @@ internal sealed class RewrittenKey(HttpApi[] nodes, Func<string> explain)
     private const int ReadsPerSecond = 1000; // over all nodes
     private const int WritesPerSecond = 10;
 
-    private readonly List<(string? Tag, long AcknowledgedAt)> _writes = []; // by number, from 0; no tag if the write was repeated
+    // By number, from 0; no tag if the write was repeated.
+    private readonly List<(string? Tag, long AcknowledgedAt)> _writes = [];
     private readonly List<(HttpApi Node, long BegunAt, int Number, string? Tag)> _reads = []; // guarded by itself
 
     /// <summary>The number of writes.</summary>

@@ -14,8 +14,8 @@ public sealed class GatewayTests
 
     /// <summary>
     /// Pauses a node, calls it through the gateway and through another node, and kills it. Each call must end soon
-    /// after the cluster has declared the node dead. Health checks of the others measure how slow the machine is, and the
-    /// limit allows for it.
+    /// after the cluster has declared the node dead. Health checks of the others measure how slow the machine is, and
+    /// the limit allows for it.
     /// </summary>
     [SkippableFact, Trait("Category", "nightly")]
     public async Task Calls_to_a_killed_node_end_when_it_is_declared_dead()
@@ -156,8 +156,8 @@ public sealed class GatewayTests
         );
     }
 
-    // Returns the time when another node first omitted the dead one, and the slowest round of health checks until the end.
-    // A poll may itself wait for the dead node, so the polls run concurrently.
+    // Returns the time when another node first omitted the dead one, and the slowest round of health checks until the
+    // end. A poll may itself wait for the dead node, so the polls run concurrently.
     private static async Task<(TimeSpan Declared, TimeSpan SlowBy)> UntilDeclaredDeadAsync(
         string dead,
         SiloProcess[] others,

@@ -79,7 +79,8 @@ public sealed class LateRestoreTests
         await File.WriteAllBytesAsync(file, backup.Body);
         await cluster[1].Http.PostUntilDoneAsync("after the backup", "1", cluster.Tails);
 
-        // The last master to stop has the newest data. It must be one of the others, which can then go on without the restored node.
+        // The last master to stop has the newest data. It must be one of the others, which can then go on without the
+        // restored node.
         foreach (SiloProcess[] stopped in new[] { [restored], cluster.Nodes.Where(node => node != restored).ToArray() })
         {
             Array.ForEach(stopped, static node => node.Process.Terminate());

@@ -7,7 +7,9 @@ namespace Diststore.EndToEnd.Tests;
 [Trait("Category", "nightly")]
 public sealed class MasterConnectionTests
 {
-    /// <summary>Each round leaves a half-open connection behind. The first secondary returns in the third round.</summary>
+    /// <summary>
+    /// Each round leaves a half-open connection behind. The first secondary returns in the third round.
+    /// </summary>
     [SkippableFact]
     public async Task It_is_open_to_each_new_secondary_after_the_former_one_was_cut_off()
     {
@@ -26,7 +28,8 @@ public sealed class MasterConnectionTests
             await Eventually.TrueAsync(
                 async () =>
                 {
-                    await primary.Http.PostAsync("key", $"{round}"); // the primary opens the connection when it needs one
+                    // The primary opens the connection when it needs one.
+                    await primary.Http.PostAsync("key", $"{round}");
                     int count = primary.Output.Split(connected).Length - 1;
                     return count > opened.GetValueOrDefault(ends)
                         ? null

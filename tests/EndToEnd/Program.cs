@@ -2,7 +2,9 @@ using Diststore.EndToEnd.Tests.Harness;
 
 namespace Diststore.EndToEnd.Tests;
 
-/// <summary>Programs that tests start as processes of their own. All other tests need only <c>dotnet test</c>.</summary>
+/// <summary>
+/// Programs that tests start as processes of their own. All other tests need only <c>dotnet test</c>.
+/// </summary>
 internal static class Program
 {
     public static async Task<int> Main(string[] args)

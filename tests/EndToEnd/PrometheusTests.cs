@@ -18,9 +18,13 @@ public sealed partial class PrometheusTests(ITestOutputHelper output) : IDisposa
     private const string NodeDown = "DiststoreNodeDown";
     private const string MastersNotInSync = "DiststoreMastersNotInSync";
     private const string RegistryUnreachable = "DiststoreRegistryUnreachable";
-    private const string VoterMissing = "DiststoreVoterMissing"; // the only voter is no node here; alerts.test.yaml has a case
+
+    // The only voter is no node here; alerts.test.yaml has a case.
+    private const string VoterMissing = "DiststoreVoterMissing";
     private const string EpochsDiffer = "DiststoreEpochsDiffer";
-    private const string StoreDiffers = "DiststoreStoreDiffers"; // needs a disk that changes data; alerts.test.yaml has a case
+
+    // Needs a disk that changes data; alerts.test.yaml has a case.
+    private const string StoreDiffers = "DiststoreStoreDiffers";
     private const string BackupTooOld = "DiststoreBackupTooOld";
     private const string QuotaNearlyUsed = "DiststoreQuotaNearlyUsed";
     private const string DiskNearlyFull = "DiststoreDiskNearlyFull";

@@ -9,9 +9,9 @@ using Xunit.Abstractions;
 namespace Diststore.EndToEnd.Tests;
 
 /// <summary>
-/// Kills and pauses the primary while three Redis client libraries use both ports of three nodes and a gateway. The history of each
-/// key must be linearizable. So every acknowledged increment counts once, no lock is held twice, and no acknowledged write is lost.
-/// <c>DISTSTORE_REDIS_MINUTES</c> sets how long the faults go on at least.
+/// Kills and pauses the primary while three Redis client libraries use both ports of three nodes and a gateway. The
+/// history of each key must be linearizable. So every acknowledged increment counts once, no lock is held twice, and no
+/// acknowledged write is lost. <c>DISTSTORE_REDIS_MINUTES</c> sets how long the faults go on at least.
 /// </summary>
 [Trait("Category", "long")]
 public sealed class RedisFaultTests(ITestOutputHelper output)
@@ -104,7 +104,9 @@ public sealed class RedisFaultTests(ITestOutputHelper output)
         }
     }
 
-    /// <summary>No acknowledged write of the session may be lost. <c>DISTSTORE_REDIS_TURNS</c> sets the least number of turns.</summary>
+    /// <summary>
+    /// No acknowledged write of the session may be lost. <c>DISTSTORE_REDIS_TURNS</c> sets the least number of turns.
+    /// </summary>
     [Fact]
     public async Task A_session_keeps_its_writes_and_a_lock_has_one_holder_while_primaries_are_killed()
     {

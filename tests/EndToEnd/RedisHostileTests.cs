@@ -10,8 +10,8 @@ using Xunit.Abstractions;
 namespace Diststore.EndToEnd.Tests;
 
 /// <summary>
-/// Runs several kinds of hostile Redis clients against one node at the same time. <c>DISTSTORE_REDIS_SETRANGES</c> sets the length of the
-/// pipeline that rewrites a value of 4 MiB.
+/// Runs several kinds of hostile Redis clients against one node at the same time. <c>DISTSTORE_REDIS_SETRANGES</c> sets
+/// the length of the pipeline that rewrites a value of 4 MiB.
 /// </summary>
 [Trait("Category", "long")]
 public sealed class RedisHostileTests(ITestOutputHelper output)
@@ -30,7 +30,8 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
     private const int BatchesMiB = 32;
     private const int WriteBuffersMiB = 32;
 
-    // Each limit counts four times: values are copied, garbage stays until it is collected, and allocators keep free pages.
+    // Each limit counts four times: values are copied, garbage stays until it is collected, and allocators keep free
+    // pages.
     private const int MaxGrowthMiB = 4 * (InFlightMiB + (2 * CacheMiB) + QueueMiB + BatchesMiB + WriteBuffersMiB);
 
     // Four interpreters of 16 MiB, and for each 4 MiB of values. They count four times too.
@@ -221,8 +222,8 @@ public sealed class RedisHostileTests(ITestOutputHelper output)
         Assert.Contains($":{MaxValueBytes}", replies);
     }
 
-    // Keeps transactions open while the other clients work. The first value is too long for a transaction. The next ones just fit.
-    // Shorter and shorter values then take the memory that the long ones have left.
+    // Keeps transactions open while the other clients work. The first value is too long for a transaction. The next
+    // ones just fit. Shorter and shorter values then take the memory that the long ones have left.
     private async Task HoldTransactionsAsync(GoodClient[] good)
     {
         int[] lengths =

@@ -7,8 +7,8 @@ using Xunit.Abstractions;
 namespace Diststore.EndToEnd.Tests;
 
 /// <summary>
-/// Runs programs that were written for Redis against a real Redis and against a cluster. Only the address differs, and the
-/// output must be the same. The scripts are in the folder <c>Redis</c>, and the .NET program is in <c>RedisApp</c>.
+/// Runs programs that were written for Redis against a real Redis and against a cluster. Only the address differs, and
+/// the output must be the same. The scripts are in the folder <c>Redis</c>, and the .NET program is in <c>RedisApp</c>.
 /// </summary>
 [Trait("Category", "long")]
 public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITestOutputHelper log)
@@ -223,7 +223,9 @@ public sealed class RedisProgramsTests(RedisProgramsTests.Servers servers, ITest
         }
     }
 
-    /// <summary>A Redis, and three nodes with a gateway. All tests share them, so each program has its own keys.</summary>
+    /// <summary>
+    /// A Redis, and three nodes with a gateway. All tests share them, so each program has its own keys.
+    /// </summary>
     public sealed class Servers : IAsyncLifetime, IDisposable
     {
         private static readonly TimeSpan InstallDeadline = TimeSpan.FromMinutes(3);

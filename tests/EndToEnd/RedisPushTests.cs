@@ -8,7 +8,9 @@ using Xunit.Abstractions;
 
 namespace Diststore.EndToEnd.Tests;
 
-/// <summary>Messages and invalidations while nodes are killed and paused. The tests share a cluster, and leave it complete.</summary>
+/// <summary>
+/// Messages and invalidations while nodes are killed and paused. The tests share a cluster, and leave it complete.
+/// </summary>
 [Trait("Category", "long")]
 public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutputHelper output)
     : IClassFixture<RedisProgramsTests.Servers>
@@ -208,7 +210,8 @@ public sealed class RedisPushTests(RedisProgramsTests.Servers servers, ITestOutp
 
             Assert.Equal(0, (await primary.RunAsync(Eventually.Timeout, "--restore", backup)).ExitCode);
 
-            // The two empty nodes can form an empty cluster until the restored one takes over. The readers print -1 for an absent key.
+            // The two empty nodes can form an empty cluster until the restored one takes over. The readers print -1 for
+            // an absent key.
             await Cluster.StartAgainAsync();
             Assert.Equal("0", await AskAsync(primary, $"GET {Keys[0]}"));
             long restoredAt = Stopwatch.GetTimestamp();

@@ -75,7 +75,8 @@ public sealed class RollingRestartTests(ITestOutputHelper output)
                 Assert.True(maintenance.Status == 200, $"{maintenance}\n{cluster.Tails()}");
             }
 
-            full -= await Metrics.SumAsync(node.Http, "diststore_sync_entries_total", "kind=\"full\""); // its metrics restart too
+            // Its metrics restart too.
+            full -= await Metrics.SumAsync(node.Http, "diststore_sync_entries_total", "kind=\"full\"");
             await RestartAsync(cluster, node, load);
         }
 

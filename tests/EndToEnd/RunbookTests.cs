@@ -136,7 +136,9 @@ public sealed partial class RunbookTests
             return blocks;
         }
 
-        /// <summary>Returns whether the output ends as shown, except for numbers, the width of columns, and <c>...</c>.</summary>
+        /// <summary>
+        /// Returns whether the output ends as shown, except for numbers, the width of columns, and <c>...</c>.
+        /// </summary>
         public bool Shows(string output)
         {
             IEnumerable<string> words = Output

@@ -4,7 +4,9 @@ using Diststore.Tests.Common;
 
 namespace Diststore.EndToEnd.Tests;
 
-/// <summary>Runs the commands of <c>samples/README.md</c> and compares their output with the one that it shows.</summary>
+/// <summary>
+/// Runs the commands of <c>samples/README.md</c> and compares their output with the one that it shows.
+/// </summary>
 [Trait("Category", "nightly")]
 public sealed partial class SampleTests
 {
@@ -40,7 +42,9 @@ public sealed partial class SampleTests
         return ChildProcess.Start(directory.Path, Guid.NewGuid().ToString("N"), arguments);
     }
 
-    /// <summary>Returns the commands of a section, which are its first block, and the output, which is the second one.</summary>
+    /// <summary>
+    /// Returns the commands of a section, which are its first block, and the output, which is the second one.
+    /// </summary>
     private static (string[] Commands, string Output) Section(string sample)
     {
         int start = Readme.IndexOf($"\n## {sample}\n", StringComparison.Ordinal);

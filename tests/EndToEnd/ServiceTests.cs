@@ -67,7 +67,8 @@ public sealed class ServiceTests
         {
             process.Terminate();
             IReadOnlyList<string> messages = await socket.ReceiveUntilAsync(Stopping);
-            Assert.DoesNotContain(messages, static state => state.StartsWith("READY", StringComparison.Ordinal)); // sent once
+            // Sent once.
+            Assert.DoesNotContain(messages, static state => state.StartsWith("READY", StringComparison.Ordinal));
             Assert.Equal(0, await process.WaitForExitAsync(Eventually.Timeout));
         }
     }

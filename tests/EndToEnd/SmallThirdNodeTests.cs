@@ -3,7 +3,9 @@ using Diststore.Tests.Common;
 
 namespace Diststore.EndToEnd.Tests;
 
-/// <summary>Two nodes, and a third one with <c>Masters:Eligible=false</c>. <c>bench/failover.sh</c> measures the same.</summary>
+/// <summary>
+/// Two nodes, and a third one with <c>Masters:Eligible=false</c>. <c>bench/failover.sh</c> measures the same.
+/// </summary>
 [Trait("Category", "long")]
 public sealed class SmallThirdNodeTests
 {
@@ -17,7 +19,8 @@ public sealed class SmallThirdNodeTests
                 SettingsOf = static name => name == "node-01" ? ["Masters:Eligible=false"] : [],
             }
         );
-        SiloProcess small = cluster[1]; // would win the first election: it has the lowest name, and gets the first write
+        // Would win the first election: it has the lowest name, and gets the first write.
+        SiloProcess small = cluster[1];
         var keys = new KnownKeys();
         await keys.WriteAsync(small.Http, KnownKeys.Numbered("key", 0, 20), "first", cluster.Tails);
         foreach (bool killsPrimary in new[] { true, false })

@@ -59,7 +59,8 @@ public sealed class TraceTests
         Span[] missing = await TraceAsync(HttpMethod.Get, "/v1/kv/missing", others[1], 404, "GET /v1/kv/{**key}");
         Assert.Equal(view.Primary, missing.Single(static span => span.Name == "ask primary").Node);
 
-        // The client's decision not to record holds at all nodes. The loops that the first requests started belong to no trace.
+        // The client's decision not to record holds at all nodes. The loops that the first requests started belong to
+        // no trace.
         var quiet = ActivityTraceId.CreateRandom();
         Assert.Equal(
             200,

@@ -152,7 +152,8 @@ public sealed class TransferTests(ITestOutputHelper output)
             }
             catch (DiststoreException) when (isShort)
             {
-                // The outage was longer than the timeout. The last addition may still be done, so go on with a new counter.
+                // The outage was longer than the timeout. The last addition may still be done, so go on with a new
+                // counter.
                 (_counters[number], _counted[number]) = ($"{_counters[number]}+", 0);
             }
         }

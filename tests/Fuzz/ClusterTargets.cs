@@ -35,7 +35,9 @@ internal static class ClusterTargets
         .BuildServiceProvider()
         .GetRequiredService<Serializer>();
 
-    /// <summary>A datagram without its HMAC. A valid one is exactly what a node writes, and with a key it needs the HMAC.</summary>
+    /// <summary>
+    /// A datagram without its HMAC. A valid one is exactly what a node writes, and with a key it needs the HMAC.
+    /// </summary>
     public static bool ParseDatagram(byte[] input)
     {
         bool isRead = DatagramCodec.TryRead(input, [], out Datagram datagram);

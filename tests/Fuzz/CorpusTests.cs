@@ -1,6 +1,8 @@
 namespace Diststore.Fuzz;
 
-/// <summary>Runs every target with the inputs in <c>Corpus</c>. Inputs that once broke a property are among them.</summary>
+/// <summary>
+/// Runs every target with the inputs in <c>Corpus</c>. Inputs that once broke a property are among them.
+/// </summary>
 public sealed class CorpusTests
 {
     private static readonly string Corpus = Path.Combine(AppContext.BaseDirectory, "Corpus");

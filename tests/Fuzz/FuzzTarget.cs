@@ -26,7 +26,9 @@ internal sealed record FuzzTarget(string Name, Func<byte[], bool> Parse)
         new("import", ClientTargets.ParseImport),
     ];
 
-    /// <summary>Parses an input and checks the properties, also that memory is bounded by the length of the input.</summary>
+    /// <summary>
+    /// Parses an input and checks the properties, also that memory is bounded by the length of the input.
+    /// </summary>
     public bool Run(byte[] input)
     {
         long maxBytes = FixedBytes + (BytesPerInputByte * input.Length);

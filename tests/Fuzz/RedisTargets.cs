@@ -10,7 +10,9 @@ internal static class RedisTargets
 {
     private const int MaxValueBytes = 256;
 
-    /// <summary>The bytes of a connection. They give the same commands however they are split, and no command throws.</summary>
+    /// <summary>
+    /// The bytes of a connection. They give the same commands however they are split, and no command throws.
+    /// </summary>
     public static bool ParseCommands(byte[] input)
     {
         List<RespRequest> whole = Read([input]),

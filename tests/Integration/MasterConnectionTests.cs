@@ -76,7 +76,8 @@ public sealed class MasterConnectionTests : IDisposable
     [Fact]
     public async Task Calls_that_are_made_while_the_connection_ends_fail()
     {
-        (PipeConnection near, PipeConnection far) = PipeConnection.Pair(reportsEnd: false); // the sockets report it later, on another thread
+        // The sockets report it later, on another thread.
+        (PipeConnection near, PipeConnection far) = PipeConnection.Pair(reportsEnd: false);
         MasterConnection master = Open(near);
         Task reading = master.ReadRepliesAsync();
         Task<MasterReply> before = ConfirmAsync(master);
@@ -199,7 +200,9 @@ public sealed class MasterConnectionTests : IDisposable
         }
     }
 
-    /// <summary>Orleans takes a message only when all of it has arrived, and both ends send while they receive.</summary>
+    /// <summary>
+    /// Orleans takes a message only when all of it has arrived, and both ends send while they receive.
+    /// </summary>
     [Fact]
     public async Task Sockets_carry_the_largest_messages_in_both_directions_at_once()
     {
@@ -214,7 +217,8 @@ public sealed class MasterConnectionTests : IDisposable
             .ConnectAsync(listener.EndPoint);
         await using ConnectionContext far = (await accepting)!;
         byte[] message = new byte[Bytes];
-        await Task.WhenAll(SendAsync(near), SendAsync(far)).WaitAsync(Deadline); // neither waits until the other end reads
+        // Neither waits until the other end reads.
+        await Task.WhenAll(SendAsync(near), SendAsync(far)).WaitAsync(Deadline);
         await Task.WhenAll(ReceiveAsync(near.Transport.Input), ReceiveAsync(far.Transport.Input)).WaitAsync(Deadline);
 
         async Task SendAsync(ConnectionContext connection) => await connection.Transport.Output.WriteAsync(message);
@@ -261,7 +265,10 @@ public sealed class MasterConnectionTests : IDisposable
 
     private MasterConnection Open(ConnectionContext connection) => new(connection, Serializer, TimeProvider.System);
 
-    /// <summary>One end of a connection in memory. Like a socket, it takes a limited number of bytes that the other end does not read.</summary>
+    /// <summary>
+    /// One end of a connection in memory. Like a socket, it takes a limited number of bytes that the other end does not
+    /// read.
+    /// </summary>
     private sealed class PipeConnection(IDuplexPipe transport, bool reportsEnd) : ConnectionContext
     {
         private readonly CancellationTokenSource _closed = new();

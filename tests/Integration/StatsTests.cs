@@ -46,7 +46,8 @@ public sealed class StatsTests
             }
 
             hot = await nodes.MonitorOf(nodes.Nodes[3].Name).GetHotKeysAsync();
-            return hot.Keys.Take(HotKeys).All(static key => key.Nodes.Length == 4) && hot.Ranks[^1].Nodes == 2; // the secondary has the last write
+            // The secondary has the last write.
+            return hot.Keys.Take(HotKeys).All(static key => key.Nodes.Length == 4) && hot.Ranks[^1].Nodes == 2;
         });
         Assert.Equal(Enumerable.Range(0, 100).Select(Key), hot!.Keys.Select(static key => key.Key));
         Assert.Equal(4000, hot.Keys[0].ReadsPerSecond, precision: 3);
@@ -66,7 +67,8 @@ public sealed class StatsTests
         ClusterStats[] results = await Task.WhenAll(Enumerable.Range(0, 1000).Select(_ => monitor.GetStatsAsync()));
         int rounds = 1 + (int)clock.Elapsed.TotalSeconds;
         FakeRequests other = nodes.Requests[nodes.Nodes[1].Name];
-        await Eventually.TrueAsync("the other node was asked", () => Task.FromResult(other.Reads > 0)); // the callers wait only a second for it
+        // The callers wait only a second for it.
+        await Eventually.TrueAsync("the other node was asked", () => Task.FromResult(other.Reads > 0));
         Assert.InRange(other.Reads, 1, rounds);
         Assert.All(results, static result => Assert.Equal(2, result.Members.Length));
     }

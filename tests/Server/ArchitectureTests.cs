@@ -6,7 +6,9 @@ using Diststore.Core.Model.Entries;
 
 namespace Diststore.Server.Tests;
 
-/// <summary>Checks the rules of the repository that the compiler does not check. Each failure names file and line.</summary>
+/// <summary>
+/// Checks the rules of the repository that the compiler does not check. Each failure names file and line.
+/// </summary>
 public sealed partial class ArchitectureTests
 {
     private const int MaxLinesPerFile = 800;
@@ -26,7 +28,8 @@ public sealed partial class ArchitectureTests
         ["Cli"] = ["Client"],
     };
 
-    // Attributes and generated code for serialization, logging's interface, hashes, and analyzers; nothing that does I/O.
+    // Attributes and generated code for serialization, logging's interface, hashes, and analyzers; nothing that does
+    // I/O.
     private static readonly string[] CorePackages =
     [
         "Microsoft.Orleans.Serialization",
@@ -76,7 +79,8 @@ public sealed partial class ArchitectureTests
     public void A_project_compiles_only_its_own_sources() =>
         None(
             Files("*.csproj", "src", "tests", "bench", "samples")
-                .Where(static project => !project.EndsWith("Diststore.Simulation.csproj", StringComparison.Ordinal)) // mutates its own Core
+                // Mutates its own Core.
+                .Where(static project => !project.EndsWith("Diststore.Simulation.csproj", StringComparison.Ordinal))
                 .SelectMany(project => Includes(project, "Compile").Select(path => $"{Short(project)}: {path}"))
         );
 

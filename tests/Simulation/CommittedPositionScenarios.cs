@@ -12,8 +12,9 @@ internal static class CommittedPositionScenarios
     private static readonly TimeSpan Settling = TimeSpan.FromSeconds(8);
 
     /// <summary>
-    /// The registries lose a primary that still commits writes. A node with copies receives their pings late, so it reports a newer position
-    /// than the secondary had when it replied. The secondary is intact. <see cref="SimCluster"/> requires that no registry refuses it.
+    /// The registries lose a primary that still commits writes. A node with copies receives their pings late, so it
+    /// reports a newer position than the secondary had when it replied. The secondary is intact.
+    /// <see cref="SimCluster"/> requires that no registry refuses it.
     /// </summary>
     public static void ElectDuringWrites(int seed)
     {
@@ -41,8 +42,8 @@ internal static class CommittedPositionScenarios
     }
 
     /// <summary>
-    /// A primary persists a write that the secondary never gets, replies to a ping, and ends. No client got an answer, so the secondary is
-    /// intact, too.
+    /// A primary persists a write that the secondary never gets, replies to a ping, and ends. No client got an answer,
+    /// so the secondary is intact, too.
     /// </summary>
     public static void ElectWithoutPendingWrite(int seed)
     {
@@ -68,8 +69,9 @@ internal static class CommittedPositionScenarios
     }
 
     /// <summary>
-    /// A primary persists a transaction that the secondary never gets, and is replaced. The new primary acknowledges one write. Then both
-    /// end, and the disk of the first one returns to its state before it rejoined. That log has the higher sequence, but lacks the write.
+    /// A primary persists a transaction that the secondary never gets, and is replaced. The new primary acknowledges
+    /// one write. Then both end, and the disk of the first one returns to its state before it rejoined. That log has
+    /// the higher sequence, but lacks the write.
     /// </summary>
     public static void RollBackToLongerLog(int seed)
     {
@@ -112,8 +114,8 @@ internal static class CommittedPositionScenarios
     }
 
     /// <summary>
-    /// Both masters end. One disk returns to an earlier state, and some keys of the other one cannot be read. All that was acknowledged is
-    /// still there: the damaged store has the newer writes, and the older one has the damaged keys.
+    /// Both masters end. One disk returns to an earlier state, and some keys of the other one cannot be read. All that
+    /// was acknowledged is still there: the damaged store has the newer writes, and the older one has the damaged keys.
     /// </summary>
     public static void RepairBesideOlderStore(int seed)
     {

@@ -48,8 +48,8 @@ public sealed class MetadataTests(ITestOutputHelper output)
     }
 
     /// <summary>
-    /// Each node changes the membership twice, as a silo does: it inserts its row, then it becomes active. A change that comes too
-    /// late is tried again after a pause, as Orleans does.
+    /// Each node changes the membership twice, as a silo does: it inserts its row, then it becomes active. A change
+    /// that comes too late is tried again after a pause, as Orleans does.
     /// </summary>
     [Fact]
     public void A_hundred_nodes_join_within_a_minute()

@@ -4,7 +4,8 @@ using System.Diagnostics;
 namespace Diststore.Simulation;
 
 /// <summary>
-/// Selects the active planted bug. Only the patches in <c>Mutations/</c> query it, so unpatched code has no planted bugs.
+/// Selects the active planted bug. Only the patches in <c>Mutations/</c> query it, so unpatched code has no planted
+/// bugs.
 /// </summary>
 internal static class Mutation
 {
@@ -14,8 +15,8 @@ internal static class Mutation
 
     /// <summary>
     /// Runs seeds with one planted bug until a seed detects it. Returns that seed and its failure, or null. <paramref
-    /// name="knownSeed"/> runs first, alone. Throws if the seed also fails without the bug, because it then proves nothing.
-    /// <see cref="PatchedCopy"/> calls this method by reflection.
+    /// name="knownSeed"/> runs first, alone. Throws if the seed also fails without the bug, because it then proves
+    /// nothing. <see cref="PatchedCopy"/> calls this method by reflection.
     /// </summary>
     public static (int Seed, string Message)? Search(string name, int knownSeed, int seeds, TimeSpan timeLimit)
     {

@@ -7,8 +7,8 @@ using Diststore.Tests.Common;
 namespace Diststore.Simulation;
 
 /// <summary>
-/// Builds a copy of Core and of the simulation once, with all patches of <c>Mutations/</c> applied. A patch that does not
-/// apply, or a copy that does not build, fails every test of the fixture.
+/// Builds a copy of Core and of the simulation once, with all patches of <c>Mutations/</c> applied. A patch that does
+/// not apply, or a copy that does not build, fails every test of the fixture.
 /// </summary>
 public sealed class PatchedCopy : IAsyncLifetime
 {

@@ -52,8 +52,8 @@ internal sealed class Pump(int seed)
     }
 
     /// <summary>
-    /// Ends the simulation with an error if the caller is not on its thread. The error is recorded too, because .NET ignores exceptions of
-    /// a scheduler that gets the rest of an async method.
+    /// Ends the simulation with an error if the caller is not on its thread. The error is recorded too, because .NET
+    /// ignores exceptions of a scheduler that gets the rest of an async method.
     /// </summary>
     public void RequireThread(SimScheduler scheduler)
     {
@@ -205,7 +205,8 @@ internal sealed class SimScheduler(Pump pump, string name, int number) : TaskSch
 
     protected override void QueueTask(Task task)
     {
-        // First, because .NET completes a task that its scheduler refuses. If it were in the queue, it could complete twice.
+        // First, because .NET completes a task that its scheduler refuses. If it were in the queue, it could complete
+        // twice.
         pump.RequireThread(this);
         if (!IsDead)
         {

@@ -546,7 +546,8 @@ public sealed class ScenarioTests
 
     private SimNode NonMaster() => _cluster.Nodes.First(node => View.RoleOf(node.Node!.Id) == NodeRole.Copies);
 
-    // The secondary's disk and the registry's storage go back, and the cluster continues without the primary. Returns that node.
+    // The secondary's disk and the registry's storage go back, and the cluster continues without the primary. Returns
+    // that node.
     private SimNode LoseWrites(bool restartsBefore)
     {
         _cluster.AllowLosses();

@@ -9,7 +9,8 @@ internal sealed partial class SimCluster
     private static readonly TimeSpan ScrubTime = TimeSpan.FromMinutes(5);
 
     /// <summary>
-    /// Corrupts the data of one master, which must then sync from the other one. Or corrupts that of both, which must then keep what they have.
+    /// Corrupts the data of one master, which must then sync from the other one. Or corrupts that of both, which must
+    /// then keep what they have.
     /// </summary>
     public void RunCorruptingDisks(bool both)
     {

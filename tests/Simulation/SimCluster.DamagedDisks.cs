@@ -9,7 +9,9 @@ internal sealed partial class SimCluster
     /// <summary>The number of times at which both masters were damaged.</summary>
     public int Damages { get; private set; }
 
-    /// <summary>Runs load while both masters are damaged repeatedly. Then checks that no acknowledged write is lost.</summary>
+    /// <summary>
+    /// Runs load while both masters are damaged repeatedly. Then checks that no acknowledged write is lost.
+    /// </summary>
     public void RunDamagingDisks()
     {
         DamageDisks(every: TimeSpan.FromSeconds(5), times: 2);

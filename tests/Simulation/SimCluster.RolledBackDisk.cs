@@ -6,15 +6,17 @@ namespace Diststore.Simulation;
 /// <content>A master whose disk returns to an earlier state while all nodes are down.</content>
 internal sealed partial class SimCluster
 {
-    /// <summary>The number of rounds in which a master with an old disk became the primary, so that writes were lost.</summary>
+    /// <summary>
+    /// The number of rounds in which a master with an old disk became the primary, so that writes were lost.
+    /// </summary>
     public int Losses { get; private set; }
 
     /// <summary>Lets the masters apply other writes in place of those that a disk has lost.</summary>
     public void AllowLosses() => _applied.CanLoseWrites = true;
 
     /// <summary>
-    /// Ends all nodes right after a write, rolls back the disk of a master, and starts all but the other one. If writes are lost, each
-    /// node that had applied them has to report it when it is back, and to keep its data.
+    /// Ends all nodes right after a write, rolls back the disk of a master, and starts all but the other one. If writes
+    /// are lost, each node that had applied them has to report it when it is back, and to keep its data.
     /// </summary>
     public void RunRollingBackDisks(int rounds)
     {

@@ -8,8 +8,8 @@ namespace Diststore.Simulation;
 internal sealed partial class SimCluster
 {
     /// <summary>
-    /// Cuts a primary off until its secondary is the secondary of another one, with the same log. Then it reaches only that node again.
-    /// Its write must not be acknowledged, because the new primary does not get it.
+    /// Cuts a primary off until its secondary is the secondary of another one, with the same log. Then it reaches only
+    /// that node again. Its write must not be acknowledged, because the new primary does not get it.
     /// </summary>
     public void RunReturningFormerPrimary()
     {
@@ -31,8 +31,9 @@ internal sealed partial class SimCluster
     }
 
     /// <summary>
-    /// Replaces a primary by the secondary, whose replies it still receives, but late. It gets strong reads all the time. What the secondary
-    /// confirmed before it became the primary must not answer a read that began after its first write.
+    /// Replaces a primary by the secondary, whose replies it still receives, but late. It gets strong reads all the
+    /// time. What the secondary confirmed before it became the primary must not answer a read that began after its
+    /// first write.
     /// </summary>
     public void RunReplacingSlowPrimary()
     {

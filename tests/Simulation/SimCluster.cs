@@ -152,7 +152,9 @@ internal sealed partial class SimCluster
     /// <summary>The number of histories in this run.</summary>
     public int Histories => _timeline.Eras.Count;
 
-    /// <summary>The disks that <see cref="Run"/> has rolled back, and how often a node refused writes for that reason.</summary>
+    /// <summary>
+    /// The disks that <see cref="Run"/> has rolled back, and how often a node refused writes for that reason.
+    /// </summary>
     public (int Disks, int Refusals) RolledBack => (_faults.RolledBackDisks, _faults.RefusalsSeen);
 
     /// <summary>Reads whose expiry was checked against the primary's clock.</summary>
@@ -163,7 +165,9 @@ internal sealed partial class SimCluster
 
     public SimNode GetNode(string name) => Nodes.Single(node => node.Name == name);
 
-    /// <summary>Returns the current view. Ends the simulation with an error unless it has two masters in sync.</summary>
+    /// <summary>
+    /// Returns the current view. Ends the simulation with an error unless it has two masters in sync.
+    /// </summary>
     public MasterView RequireTwoMasters()
     {
         _pump.Require(Storage.View!.OtherInSync, $"the cluster does not have two masters in sync; {Storage.View}");

@@ -29,8 +29,8 @@ internal sealed class SimDisk(Pump pump, Guid id, AppliedLog applied, SimBackup?
     public int Length => _log.Count;
 
     /// <summary>
-    /// Loses the writes of a part of the log, so that earlier ones are back, or changes their values. The state remains, as after a hole in
-    /// the log of a real engine.
+    /// Loses the writes of a part of the log, so that earlier ones are back, or changes their values. The state
+    /// remains, as after a hole in the log of a real engine.
     /// </summary>
     public void Corrupt()
     {
@@ -88,7 +88,8 @@ internal sealed class SimDisk(Pump pump, Guid id, AppliedLog applied, SimBackup?
     public void Crash() => CutTo(_synced + pump.Random.Next(_log.Count - _synced + 1));
 
     /// <summary>
-    /// Returns to an earlier state, as after the restore of a virtual machine's snapshot, or as a disk that loses writes it has confirmed.
+    /// Returns to an earlier state, as after the restore of a virtual machine's snapshot, or as a disk that loses
+    /// writes it has confirmed.
     /// </summary>
     /// <param name="length">The <see cref="Length"/> at that time.</param>
     public void RollBack(int length)
@@ -99,8 +100,8 @@ internal sealed class SimDisk(Pump pump, Guid id, AppliedLog applied, SimBackup?
     }
 
     /// <summary>
-    /// Returns the <see cref="Length"/> of a random earlier state that was synced, and whose log ended before a position; null if there was
-    /// none.
+    /// Returns the <see cref="Length"/> of a random earlier state that was synced, and whose log ended before a
+    /// position; null if there was none.
     /// </summary>
     public int? PickState(LogPosition before)
     {
@@ -177,7 +178,10 @@ internal sealed class AppliedLog(bool versionsAreUnique)
     private readonly Dictionary<LogPosition, Entry> _byVersion = [];
     private readonly Dictionary<string, List<Entry>> _byKey = new(StringComparer.Ordinal);
 
-    /// <summary>True if a master whose disk was rolled back can become the primary, so that it writes other entries at the same sequences.</summary>
+    /// <summary>
+    /// True if a master whose disk was rolled back can become the primary, so that it writes other entries at the same
+    /// sequences.
+    /// </summary>
     public bool CanLoseWrites { get; set; }
 
     public void Record(Guid history, Batch batch)

@@ -78,7 +78,8 @@ internal sealed partial class SimFaults
         _awaitsReplication = true;
         pump.Schedule(EarlyStart - TimeSpan.FromMilliseconds(1), () =>
         {
-            // A master may have removed the other one just before it died. Its disk is then the only one with all writes.
+            // A master may have removed the other one just before it died. Its disk is then the only one with all
+            // writes.
             if (storage.View == view && older.PickDiskState(known) is { } length)
             {
                 older.RollBackDisk(length);

@@ -150,7 +150,10 @@ internal sealed class SimNode(
     /// <summary>Loses or changes a part of the data, without an error. Only a scrub can find that.</summary>
     public void CorruptDisk() => _disk!.Corrupt();
 
-    /// <summary>Damages the disk, so that it cannot be read as a whole. The next process finds that, keeps it, and starts with an empty one.</summary>
+    /// <summary>
+    /// Damages the disk, so that it cannot be read as a whole. The next process finds that, keeps it, and starts with
+    /// an empty one.
+    /// </summary>
     /// <param name="unreadable">The keys that cannot be read any more.</param>
     /// <param name="opens">False if not even the id and the state can be read without a repair.</param>
     public void DamageDisk(IReadOnlySet<string> unreadable, bool opens = true)

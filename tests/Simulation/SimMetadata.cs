@@ -5,9 +5,9 @@ using Diststore.Core.Paxos;
 namespace Diststore.Simulation;
 
 /// <summary>
-/// Five machines, three of which are the first voters, under random faults: lost, late and reordered messages, cut links,
-/// restarts, lost and restored disks and changes of the voters. Clients append numbers to a document. All that they see must be one
-/// history, and no number that was appended may be missing or doubled.
+/// Five machines, three of which are the first voters, under random faults: lost, late and reordered messages, cut
+/// links, restarts, lost and restored disks and changes of the voters. Clients append numbers to a document. All that
+/// they see must be one history, and no number that was appended may be missing or doubled.
 /// </summary>
 internal sealed class SimMetadata
 {
@@ -18,7 +18,9 @@ internal sealed class SimMetadata
     private readonly Pump _pump;
     private readonly SimNetwork _network;
     private readonly SimVoter[] _machines;
-    private readonly List<(long Ended, int Length)> _seen = []; // the length of the longest history that was seen until then
+
+    // The length of the longest history that was seen until then.
+    private readonly List<(long Ended, int Length)> _seen = [];
     private int[] _longest = [];
     private readonly Dictionary<int, ChangeOutcome> _outcomes = [];
     private int _appended;
@@ -243,8 +245,8 @@ internal sealed class SimMetadata
             _machines.Any(one => one.Disk?.Value?.Voters.All.Any(voter => voter.Id == other.Disk?.Id) == true);
     }
 
-    // All machines fail after a quiet time. One is restored to a state before the last change, one is back later, and the third has
-    // missed that change, but not the counts that followed.
+    // All machines fail after a quiet time. One is restored to a state before the last change, one is back later, and
+    // the third has missed that change, but not the counts that followed.
     private void LosePower()
     {
         if (_isHealed)
@@ -318,7 +320,8 @@ internal sealed class SimMetadata
             }
         });
 
-    // A majority that has a value must keep it without this machine, in every set of voters that somebody may still use.
+    // A majority that has a value must keep it without this machine, in every set of voters that somebody may still
+    // use.
     private bool CanLoseDisk(SimVoter machine)
     {
         VoterSet[] sets =

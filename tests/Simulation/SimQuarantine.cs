@@ -7,7 +7,9 @@ using Diststore.Tests.Common;
 
 namespace Diststore.Simulation;
 
-/// <summary>The stores that a node has set aside. Damaged ones can be repaired. Survives the node's processes.</summary>
+/// <summary>
+/// The stores that a node has set aside. Damaged ones can be repaired. Survives the node's processes.
+/// </summary>
 internal sealed class SimQuarantine(Pump pump, AppliedLog applied)
 {
     private const int VersionsAtOnce = 7;

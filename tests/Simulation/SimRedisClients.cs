@@ -11,8 +11,9 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Diststore.Simulation;
 
 /// <summary>
-/// Clients that send pipelines and transactions to sessions of the Redis protocol, and never repeat one. Each pipeline counts as one
-/// operation on a number, so the checker finds a run that was reordered, split or done twice. A new key is used every few seconds.
+/// Clients that send pipelines and transactions to sessions of the Redis protocol, and never repeat one. Each pipeline
+/// counts as one operation on a number, so the checker finds a run that was reordered, split or done twice. A new key
+/// is used every few seconds.
 /// </summary>
 internal sealed class SimRedisClients(Pump pump, IReadOnlyList<SimNode> nodes, History history)
 {

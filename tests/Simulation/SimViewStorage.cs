@@ -39,7 +39,9 @@ internal abstract class SimViewStorage(Pump pump)
     /// <summary>Returns to a view that was stored before, as a restored storage does.</summary>
     public abstract void ReturnTo(MasterView view);
 
-    /// <summary>Returns to an earlier view and its committed position, and allows the later epochs to be used again.</summary>
+    /// <summary>
+    /// Returns to an earlier view and its committed position, and allows the later epochs to be used again.
+    /// </summary>
     public void Forget(MasterView view, CommittedLog? committed)
     {
         ReturnTo(view);
@@ -129,7 +131,8 @@ internal sealed class SimStorageServer(Pump pump) : SimViewStorage(pump)
 }
 
 /// <summary>
-/// The voters' register. One voter at a time restarts, is paused, loses its disk or gets an earlier state of it, so that a majority remains.
+/// The voters' register. One voter at a time restarts, is paused, loses its disk or gets an earlier state of it, so
+/// that a majority remains.
 /// </summary>
 internal sealed class SimVoters : SimViewStorage
 {
@@ -137,8 +140,12 @@ internal sealed class SimVoters : SimViewStorage
 
     private readonly SimNetwork _network;
     private readonly SimVoter[] _voters;
-    private readonly Dictionary<SimVoter, VoterState> _copies = []; // of disks, as they were when their voter was disturbed last
-    private readonly List<(MasterView View, CommittedLog? Committed)> _proposed = []; // the content of the document is an index
+
+    // Of disks, as they were when their voter was disturbed last.
+    private readonly Dictionary<SimVoter, VoterState> _copies = [];
+
+    // The content of the document is an index.
+    private readonly List<(MasterView View, CommittedLog? Committed)> _proposed = [];
     private Guid _tag; // of the chosen document
     private bool _isDown;
 

@@ -73,7 +73,9 @@ internal sealed class SimVoter(
         (Disk, _restored) = (copy, copy.Id);
     }
 
-    /// <summary>Returns whether this machine must find out that another voter has returned to a copy of its state.</summary>
+    /// <summary>
+    /// Returns whether this machine must find out that another voter has returned to a copy of its state.
+    /// </summary>
     public bool Knows(VoterState copy) =>
         ConfirmedCounts.GetValueOrDefault(copy.Id) > copy.Syncs
         || Disk?.Counts?.GetValueOrDefault(copy.Id) > copy.Syncs;

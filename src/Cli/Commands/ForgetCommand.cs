@@ -4,7 +4,9 @@ using Diststore.Cli.Operating;
 
 namespace Diststore.Cli.Commands;
 
-/// <summary>Removes a node that is down from the membership. Runs <c>diststored</c>, because only it has the cluster key.</summary>
+/// <summary>
+/// Removes a node that is down from the membership. Runs <c>diststored</c>, because only it has the cluster key.
+/// </summary>
 internal sealed class ForgetCommand : ExampleCommand
 {
     private readonly SharedOptions _shared;

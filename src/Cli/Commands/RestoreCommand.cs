@@ -4,7 +4,9 @@ using Diststore.Cli.Operating;
 
 namespace Diststore.Cli.Commands;
 
-/// <summary>Replaces or deletes the data of the local node, which must be stopped. Runs <c>diststored</c> after a confirmation.</summary>
+/// <summary>
+/// Replaces or deletes the data of the local node, which must be stopped. Runs <c>diststored</c> after a confirmation.
+/// </summary>
 internal sealed class RestoreCommand : ExampleCommand
 {
     private readonly SharedOptions _shared;

@@ -29,7 +29,8 @@ internal static class Failures
             ),
             // The server's reason is enough. The address and the number of attempts do not matter here.
             DiststoreException refused => (ExitCode.Refused, refused.Detail ?? MessageOf(refused)),
-            ArgumentException or FormatException => (ExitCode.Usage, MessageOf(exception)), // for example an invalid key or media type
+            // For example an invalid key or media type.
+            ArgumentException or FormatException => (ExitCode.Usage, MessageOf(exception)),
             RefusedLineException => (ExitCode.Refused, exception.Message),
             IOException or UnauthorizedAccessException => (ExitCode.File, exception.Message),
             _ => null,

@@ -18,8 +18,8 @@ internal static partial class BackupFolder
         );
 
     /// <summary>
-    /// Deletes the oldest backups, except for a number to keep, and what killed processes have left. Backups with a future date come from a
-    /// wrong clock. They are neither deleted nor counted.
+    /// Deletes the oldest backups, except for a number to keep, and what killed processes have left. Backups with a
+    /// future date come from a wrong clock. They are neither deleted nor counted.
     /// </summary>
     /// <param name="file">The newest backup. It is never deleted.</param>
     /// <param name="keep">The number of backups to keep.</param>

@@ -3,8 +3,9 @@ using Diststore.Cli.Invocation;
 namespace Diststore.Cli.Transfer;
 
 /// <summary>
-/// A regular file that appears under its name only when it is complete and on disk. Only its owner can read it. Until then it has
-/// a name of its own beside it, so other processes may write the same file, and a planted link is never followed.
+/// A regular file that appears under its name only when it is complete and on disk. Only its owner can read it. Until
+/// then it has a name of its own beside it, so other processes may write the same file, and a planted link is never
+/// followed.
 /// </summary>
 internal sealed class AtomicFile : IAsyncDisposable
 {

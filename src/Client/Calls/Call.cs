@@ -37,8 +37,8 @@ internal sealed record Call(string Operation, HttpMethod Method, string Target, 
     public string? IdempotencyKey { get; init; }
 
     /// <summary>
-    /// Indicates that the cluster may forget the idempotency key after the call's timeout. The caller does not learn the
-    /// key, so that it cannot repeat the call later.
+    /// Indicates that the cluster may forget the idempotency key after the call's timeout. The caller does not learn
+    /// the key, so that it cannot repeat the call later.
     /// </summary>
     public bool HasShortLivedKey { get; init; }
 

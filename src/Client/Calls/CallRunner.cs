@@ -116,7 +116,8 @@ internal sealed partial class CallRunner : IDisposable
                     call.Position?.OnUnknown();
                 }
 
-                bool isOutweighed = failure.Kind == FailureKind.NotSent && lastReason?.Failure.Status is not null; // a server has said why
+                // A server has said why.
+                bool isOutweighed = failure.Kind == FailureKind.NotSent && lastReason?.Failure.Status is not null;
                 lastReason = failure.IsLate || isOutweighed ? lastReason : (failure, _endpoints[current]);
                 address = IsTransient(failure.Kind) ? _endpoints.MoveOn(current) : current;
                 TimeSpan delay = _backoff.GetDelay(attempt, _endpoints.Count, failure.RetryAfter);
@@ -172,7 +173,9 @@ internal sealed partial class CallRunner : IDisposable
         }
     }
 
-    /// <summary>Sends a call once, to one address. Once the response has begun, <c>bodyTime</c> is added to the limit.</summary>
+    /// <summary>
+    /// Sends a call once, to one address. Once the response has begun, <c>bodyTime</c> is added to the limit.
+    /// </summary>
     public async Task<Attempt<T>> TryAsync<T>(
         Call call,
         CallToken token,

@@ -3,7 +3,9 @@ namespace Diststore.Client;
 /// <summary>Selects the address for a call. All calls use the same address until it fails. Thread-safe.</summary>
 internal sealed class EndpointSelector
 {
-    /// <summary>The time after which a preferred first address that failed is tried again, with a single call.</summary>
+    /// <summary>
+    /// The time after which a preferred first address that failed is tried again, with a single call.
+    /// </summary>
     public static readonly TimeSpan ReturnDelay = TimeSpan.FromSeconds(10);
 
     private readonly Uri[] _addresses;

@@ -9,14 +9,15 @@ public static class DiststoreConfigurationExtensions
 
     /// <summary>Adds all keys with a prefix, and follows their changes.</summary>
     /// <remarks>
-    /// With the prefix <c>config/app/</c>, the key <c>config/app/Logging/Level</c> becomes <c>Logging:Level</c>. The members
-    /// of a value with the media type <c>application/json</c> become keys below it, as in <c>appsettings.json</c>.
+    /// With the prefix <c>config/app/</c>, the key <c>config/app/Logging/Level</c> becomes <c>Logging:Level</c>. The
+    /// members of a value with the media type <c>application/json</c> become keys below it, as in
+    /// <c>appsettings.json</c>.
     /// </remarks>
     /// <param name="builder">The configuration. Sources that are added later override the values.</param>
     /// <param name="prefix">The prefix. It must end with a slash.</param>
     /// <param name="configure">
-    /// Changes the options. By default the client has the addresses, the token and the files of certificates of the section
-    /// <c>Diststore</c> in the sources that were added before.
+    /// Changes the options. By default the client has the addresses, the token and the files of certificates of the
+    /// section <c>Diststore</c> in the sources that were added before.
     /// </param>
     /// <exception cref="ArgumentException">The prefix or an option is invalid.</exception>
     /// <exception cref="InvalidOperationException">

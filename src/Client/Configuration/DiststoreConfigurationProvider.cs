@@ -3,7 +3,9 @@ using Microsoft.Extensions.Configuration;
 
 namespace Diststore.Client;
 
-/// <summary>Follows the keys with a prefix. Readers always see a whole state: each change replaces all values at once.</summary>
+/// <summary>
+/// Follows the keys with a prefix. Readers always see a whole state: each change replaces all values at once.
+/// </summary>
 internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, IDisposable
 {
     // The writes of a transaction arrive one after the other. A reload waits until no change follows for this time.

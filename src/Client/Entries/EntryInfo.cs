@@ -10,7 +10,8 @@ public sealed record EntryInfo
     public EntryVersion? Version { get; init; }
 
     /// <summary>
-    /// The sequence of the write that stored this version, for <see cref="ReadOptions.MinSequence"/>, or null if unknown.
+    /// The sequence of the write that stored this version, for <see cref="ReadOptions.MinSequence"/>, or null if
+    /// unknown.
     /// </summary>
     public long? Sequence => Version?.Position?.Sequence;
 

@@ -83,7 +83,8 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
                     response.Status switch
                     {
                         200 => new ParsedResponse<EntryInfo?>(Info(response, key, response.Length)),
-                        // A response to HEAD has no problem body. On this route a node sends 404 only for a missing key.
+                        // A response to HEAD has no problem body. On this route a node sends 404 only for a missing
+                        // key.
                         404 when response.Node is not null => new ParsedResponse<EntryInfo?>(null),
                         _ => ParsedResponse<EntryInfo?>.None,
                     }

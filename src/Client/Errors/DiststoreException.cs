@@ -34,15 +34,17 @@ public sealed class DiststoreRequestException : DiststoreException
 /// <summary>No server could handle the request in time. Nothing was applied, so the call can be retried.</summary>
 public sealed class DiststoreUnavailableException : DiststoreException
 {
-    /// <summary>Creates the exception for a call that was not sent, for example while a circuit breaker is open.</summary>
+    /// <summary>
+    /// Creates the exception for a call that was not sent, for example while a circuit breaker is open.
+    /// </summary>
     public DiststoreUnavailableException(string message, Exception? innerException = null)
         : base(message, innerException) { }
 }
 
 /// <summary>The outcome of a write is unknown. It was applied once or not at all, or may still be applied.</summary>
 /// <remarks>
-/// If you have chosen an idempotency key, repeat the call with it within <c>Masters:IdempotencyRetention</c> (by default
-/// 10 minutes) to learn the outcome. After that, or without a key, read the data first.
+/// If you have chosen an idempotency key, repeat the call with it within <c>Masters:IdempotencyRetention</c> (by
+/// default 10 minutes) to learn the outcome. After that, or without a key, read the data first.
 /// </remarks>
 public sealed class DiststoreOutcomeUnknownException : DiststoreException
 {
@@ -51,7 +53,8 @@ public sealed class DiststoreOutcomeUnknownException : DiststoreException
 
     /// <summary>
     /// The idempotency key with which the call can be repeated, or null. The client's own keys cannot be used again,
-    /// because the cluster soon forgets them. The exception is a put from a stream that the client could send only once.
+    /// because the cluster soon forgets them. The exception is a put from a stream that the client could send only
+    /// once.
     /// </summary>
     public string? IdempotencyKey { get; }
 }

@@ -9,8 +9,8 @@ public static class DiststoreHealthChecksBuilderExtensions
     private static readonly TimeSpan DefaultTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// Adds a health check of the cluster, over the client of <c>AddDiststoreClient</c>. It is degraded if reads work, and
-    /// writes are refused or their state is unknown. It changes nothing.
+    /// Adds a health check of the cluster, over the client of <c>AddDiststoreClient</c>. It is degraded if reads work,
+    /// and writes are refused or their state is unknown. It changes nothing.
     /// </summary>
     /// <param name="builder">The builder.</param>
     /// <param name="name">The name of the check.</param>

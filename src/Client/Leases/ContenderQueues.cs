@@ -1,11 +1,15 @@
 namespace Diststore.Client;
 
-/// <summary>Lets one contender per key ask the cluster. The others of this client wait here, in their order. Thread-safe.</summary>
+/// <summary>
+/// Lets one contender per key ask the cluster. The others of this client wait here, in their order. Thread-safe.
+/// </summary>
 internal sealed class ContenderQueues
 {
     private readonly Dictionary<string, Queue> _queues = new(StringComparer.Ordinal); // Guarded by itself.
 
-    /// <summary>Waits until no other contender of this client asks for the key. The caller disposes of the result.</summary>
+    /// <summary>
+    /// Waits until no other contender of this client asks for the key. The caller disposes of the result.
+    /// </summary>
     public async Task<IDisposable> EnterAsync(string key, CancellationToken cancellationToken)
     {
         Queue? queue;

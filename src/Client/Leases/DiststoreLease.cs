@@ -53,7 +53,9 @@ public sealed class DiststoreLease : IAsyncDisposable
     /// </remarks>
     public CancellationToken Lost { get; }
 
-    /// <summary>Indicates whether the lease is held. Reads the clock, so it is right even if <see cref="Lost"/> fires late.</summary>
+    /// <summary>
+    /// Indicates whether the lease is held. Reads the clock, so it is right even if <see cref="Lost"/> fires late.
+    /// </summary>
     public bool IsHeld => !Lost.IsCancellationRequested && Remaining > TimeSpan.Zero;
 
     private TimeSpan Remaining
@@ -66,7 +68,9 @@ public sealed class DiststoreLease : IAsyncDisposable
     }
 
     /// <summary>Releases the lease, so that another holder can begin at once.</summary>
-    /// <remarks>If the cluster does not respond, this does not throw. Another holder can then begin after the term.</remarks>
+    /// <remarks>
+    /// If the cluster does not respond, this does not throw. Another holder can then begin after the term.
+    /// </remarks>
     public async ValueTask DisposeAsync()
     {
         if (Interlocked.Exchange(ref _isDisposed, 1) != 0)

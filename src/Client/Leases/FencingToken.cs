@@ -25,7 +25,9 @@ public readonly record struct FencingToken(long Epoch, long Sequence) : ICompara
     /// <summary>Compares the epochs and, if they are equal, the sequences.</summary>
     public int CompareTo(FencingToken other) => (Epoch, Sequence).CompareTo((other.Epoch, other.Sequence));
 
-    /// <summary>Returns 38 digits. Other systems can compare them as text or as a number, such as <c>decimal(38)</c> in SQL.</summary>
+    /// <summary>
+    /// Returns 38 digits. Other systems can compare them as text or as a number, such as <c>decimal(38)</c> in SQL.
+    /// </summary>
     public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"{Epoch:D19}{Sequence:D19}");
 
     /// <summary>Reads the token from the version of the write that acquired the lease.</summary>

@@ -51,7 +51,8 @@ internal sealed class KeySignal : IAsyncDisposable
         }
         else
         {
-            // There is no watch, or it failed, for example because the server has too many. Reads report lasting failures.
+            // There is no watch, or it failed, for example because the server has too many. Reads report lasting
+            // failures.
             await Task.Delay(max < PollInterval ? max : PollInterval, _time, cancellationToken).ConfigureAwait(false);
         }
     }

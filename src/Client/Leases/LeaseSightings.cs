@@ -9,7 +9,9 @@ internal sealed class LeaseSightings(TimeProvider time, int maxKeys = LeaseSight
 
     private readonly Dictionary<string, Sighting> _seen = new(StringComparer.Ordinal); // Guarded by itself.
 
-    /// <summary>Records that a lease was just read, and returns the time for which it must stay unchanged from now on.</summary>
+    /// <summary>
+    /// Records that a lease was just read, and returns the time for which it must stay unchanged from now on.
+    /// </summary>
     public TimeSpan RemainingTerm(DiststoreEntry entry)
     {
         TimeSpan term = LeaseValue.TermIn(entry);

@@ -40,7 +40,9 @@ internal sealed class LeaseValue
 
     public ReadOnlyMemory<byte> Bytes { get; }
 
-    /// <summary>The limit of each write. A server that does not respond leaves time for an attempt at another one.</summary>
+    /// <summary>
+    /// The limit of each write. A server that does not respond leaves time for an attempt at another one.
+    /// </summary>
     public TimeSpan WriteTimeout => Term / 3;
 
     public bool IsIn(DiststoreEntry entry) => entry.Value.Span.SequenceEqual(Bytes.Span);
@@ -71,7 +73,9 @@ internal sealed class LeaseValue
     }
 
     /// <summary>Deletes this value, so that another contender can begin. Another value stays.</summary>
-    /// <remarks>If the cluster does not respond, this does not throw. Another contender can then begin after the term.</remarks>
+    /// <remarks>
+    /// If the cluster does not respond, this does not throw. Another contender can then begin after the term.
+    /// </remarks>
     /// <param name="client">The client.</param>
     /// <param name="version">The version of this value, if it is known.</param>
     public async Task TryDeleteAsync(DiststoreClient client, EntryVersion? version)

@@ -2,8 +2,8 @@ namespace Diststore.Client;
 
 /// <summary>Acquires leases. Thread-safe.</summary>
 /// <remarks>
-/// A contender takes over only after it has seen the key unchanged for the holder's term by its own clock, and only if the
-/// key still has that version. The holder counts its term from an earlier moment: when it sent its last write.
+/// A contender takes over only after it has seen the key unchanged for the holder's term by its own clock, and only if
+/// the key still has that version. The holder counts its term from an earlier moment: when it sent its last write.
 /// </remarks>
 internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff backoff)
 {

@@ -209,7 +209,10 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
             Attempts = attempts,
         };
 
-    /// <summary>Reads a page of the current entries. Tries for as long as a watch does, which can be longer than a call may take.</summary>
+    /// <summary>
+    /// Reads a page of the current entries. Tries for as long as a watch does, which can be longer than a call may
+    /// take.
+    /// </summary>
     private async Task<ListPage<Change>> ListAsync(
         WatchOptions watch,
         string? after,

@@ -30,7 +30,8 @@ public sealed class DiststoreTransaction
     /// Requires that the key has this value. Unlike a version, a value stays the same if only the expiry is changed.
     /// </summary>
     /// <remarks>
-    /// The values of conditions count toward the server's <c>Limits:MaxValueBytes</c>, together with the written values.
+    /// The values of conditions count toward the server's <c>Limits:MaxValueBytes</c>, together with the written
+    /// values.
     /// </remarks>
     public DiststoreTransaction IfValue(string key, ReadOnlyMemory<byte> value) =>
         Condition(new ConditionBody(key, Value: value));

@@ -6,9 +6,9 @@ public abstract record WriteCallOptions : CallOptions
     private protected WriteCallOptions() { }
 
     /// <summary>
-    /// Up to 255 printable ASCII characters that identify the write. If you choose a key, you can repeat the call with it
-    /// after a <see cref="DiststoreOutcomeUnknownException"/>. By default the client makes a new key for each call, which
-    /// is valid only until the call's timeout.
+    /// Up to 255 printable ASCII characters that identify the write. If you choose a key, you can repeat the call with
+    /// it after a <see cref="DiststoreOutcomeUnknownException"/>. By default the client makes a new key for each call,
+    /// which is valid only until the call's timeout.
     /// </summary>
     public string? IdempotencyKey { get; init; }
 

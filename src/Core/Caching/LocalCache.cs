@@ -69,7 +69,9 @@ internal sealed class LocalCache
     /// </summary>
     /// <param name="requested">The value of <see cref="CurrentState"/> when the request was sent.</param>
     /// <param name="page">The changes.</param>
-    /// <param name="sent">When the request was sent. The copies are then current as of that time, less the page's age.</param>
+    /// <param name="sent">
+    /// When the request was sent. The copies are then current as of that time, less the page's age.
+    /// </param>
     public AdvanceResult Advance(CopyState requested, InvalidationPage page, FreshnessTimestamp sent)
     {
         lock (_lock)
@@ -171,8 +173,8 @@ internal sealed class LocalCache
             LogPosition version = result.Results is { } results ? results[i].Version : result.Version;
             Write write = transaction.Operations[i];
 
-            // Only the masters know the result of a touch or an addition. Only the primary's clock is compared with ExpiresAt.
-            // A replayed write may be old, and its time to live has begun then.
+            // Only the masters know the result of a touch or an addition. Only the primary's clock is compared with
+            // ExpiresAt. A replayed write may be old, and its time to live has begun then.
             bool isKnown =
                 !result.IsReplay && write is { Kind: WriteKind.PutOrDelete, Value: not null, ExpiresAt: null };
             if (
@@ -238,7 +240,9 @@ internal sealed class LocalCache
 
     /// <summary>The position and the freshness of the copies.</summary>
     /// <param name="History">The history id of the position.</param>
-    /// <param name="CompleteThrough">All changes through this position are known; <see langword="null"/> if none are.</param>
+    /// <param name="CompleteThrough">
+    /// All changes through this position are known; <see langword="null"/> if none are.
+    /// </param>
     /// <param name="CurrentAsOf">When the copies were surely current.</param>
     internal sealed record CopyState(Guid History, LogPosition? CompleteThrough, FreshnessTimestamp CurrentAsOf)
     {

@@ -1,9 +1,9 @@
 namespace Diststore.Core.Concurrency;
 
 /// <summary>
-/// The scheduler of a node. It runs tasks one at a time, in order, so the node's state needs no locks. A method on the scheduler runs
-/// to its first await without interruption. The tasks run on the thread pool, or on the thread that brings work to an idle node, if
-/// that was lent: to wake another one costs more than most tasks.
+/// The scheduler of a node. It runs tasks one at a time, in order, so the node's state needs no locks. A method on the
+/// scheduler runs to its first await without interruption. The tasks run on the thread pool, or on the thread that
+/// brings work to an idle node, if that was lent: to wake another one costs more than most tasks.
 /// </summary>
 public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
 {
@@ -23,8 +23,8 @@ public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
     public override int MaximumConcurrencyLevel => 1;
 
     /// <summary>
-    /// From now on, this thread runs some tasks of an idle node when it queues one or completes what the node awaits. It must not hold a
-    /// lock then. Returns what <paramref name="isLent"/> was before.
+    /// From now on, this thread runs some tasks of an idle node when it queues one or completes what the node awaits.
+    /// It must not hold a lock then. Returns what <paramref name="isLent"/> was before.
     /// </summary>
     public static bool LendThread(bool isLent = true)
     {
@@ -87,7 +87,8 @@ public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
 
     void IThreadPoolWorkItem.Execute() => Run(MaxTasksPerRun);
 
-    // A task that was queued without an execution context would take the one of this thread, and with it the caller's activity.
+    // A task that was queued without an execution context would take the one of this thread, and with it the caller's
+    // activity.
     private static bool CanRunHere() =>
         _isLent
         && Current == Default

@@ -3,10 +3,10 @@ using System.Runtime.CompilerServices;
 namespace Diststore.Core.Concurrency;
 
 /// <summary>
-/// Combines concurrent requests into batch calls. While <see cref="BatchLimits.MaxConcurrentCalls"/> calls are in progress,
-/// new requests wait for the next call. The size of a batch therefore follows the load, and a single request is sent at
-/// once. Equal requests are sent once. A request never joins a batch that was already sent, so its response is not
-/// older than the request. Thread-safe. On a task scheduler, calls and callers stay on it.
+/// Combines concurrent requests into batch calls. While <see cref="BatchLimits.MaxConcurrentCalls"/> calls are in
+/// progress, new requests wait for the next call. The size of a batch therefore follows the load, and a single request
+/// is sent at once. Equal requests are sent once. A request never joins a batch that was already sent, so its response
+/// is not older than the request. Thread-safe. On a task scheduler, calls and callers stay on it.
 /// </summary>
 /// <typeparam name="TRequest">A request; compared for equality.</typeparam>
 /// <typeparam name="TResponse">A response.</typeparam>

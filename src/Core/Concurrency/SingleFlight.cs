@@ -40,7 +40,8 @@ internal class SingleFlight<TKey, T>
 
     private async Task<T> RunAsync(TKey key, Func<Task<T>> call, Task? previous)
     {
-        // Always yields. Otherwise the call could end before it is in the dictionary. A failure of the previous call goes to its own callers.
+        // Always yields. Otherwise the call could end before it is in the dictionary. A failure of the previous call
+        // goes to its own callers.
         await (previous ?? Task.CompletedTask).ConfigureAwait(
             ConfigureAwaitOptions.ForceYielding
                 | ConfigureAwaitOptions.SuppressThrowing

@@ -91,7 +91,10 @@ public sealed record VoterStatus(
     public override string ToString() => Name ?? Address;
 }
 
-/// <summary>A node that has ended without leaving the cluster. It counts for a day, or until it is back or an operator removes it.</summary>
+/// <summary>
+/// A node that has ended without leaving the cluster. It counts for a day, or until it is back or an operator removes
+/// it.
+/// </summary>
 /// <param name="Name">Its name.</param>
 /// <param name="Since">When the others declared it dead.</param>
 [GenerateSerializer, Immutable, Alias("diststore.downnode")]

@@ -179,7 +179,10 @@ public enum WriteOutcome
     /// <summary>The idempotency key was used for another request. Nothing was done.</summary>
     IdempotencyKeyReused = 13,
 
-    /// <summary>Only between nodes: the node is not the primary of that epoch. Nothing was done, and the sender tries another one.</summary>
+    /// <summary>
+    /// Only between nodes: the node is not the primary of that epoch. Nothing was done, and the sender tries another
+    /// one.
+    /// </summary>
     NotPrimary = 14,
 
     /// <summary>
@@ -194,14 +197,17 @@ public enum WriteOutcome
 /// <param name="Version">The version that the write created, if it is acknowledged.</param>
 /// <param name="Node">The node that answered the caller.</param>
 /// <param name="Detail">
-/// The reason, if the write is not acknowledged. It does not repeat the outcome, which a sender of several attempts changes.
+/// The reason, if the write is not acknowledged. It does not repeat the outcome, which a sender of several attempts
+/// changes.
 /// </param>
 /// <param name="History">The history of the version.</param>
 /// <param name="Results">The outcome of each operation, if <paramref name="Version"/> does not say it all.</param>
 /// <param name="Failed">The indexes of the transaction's conditions that do not hold.</param>
 /// <param name="IsReplay">Whether this is the stored outcome of an earlier request with the same key.</param>
 /// <param name="Run">The result of a run of commands, if it is acknowledged.</param>
-/// <param name="Committed">The position for the next idempotency tokens, if the primary has evaluated the write.</param>
+/// <param name="Committed">
+/// The position for the next idempotency tokens, if the primary has evaluated the write.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.writeresult")]
 public readonly record struct WriteResult(
     [property: Id(0)] WriteOutcome Outcome,
@@ -276,7 +282,10 @@ public sealed record DeletedKeys(
 /// <param name="Limit">The maximum number of keys, 1 to <see cref="MaxLimit"/>.</param>
 /// <param name="IsStrong">Whether the listing is linearizable, as in <see cref="ReadOptions"/>.</param>
 /// <param name="Fields">The fields to return.</param>
-/// <param name="Cursor">A <see cref="ListResult.NextCursor"/> instead of <paramref name="After"/>. With 0 or a forgotten one, the listing begins anew.</param>
+/// <param name="Cursor">
+/// A <see cref="ListResult.NextCursor"/> instead of <paramref name="After"/>. With 0 or a forgotten one, the listing
+/// begins anew.
+/// </param>
 /// <param name="Snapshot">See <see cref="HeadScan.Snapshot"/>. Such a listing has expired keys too.</param>
 [GenerateSerializer, Immutable, Alias("diststore.listquery")]
 public sealed record ListQuery(
@@ -336,7 +345,9 @@ public sealed record ListedKey(
 /// <param name="IsBusy">The primary already builds too many pages. Try again later.</param>
 /// <param name="Count">The number of keys through <paramref name="Next"/>, if only that was requested.</param>
 /// <param name="ValueBytes">The bytes of their values.</param>
-/// <param name="NextCursor">A number instead of <paramref name="Next"/>, if the query had a cursor. This primary remembers the latest ones.</param>
+/// <param name="NextCursor">
+/// A number instead of <paramref name="Next"/>, if the query had a cursor. This primary remembers the latest ones.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.listresult")]
 public sealed record ListResult(
     [property: Id(0)] bool IsAvailable,

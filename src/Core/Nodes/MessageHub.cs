@@ -6,8 +6,9 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes;
 
 /// <summary>
-/// Passes each published message to all processes that have subscribers, in one order. It works only while its node is the primary. A process
-/// has a *link*, which it polls. It gets every message once, or learns that its link is gone. Node scheduler only.
+/// Passes each published message to all processes that have subscribers, in one order. It works only while its node is
+/// the primary. A process has a *link*, which it polls. It gets every message once, or learns that its link is gone.
+/// Node scheduler only.
 /// </summary>
 internal sealed class MessageHub(NodeContext context, RoleManager roleManager, PrimaryLocator locator)
 {
@@ -17,7 +18,9 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
     /// <summary>The number of links, and of remembered publishers.</summary>
     public const int MaxProcesses = 4096;
 
-    /// <summary>The time after which a link that is not polled is closed. Until then it holds up all publishers.</summary>
+    /// <summary>
+    /// The time after which a link that is not polled is closed. Until then it holds up all publishers.
+    /// </summary>
     public static readonly TimeSpan MaxSilence = TimeSpan.FromSeconds(1);
 
     // The reply to a poll can exceed this by the messages of one request.
@@ -31,10 +34,14 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
     private static readonly MessageReply Done = new(MessageOutcome.Done);
 
     private readonly Dictionary<Guid, Link> _links = [];
-    private readonly OrderedDictionary<Guid, long> _publishers = []; // the highest number of each, unless it is 0; the oldest first
+
+    // The highest number of each, unless it is 0; the oldest first.
+    private readonly OrderedDictionary<Guid, long> _publishers = [];
     private long _bytes;
 
-    /// <summary>Closes all links if this node is not the primary. Another one may have passed messages on meanwhile.</summary>
+    /// <summary>
+    /// Closes all links if this node is not the primary. Another one may have passed messages on meanwhile.
+    /// </summary>
     public void OnViewEntered()
     {
         if (roleManager.Primary is null)
@@ -72,7 +79,8 @@ internal sealed class MessageHub(NodeContext context, RoleManager roleManager, P
         link?.Polls += 1;
         try
         {
-            // Otherwise a primary that is cut off would keep its own subscribers, while they miss the messages of all others.
+            // Otherwise a primary that is cut off would keep its own subscribers, while they miss the messages of all
+            // others.
             if (roleManager.Primary is not { } primary || !await primary.Verifier.IsCurrentAsync(MaxSilence))
             {
                 return new MessageReply(MessageOutcome.Unavailable, View: roleManager.Views.Newest);

@@ -10,7 +10,8 @@ internal sealed class NamedCalls(NodeContext context, IPeer self, TimeSpan answe
     private const int MaxRunning = 4;
     private const int MaxWaiting = 1024;
 
-    private readonly ConcurrencyLimiter _slots = new(MaxRunning, MaxWaiting, answerTimeout / 2, context.Time); // node scheduler only
+    // Node scheduler only.
+    private readonly ConcurrencyLimiter _slots = new(MaxRunning, MaxWaiting, answerTimeout / 2, context.Time);
 
     /// <summary>Runs a request on the named node, or with null on this one. A failure has an unknown outcome.</summary>
     public async Task<(CallOutcome Outcome, T? Result)> CallAsync<T>(

@@ -23,8 +23,8 @@ namespace Diststore.Core.Nodes;
 
 /// <summary>One node: its store, its role as a master, its copies, and its answers to users and other nodes.</summary>
 /// <remarks>
-/// Thread-safe. Look-ups in this node's own data run on the caller's thread, all else on the node's scheduler, which owns
-/// all mutable state.
+/// Thread-safe. Look-ups in this node's own data run on the caller's thread, all else on the node's scheduler, which
+/// owns all mutable state.
 /// </remarks>
 public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
 {
@@ -475,7 +475,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         _requests.Begin();
         try
         {
-            // The view must be the same before and after the look-up. Otherwise the value could be a copy or a secondary's.
+            // The view must be the same before and after the look-up. Otherwise the value could be a copy or a
+            // secondary's.
             MasterView? view = _roleManager.Views.Active;
             return
                 !options.OnlyIfCached
@@ -723,7 +724,8 @@ public sealed class Node : IDiststore, INodeAccess, IMessageBus, IPeer
         _context.OnSchedulerAsync(() => _roleManager.Replication.ReplicateAsync(request));
 
     /// <summary>
-    /// Handles a batch of the primary, and calls <paramref name="reply"/> on the node's scheduler. That saves a change of threads.
+    /// Handles a batch of the primary, and calls <paramref name="reply"/> on the node's scheduler. That saves a change
+    /// of threads.
     /// </summary>
     public Task ReplicateAsync(ReplicateRequest request, Action<ReplicateReply> reply) =>
         _context.OnSchedulerAsync(async () =>

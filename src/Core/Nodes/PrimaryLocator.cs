@@ -6,7 +6,8 @@ namespace Diststore.Core.Nodes;
 /// <summary>Finds the primary, and reports it to the registry if it fails. Node scheduler only.</summary>
 internal sealed class PrimaryLocator(NodeContext context, ViewTracker views)
 {
-    // One report makes the registry check the primary at once. Further ones within this time are not sent, unless it fails.
+    // One report makes the registry check the primary at once. Further ones within this time are not sent, unless it
+    // fails.
     private static readonly TimeSpan ReportPeriod = TimeSpan.FromMilliseconds(250);
 
     private readonly RelaySelector _relays = new(context, views);

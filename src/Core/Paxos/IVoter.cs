@@ -20,7 +20,9 @@ public interface IVoter
     /// <param name="voter">The voter that is asked.</param>
     /// <param name="ballot">The ballot of the attempt.</param>
     /// <param name="value">The value.</param>
-    /// <param name="counts">How often each voter has written its state, as far as the proposer knows. It is kept with the value.</param>
+    /// <param name="counts">
+    /// How often each voter has written its state, as far as the proposer knows. It is kept with the value.
+    /// </param>
     Task<VoterReply> AcceptAsync(
         Guid voter,
         Ballot ballot,
@@ -40,14 +42,15 @@ public interface IVoter
     Task<ChangeReply> ChangeAsync(MetadataChange change);
 
     /// <summary>
-    /// Reports that a member of the cluster is alive, and returns the latest reports of all. They are kept in memory only: they
-    /// are not worth a write to disk.
+    /// Reports that a member of the cluster is alive, and returns the latest reports of all. They are kept in memory
+    /// only: they are not worth a write to disk.
     /// </summary>
     /// <param name="own">The member that reports; <see langword="null"/> to read only.</param>
     Task<SignsOfLife> ReportAliveAsync(SignOfLife? own);
 
     /// <summary>
-    /// Forgets the register and begins anew, for an operator. Does nothing if the generation is not higher than the present one.
+    /// Forgets the register and begins anew, for an operator. Does nothing if the generation is not higher than the
+    /// present one.
     /// </summary>
     Task<VoterInfo> StartNewClusterAsync(long generation);
 }
@@ -61,7 +64,10 @@ public interface IVoterTransport
 
 /// <summary>Who a process is, and what it knows about the register.</summary>
 /// <param name="Id">Its id as a voter.</param>
-/// <param name="Incarnation">A random id of the running process. Several addresses can lead to one process, and a copied folder has the same voter.</param>
+/// <param name="Incarnation">
+/// A random id of the running process. Several addresses can lead to one process, and a copied folder has the same
+/// voter.
+/// </param>
 /// <param name="Listed">The addresses in its settings.</param>
 /// <param name="Known">The newest voters that it knows; <see langword="null"/> if it knows no register.</param>
 /// <param name="Syncs">How often the voter that asks has written its state, as far as this process knows.</param>
@@ -78,7 +84,9 @@ public sealed record VoterInfo(
 );
 
 /// <summary>The reply of a voter.</summary>
-/// <param name="Voter">The id of the voter that replied. It differs from the one that was asked if that one is gone.</param>
+/// <param name="Voter">
+/// The id of the voter that replied. It differs from the one that was asked if that one is gone.
+/// </param>
 /// <param name="IsGranted">Whether it did what was asked.</param>
 /// <param name="Promised">The highest ballot that it promised.</param>
 /// <param name="Accepted">The ballot of the value that it accepted last.</param>

@@ -1,8 +1,8 @@
 namespace Diststore.Core.Paxos;
 
 /// <summary>
-/// Reads and changes the register through the first voter that answers, so that many processes do not compete. Thread-safe
-/// if its transport is.
+/// Reads and changes the register through the first voter that answers, so that many processes do not compete.
+/// Thread-safe if its transport is.
 /// </summary>
 /// <param name="transport">Connects to the voters.</param>
 /// <param name="addresses">Returns the addresses to try, the preferred one first.</param>
@@ -25,7 +25,9 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
     public async Task<MetadataValue> GetAsync() => (await CallAsync(static voter => voter.GetAsync())).Reply;
 
     /// <summary>Changes the register. A change that was sent several times is done once.</summary>
-    /// <exception cref="MetadataUnavailableException">No voter answers, or no majority. The outcome is unknown.</exception>
+    /// <exception cref="MetadataUnavailableException">
+    /// No voter answers, or no majority. The outcome is unknown.
+    /// </exception>
     public async Task<ChangeReply> ChangeAsync(MetadataChange change)
     {
         (ChangeReply reply, bool isRepeated) = await CallAsync(voter => voter.ChangeAsync(change));
@@ -38,7 +40,8 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
     }
 
     /// <summary>
-    /// Returns the latest signs of life of all members, from a majority of the voters: one that has just started knows none.
+    /// Returns the latest signs of life of all members, from a majority of the voters: one that has just started knows
+    /// none.
     /// </summary>
     /// <exception cref="MetadataUnavailableException">No voter answers.</exception>
     public async Task<SignsOfLife> GetSignsAsync()

@@ -17,7 +17,9 @@ public enum DocumentKind
 /// <param name="Content">The content.</param>
 public sealed record MetadataDocument(Guid Tag, byte[] Content)
 {
-    /// <summary>The maximum size of the content, in bytes. Two documents fit into a call and into a voter's file.</summary>
+    /// <summary>
+    /// The maximum size of the content, in bytes. Two documents fit into a call and into a voter's file.
+    /// </summary>
     public const int MaxBytes = 1 << 20;
 
     /// <summary>A document that was never stored.</summary>
@@ -45,7 +47,9 @@ public sealed record MetadataValue(Guid Register, VoterSet Voters, MetadataDocum
 [JsonDerivedType(typeof(VotersChange), "voters")]
 public abstract record MetadataChange(Guid Tag)
 {
-    /// <summary>Returns the changed value, the same one if it was changed already, or null if the condition fails.</summary>
+    /// <summary>
+    /// Returns the changed value, the same one if it was changed already, or null if the condition fails.
+    /// </summary>
     internal abstract MetadataValue? Apply(MetadataValue value);
 }
 

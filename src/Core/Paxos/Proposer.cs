@@ -18,13 +18,17 @@ internal sealed class Proposer(VoterContext context, Voter own)
     private static readonly TimeSpan MaxPause = TimeSpan.FromMilliseconds(500);
 
     private volatile VoterId[] _silent = [];
-    private volatile IReadOnlyDictionary<VoterId, string> _moved = new Dictionary<VoterId, string>(); // to these listed addresses
+
+    // To these listed addresses.
+    private volatile IReadOnlyDictionary<VoterId, string> _moved = new Dictionary<VoterId, string>();
     private Dictionary<string, VoterInfo> _found = []; // the processes that answered last, by address
     private string[] _foreign = []; // the addresses that answered last for another cluster
     private Guid _metadata; // the own one, or that of the others; empty if there is none or they disagree
     private long _highest; // number of the highest ballot seen
 
-    /// <summary>A random id of this process. With it, no ballot is used twice, although the counter is not on disk.</summary>
+    /// <summary>
+    /// A random id of this process. With it, no ballot is used twice, although the counter is not on disk.
+    /// </summary>
     public Guid Incarnation { get; } = RandomIds.Create(context.Random);
 
     /// <summary>The voters that did not answer the last call. Thread-safe.</summary>
@@ -54,7 +58,8 @@ internal sealed class Proposer(VoterContext context, Voter own)
 
     /// <summary>Changes the value and returns the chosen one.</summary>
     /// <param name="edit">
-    /// Returns the next value, or the same one. It is called again if an attempt fails; then the value may have its change.
+    /// Returns the next value, or the same one. It is called again if an attempt fails; then the value may have its
+    /// change.
     /// </param>
     /// <exception cref="MetadataUnavailableException">No majority answers in time. The outcome is unknown.</exception>
     public async Task<MetadataValue> ChangeAsync(Func<MetadataValue, MetadataValue> edit)
@@ -88,8 +93,8 @@ internal sealed class Proposer(VoterContext context, Voter own)
         }
     }
 
-    // The missing view has the register's id as its tag. Otherwise an election that began in a lost register could end in the next one,
-    // although the nodes have a view by then.
+    // The missing view has the register's id as its tag. Otherwise an election that began in a lost register could end
+    // in the next one, although the nodes have a view by then.
     private MetadataValue FirstValue(VoterSet voters)
     {
         Guid id = _metadata != Guid.Empty ? _metadata : RandomIds.Create(context.Random);
@@ -107,7 +112,8 @@ internal sealed class Proposer(VoterContext context, Voter own)
             return false;
         }
 
-        // Another set keeps the newest value. But if the leaving voters have left in it, these voters still decide about that.
+        // Another set keeps the newest value. But if the leaving voters have left in it, these voters still decide
+        // about that.
         MetadataValue? newest = promises.MaxBy(static reply => reply.Accepted)!.Value;
         if (newest is not null && newest.Voters != asked && newest.Voters != asked.Completed)
         {
@@ -139,7 +145,8 @@ internal sealed class Proposer(VoterContext context, Voter own)
         return true;
     }
 
-    // If a voter is restored to a state before this change, the others must know that it has written more. The change does not wait for this.
+    // If a voter is restored to a state before this change, the others must know that it has written more. The change
+    // does not wait for this.
     private async Task SendCountsAsync(VoterSet asked, VoterSet next, Task repliesEnded)
     {
         await repliesEnded;
@@ -159,8 +166,9 @@ internal sealed class Proposer(VoterContext context, Voter own)
     }
 
     /// <summary>
-    /// Asks all listed addresses and the known voters for their ids, then the voters that these know. Returns null for each
-    /// one that does not answer, belongs to another cluster, or still has the register before the one that an operator began.
+    /// Asks all listed addresses and the known voters for their ids, then the voters that these know. Returns null for
+    /// each one that does not answer, belongs to another cluster, or still has the register before the one that an
+    /// operator began.
     /// </summary>
     public async Task<VoterInfo?[]> DescribeAsync(Guid asking)
     {
@@ -208,7 +216,10 @@ internal sealed class Proposer(VoterContext context, Voter own)
         address == context.Address || _found.GetValueOrDefault(address)?.Incarnation == Incarnation;
 
     /// <summary>Returns the address of this process for the register: the listed one that leads here.</summary>
-    /// <param name="place">The place of this process among the voters. Its address stays if it is right, or if its name may not be known yet.</param>
+    /// <param name="place">
+    /// The place of this process among the voters. Its address stays if it is right, or if its name may not be known
+    /// yet.
+    /// </param>
     public string FindAddress(VoterId? place)
     {
         bool IsListedName(string address) => context.Listed.Contains(address) && !IPEndPoint.TryParse(address, out _);
@@ -236,7 +247,8 @@ internal sealed class Proposer(VoterContext context, Voter own)
         TryAsync(() => At(address).DescribeAsync(asking));
 
     /// <summary>
-    /// Checks whether this process has joined another cluster than all that answer. It would stay alone, and look healthy.
+    /// Checks whether this process has joined another cluster than all that answer. It would stay alone, and look
+    /// healthy.
     /// </summary>
     /// <param name="id">The id of this process as a voter.</param>
     /// <exception cref="MetadataUnavailableException">It has.</exception>
@@ -257,7 +269,8 @@ internal sealed class Proposer(VoterContext context, Voter own)
     {
         VoterId[] all = [.. voters.All];
         VoterInfo?[] found = await Task.WhenAll(all.Select(voter => DescribeAsync(voter.Address, Guid.Empty)));
-        found = [.. found.Zip(all, (info, voter) => info ?? _found.Values.FirstOrDefault(one => one.Id == voter.Id))]; // some may have moved
+        // Some may have moved.
+        found = [.. found.Zip(all, (info, voter) => info ?? _found.Values.FirstOrDefault(one => one.Id == voter.Id))];
         string silent = TextOf(all.Where((_, i) => found[i] is null));
         string changed = TextOf(all.Where((voter, i) => found[i] is { Id: var id } && id != voter.Id));
         bool canRecover = voters.HasMajority(
@@ -350,8 +363,8 @@ internal sealed class Proposer(VoterContext context, Voter own)
         return new VoterSet(1, [.. context.Listed.Select((address, i) => new VoterId(address, found[i]!.Id))], []);
     }
 
-    // If all machines got other addresses, no majority answers at those in the register. As at the first start, all voters must answer then:
-    // with fewer, a copied folder could be a part of a second majority.
+    // If all machines got other addresses, no majority answers at those in the register. As at the first start, all
+    // voters must answer then: with fewer, a copied folder could be a part of a second majority.
     private Dictionary<VoterId, string> FindMoved(VoterSet voters)
     {
         VoterId[] all = [.. voters.All];
@@ -373,7 +386,8 @@ internal sealed class Proposer(VoterContext context, Voter own)
         bool IsAt(string address, VoterId voter) => _found.GetValueOrDefault(address)?.Id == voter.Id;
     }
 
-    // Returns the replies of the voters that did what was asked, as soon as they suffice. The others may still reply until hasEnded.
+    // Returns the replies of the voters that did what was asked, as soon as they suffice. The others may still reply
+    // until hasEnded.
     private async Task<VoterReply[]> AskAsync(
         VoterSet voters,
         Func<IVoter, Guid, Task<VoterReply>> call,
@@ -445,8 +459,8 @@ internal sealed class Proposer(VoterContext context, Voter own)
         && replies.All(reply => reply.Accepted == replies[0].Accepted)
         && replies[0].Value is not null;
 
-    // A change of the voters takes three rounds more: the new and the leaving voters accept the value, then the leaving ones
-    // leave, then the new ones confirm.
+    // A change of the voters takes three rounds more: the new and the leaving voters accept the value, then the leaving
+    // ones leave, then the new ones confirm.
     private sealed class ChangeInProgress(Func<MetadataValue, MetadataValue> edit)
     {
         private VoterSet? _settled; // chosen in an earlier round

@@ -40,7 +40,9 @@ public sealed partial class Voter : IVoter
     private readonly SingleFlight<bool> _starts;
     private readonly Dictionary<string, SignOfLife> _alive = new(StringComparer.Ordinal);
     private readonly DateTime _started;
-    private readonly Dictionary<Guid, long> _counts; // how often each voter has written its state, as far as this process knows
+
+    // How often each voter has written its state, as far as this process knows.
+    private readonly Dictionary<Guid, long> _counts;
     private readonly RetryLog _saveFailures = new();
     private VoterState _state;
     private VoterState? _saved;
@@ -79,7 +81,9 @@ public sealed partial class Voter : IVoter
         }
     }
 
-    /// <summary>The addresses of the voters, that of this process first. If none are known, those in the settings. Thread-safe.</summary>
+    /// <summary>
+    /// The addresses of the voters, that of this process first. If none are known, those in the settings. Thread-safe.
+    /// </summary>
     public IReadOnlyList<string> Addresses =>
         Known?.Voters.Members is { } members
             ?
@@ -105,8 +109,9 @@ public sealed partial class Voter : IVoter
             : Known;
 
     /// <summary>
-    /// Begins to vote, and takes the place of a voter that was at this address: its disk was lost or restored. If this voter has moved to
-    /// another address, tells the others. Returns whether this process has its place, if it has one at all.
+    /// Begins to vote, and takes the place of a voter that was at this address: its disk was lost or restored. If this
+    /// voter has moved to another address, tells the others. Returns whether this process has its place, if it has one
+    /// at all.
     /// </summary>
     /// <exception cref="MetadataUnavailableException">No majority answers. The message says what to do.</exception>
     public async Task<bool> TakePlaceAsync()
@@ -322,8 +327,8 @@ public sealed partial class Voter : IVoter
 
     private Task<bool> TryStartAsync() => _mayVote ? Task.FromResult(true) : _starts.NextAsync();
 
-    // A voter does not vote before a majority, itself included, has answered it. If one of them knows a newer state of this voter, the
-    // disk was restored, and the promises since are lost. So this process becomes another voter.
+    // A voter does not vote before a majority, itself included, has answered it. If one of them knows a newer state of
+    // this voter, the disk was restored, and the promises since are lost. So this process becomes another voter.
     private async Task<bool> TryStartOnceAsync()
     {
         if (_mayVote)
@@ -349,7 +354,8 @@ public sealed partial class Voter : IVoter
             BecomeAnother(_state.Known, _state.Generation);
         }
 
-        // The voters that it knows may have been replaced, and then know nothing of its later promises. They count only while they are leaving.
+        // The voters that it knows may have been replaced, and then know nothing of its later promises. They count only
+        // while they are leaving.
         var there = found.Select(static info => info.Id).Append(Id).ToHashSet();
         _mayVote |=
             own is null
@@ -399,7 +405,8 @@ public sealed partial class Voter : IVoter
         return true;
     }
 
-    // The count goes on, so that the newer state is recognized on disk. The new voter has promised nothing, so it may vote at once.
+    // The count goes on, so that the newer state is recognized on disk. The new voter has promised nothing, so it may
+    // vote at once.
     private void BecomeAnother(KnownVoters? known, long generation)
     {
         _state = new VoterState(

@@ -24,7 +24,9 @@ public sealed record VoterSet(long Number, VoterId[] Members, VoterId[] Leaving)
     [JsonIgnore]
     public IEnumerable<VoterId> All => Members.Union(Leaving);
 
-    /// <summary>The set that follows when the leaving voters have left; <see langword="null"/> if there are none.</summary>
+    /// <summary>
+    /// The set that follows when the leaving voters have left; <see langword="null"/> if there are none.
+    /// </summary>
     [JsonIgnore]
     public VoterSet? Completed => Leaving.Length == 0 ? null : new VoterSet(Number + 1, Members, []);
 

@@ -12,9 +12,15 @@ public sealed record KnownVoters(Ballot Ballot, VoterSet Voters);
 /// <param name="Accepted">The ballot of the value that it accepted last.</param>
 /// <param name="Value">That value.</param>
 /// <param name="Known">The newest voters that the process has seen. They outlive the id.</param>
-/// <param name="Generation">How often an operator has begun a new register, because the voters of the former one were lost.</param>
-/// <param name="Register">The id of the register that the process belongs to. It outlives the voters, so that another cluster is recognized.</param>
-/// <param name="Counts">The highest number of <paramref name="Syncs"/> that the process saw of each voter that keeps the register.</param>
+/// <param name="Generation">
+/// How often an operator has begun a new register, because the voters of the former one were lost.
+/// </param>
+/// <param name="Register">
+/// The id of the register that the process belongs to. It outlives the voters, so that another cluster is recognized.
+/// </param>
+/// <param name="Counts">
+/// The highest number of <paramref name="Syncs"/> that the process saw of each voter that keeps the register.
+/// </param>
 public sealed record VoterState(
     Guid Id,
     long Syncs = 0,

@@ -6,15 +6,16 @@ namespace Diststore.Core.Registry;
 
 /// <summary>
 /// Detects a storage that can be read but refuses writes. <see cref="CheckAsync"/> stores the current view again, at
-/// most once per <see cref="Period"/>. It shares reads with the registry, because each node asks for a check every second.
-/// Each write also stores the newest committed position. So the content can change although the view stays.
+/// most once per <see cref="Period"/>. It shares reads with the registry, because each node asks for a check every
+/// second. Each write also stores the newest committed position. So the content can change although the view stays.
 /// Registry scheduler only.
 /// </summary>
 internal sealed class CheckedViewStorage
 {
     private static readonly TimeSpan Period = TimeSpan.FromMilliseconds(750);
 
-    // Between two checks that store a new position. Voters sync their disks for a new content, but not for the same one.
+    // Between two checks that store a new position. Voters sync their disks for a new content, but not for the same
+    // one.
     private static readonly TimeSpan PositionPeriod = TimeSpan.FromSeconds(5);
 
     private readonly IViewStorage _storage;
@@ -52,8 +53,8 @@ internal sealed class CheckedViewStorage
     }
 
     /// <summary>
-    /// Replaces the view that was <paramref name="read"/>. Returns false if it has changed since. After an exception the
-    /// outcome is unknown.
+    /// Replaces the view that was <paramref name="read"/>. Returns false if it has changed since. After an exception
+    /// the outcome is unknown.
     /// </summary>
     public async Task<bool> TryReplaceAsync(StoredView read, MasterView next)
     {
@@ -77,8 +78,8 @@ internal sealed class CheckedViewStorage
     }
 
     /// <summary>
-    /// Returns the view that was stored at some time within the last <see cref="Period"/>, and whether the storage accepts
-    /// writes. Throws if it cannot be read.
+    /// Returns the view that was stored at some time within the last <see cref="Period"/>, and whether the storage
+    /// accepts writes. Throws if it cannot be read.
     /// </summary>
     public Task<StorageReport> CheckAsync() => _checks.NextAsync();
 

@@ -49,9 +49,14 @@ internal static class Election
             );
     }
 
-    /// <summary>Returns the member of the in-sync set with the longest log, even if it is no longer eligible: it may have the only copy of a write.</summary>
+    /// <summary>
+    /// Returns the member of the in-sync set with the longest log, even if it is no longer eligible: it may have the
+    /// only copy of a write.
+    /// </summary>
     /// <param name="members">The replies of the members.</param>
-    /// <param name="all">The replies of all nodes. Of equal logs, the one whose clock agrees with theirs is chosen.</param>
+    /// <param name="all">
+    /// The replies of all nodes. Of equal logs, the one whose clock agrees with theirs is chosen.
+    /// </param>
     public static PingReply LongestLog(IEnumerable<PingReply> members, IEnumerable<PingReply> all) =>
         members
             .OrderByDescending(static node => node.Last)

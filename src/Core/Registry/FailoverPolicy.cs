@@ -10,7 +10,8 @@ namespace Diststore.Core.Registry;
 /// acknowledged writes:
 /// <list type="number">
 /// <item>Only a member of the in-sync set becomes the primary.</item>
-/// <item>Its log must reach the committed position: a disk may have lost writes, or may be restored from an older state.</item>
+/// <item>Its log must reach the committed position: a disk may have lost writes, or may be restored from an older
+/// state.</item>
 /// <item>A member is removed from the in-sync set only after a remaining member has replied to the latest ping.</item>
 /// </list>
 /// </summary>
@@ -287,5 +288,7 @@ internal sealed record ViewChange(MasterView Next, string Reason);
 /// <summary>The result of <see cref="FailoverPolicy.Decide"/>.</summary>
 /// <param name="Change">The next view; <see langword="null"/> if the stored view stays.</param>
 /// <param name="Detector">The observations to continue with.</param>
-/// <param name="Older">The store that cannot become the primary because acknowledged writes are missing in it, if any.</param>
+/// <param name="Older">
+/// The store that cannot become the primary because acknowledged writes are missing in it, if any.
+/// </param>
 internal sealed record FailoverDecision(ViewChange? Change, FailureDetector Detector, OlderStore? Older = null);

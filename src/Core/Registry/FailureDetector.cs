@@ -42,14 +42,16 @@ internal sealed record FailureDetector
     /// <summary>How long every round has lacked the reply of some member.</summary>
     public TimeSpan SilenceDuration => SilentSince is { } since ? Now - since : TimeSpan.Zero;
 
-    /// <summary>The newest committed position that this activation knows, from the storage and from all pings.</summary>
+    /// <summary>
+    /// The newest committed position that this activation knows, from the storage and from all pings.
+    /// </summary>
     public CommittedLog? Committed { get; private init; }
 
     /// <summary>The learner that was chosen because it needed only changes.</summary>
     public MasterId? ReturnedMaster { get; init; }
 
-    // The newest committed position that was known before the latest pings. The nodes have replied later, so the log of an
-    // intact store in sync reaches it.
+    // The newest committed position that was known before the latest pings. The nodes have replied later, so the log of
+    // an intact store in sync reaches it.
     private CommittedLog? Floor { get; init; }
 
     // By node name. Lost nodes are removed.

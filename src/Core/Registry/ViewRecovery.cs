@@ -29,8 +29,9 @@ internal static class ViewRecovery
         Math.Max(known?.Epoch ?? 0, replies.Values.Max(static reply => reply.HighestEpoch)) + RecoveryGap;
 
     /// <summary>
-    /// Skips a random number of epochs, after all masters were down. Their disks and those of the voters may have gone back meanwhile. With
-    /// the next epochs again, new writes would get the versions of lost ones, and no node could notice the loss.
+    /// Skips a random number of epochs, after all masters were down. Their disks and those of the voters may have gone
+    /// back meanwhile. With the next epochs again, new writes would get the versions of lost ones, and no node could
+    /// notice the loss.
     /// </summary>
     public static long SkipEpochs(long epoch, Guid random) =>
         epoch + EpochsSkipped + (BitConverter.ToUInt32(random.ToByteArray()) % MaxEpochsAdded);
@@ -70,7 +71,9 @@ internal static class ViewRecovery
     /// <param name="node">The name of the node that the operator chose.</param>
     /// <param name="acceptsDataLoss">Whether the operator accepts that acknowledged writes are lost.</param>
     /// <param name="stored">The stored view.</param>
-    /// <param name="floor">The newest committed position that was known before the replies. A store without it counts as lost.</param>
+    /// <param name="floor">
+    /// The newest committed position that was known before the replies. A store without it counts as lost.
+    /// </param>
     /// <param name="writers">The replies of nodes whose store accepts writes.</param>
     /// <param name="readers">The replies of all nodes, including those whose disk has failed.</param>
     public static OperatorReply? FindForceProblem(

@@ -7,9 +7,10 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Replication;
 
 /// <summary>
-/// Finds out whether acknowledged writes were lost in an election, for instance because the new primary's disk has gone back in time.
-/// Asks each new primary whether its log has what this store has applied. The end of this store's log does not count, because it may
-/// never have been acknowledged. If writes were lost, the store is kept, and the node starts again with an empty one. Node scheduler only.
+/// Finds out whether acknowledged writes were lost in an election, for instance because the new primary's disk has gone
+/// back in time. Asks each new primary whether its log has what this store has applied. The end of this store's log
+/// does not count, because it may never have been acknowledged. If writes were lost, the store is kept, and the node
+/// starts again with an empty one. Node scheduler only.
 /// </summary>
 internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
 {
@@ -17,7 +18,8 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
 
     private MasterId? _checked; // the last primary whose log has all that this store has applied
 
-    // What this node had persisted as the secondary when its last process ended. The primary may have acknowledged it or not.
+    // What this node had persisted as the secondary when its last process ended. The primary may have acknowledged it
+    // or not.
     private ImmutableList<Batch> _unconfirmed =
         context.Store.State is { View: { OtherInSync: true } last } state && last.Other!.StoreId == context.Store.Id
             ? state.Pending
@@ -32,7 +34,10 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
         }
     }
 
-    /// <summary>Returns whether the node's store has no lost writes. If the primary cannot tell yet, this is also <see langword="false"/>.</summary>
+    /// <summary>
+    /// Returns whether the node's store has no lost writes. If the primary cannot tell yet, this is also
+    /// <see langword="false"/>.
+    /// </summary>
     public async Task<bool> CheckAsync(MasterView view)
     {
         if (_checked == view.Primary)
@@ -86,7 +91,8 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
     private static string LossText(MasterView view, LogPosition applied) =>
         $"it has applied acknowledged writes through {applied}, which the primary {view.Primary.Name} does not have";
 
-    // A damaged store is deleted some time later, unless it has lost writes. Returns false if the primary cannot tell yet.
+    // A damaged store is deleted some time later, unless it has lost writes. Returns false if the primary cannot tell
+    // yet.
     private async Task<bool> CheckDamagedAsync(MasterView view)
     {
         IQuarantine kept = context.Quarantine;

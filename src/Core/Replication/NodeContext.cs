@@ -23,7 +23,9 @@ internal sealed class NodeContext
     private const int MaxSeen = 4096;
 
     private readonly HashSet<string> _seen = new(StringComparer.Ordinal);
-    private readonly Dictionary<string, (MasterId Id, CancellationTokenSource Calls)> _primaries = []; // in sync; now or before
+
+    // In sync; now or before.
+    private readonly Dictionary<string, (MasterId Id, CancellationTokenSource Calls)> _primaries = [];
     private IReadOnlyList<string>? _lastMembers;
     private volatile Relay? _relay;
 
@@ -78,8 +80,8 @@ internal sealed class NodeContext
     public Task<T> OnSchedulerAsync<T>(Func<Task<T>> work) => NodeScheduler.RunAsync(Scheduler, work);
 
     /// <summary>
-    /// Records the newest view. If a former primary is no longer in sync, calls to it end soon, because it may hang. The delay is for replies
-    /// that are on their way.
+    /// Records the newest view. If a former primary is no longer in sync, calls to it end soon, because it may hang.
+    /// The delay is for replies that are on their way.
     /// </summary>
     public void OnView(MasterView view)
     {
@@ -106,7 +108,9 @@ internal sealed class NodeContext
         }
     }
 
-    /// <summary>Returns the token that ends a call to a node: if this node stops, or if that one was the primary and is lost.</summary>
+    /// <summary>
+    /// Returns the token that ends a call to a node: if this node stops, or if that one was the primary and is lost.
+    /// </summary>
     public CancellationToken EndOfCallsTo(string node) =>
         !Stopping.IsCancellationRequested
         && _primaries.TryGetValue(node, out (MasterId, CancellationTokenSource Calls) primary)
@@ -151,8 +155,8 @@ internal sealed class NodeContext
     }
 
     /// <summary>
-    /// Waits on the node's clock. Throws <see cref="OperationCanceledException"/> if the node stops. Not for <see cref="Task.WhenAny(Task[])"/>,
-    /// which a cancelled delay completes on the thread pool.
+    /// Waits on the node's clock. Throws <see cref="OperationCanceledException"/> if the node stops. Not for
+    /// <see cref="Task.WhenAny(Task[])"/>, which a cancelled delay completes on the thread pool.
     /// </summary>
     public Task Delay(TimeSpan delay) => Task.Delay(delay, Time, Stopping);
 

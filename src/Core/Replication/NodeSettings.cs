@@ -50,14 +50,14 @@ public sealed record NodeSettings
     public TimeSpan ReplyTimeout { get; init; } = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// How long a primary may fail to persist or verify before it reports that it accepts no writes, and how long a stopping
-    /// master waits for silent nodes.
+    /// How long a primary may fail to persist or verify before it reports that it accepts no writes, and how long a
+    /// stopping master waits for silent nodes.
     /// </summary>
     internal TimeSpan StallLimit => 2 * ReplyTimeout;
 
     /// <summary>
-    /// How long a node waits for the primary's answer to a write. Long enough for the primary to lose its secondary and go
-    /// on alone.
+    /// How long a node waits for the primary's answer to a write. Long enough for the primary to lose its secondary and
+    /// go on alone.
     /// </summary>
     internal TimeSpan WriteTimeout => 4 * ReplyTimeout;
 
@@ -104,6 +104,8 @@ public sealed record NodeSettings
     /// <summary>Whether the node's HTTP API requires a bearer token, for operators.</summary>
     public bool RequiresToken { get; init; }
 
-    /// <summary>The keys that authenticate datagrams; empty for none. The first one is used, all are accepted.</summary>
+    /// <summary>
+    /// The keys that authenticate datagrams; empty for none. The first one is used, all are accepted.
+    /// </summary>
     public IReadOnlyList<ReadOnlyMemory<byte>> ClusterKeys { get; init; } = [];
 }

@@ -28,7 +28,9 @@ internal sealed partial class ClusterEvents : BackgroundService, IClusterEvents
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
     private readonly SharedResult<bool> _others; // whether all other nodes replied
-    private readonly ConcurrentDictionary<string, EventPage> _read = new(StringComparer.Ordinal); // the last page of each node, without its events
+
+    // The last page of each node, without its events.
+    private readonly ConcurrentDictionary<string, EventPage> _read = new(StringComparer.Ordinal);
     private EventPage _sent = EventPage.None; // one caller at a time
 
     /// <param name="log">The events that this node knows.</param>

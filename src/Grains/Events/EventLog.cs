@@ -20,7 +20,9 @@ public sealed class EventLog
     private readonly TimeProvider _time;
     private readonly Guid _id = Guid.NewGuid();
     private readonly Lock _lock = new();
-    private readonly Dictionary<string, Stored> _events = new(StringComparer.Ordinal); // by id; guarded by _lock, like the rest
+
+    // By id; guarded by _lock, like the rest.
+    private readonly Dictionary<string, Stored> _events = new(StringComparer.Ordinal);
     private readonly Dictionary<string, (long Since, int Count)> _rates = new(StringComparer.Ordinal); // by kind
     private long _revision; // increases with each stored event
     private long _number; // of the node's own events

@@ -26,10 +26,10 @@ public static class DiststoreGrainsExtensions
     private const int MessageOverheadBytes = 1 << 20;
 
     /// <summary>
-    /// Makes the silo a node, and adapts Orleans to it: its timeouts, its background work, and what gateways may call. The silo
-    /// must register an <see cref="IStore"/>, an <see cref="IDatagrams"/>, an <see cref="IViewStorage"/> and an
-    /// <see cref="IRequestStats"/>.
-    /// The silo's name must be the node's name. An <see cref="EventLog"/> that is registered before is used.
+    /// Makes the silo a node, and adapts Orleans to it: its timeouts, its background work, and what gateways may call.
+    /// The silo must register an <see cref="IStore"/>, an <see cref="IDatagrams"/>, an <see cref="IViewStorage"/> and
+    /// an <see cref="IRequestStats"/>. The silo's name must be the node's name. An <see cref="EventLog"/> that is
+    /// registered before is used.
     /// </summary>
     public static ISiloBuilder AddDiststoreGrains(this ISiloBuilder builder, NodeSettings settings, int maxValueBytes)
     {

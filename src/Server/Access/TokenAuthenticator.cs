@@ -13,7 +13,9 @@ internal sealed class TokenAuthenticator(IReadOnlyList<string> adminTokens, Toke
     /// <summary>Whether every request is allowed.</summary>
     public bool IsOpen => _isOpen;
 
-    /// <summary>Returns whether an <c>Authorization</c> header has the token of an administrator, or none is needed.</summary>
+    /// <summary>
+    /// Returns whether an <c>Authorization</c> header has the token of an administrator, or none is needed.
+    /// </summary>
     public bool IsAdmin(string? authorization) => _isOpen || Find(authorization) is { Role: TokenRole.Admin };
 
     /// <summary>Returns the owner of the token in an <c>Authorization</c> header; null if it is not valid.</summary>

@@ -28,7 +28,9 @@ public sealed class TokensFile : WatchedFiles
     internal override string Description => $"{Path} has {Tokens.Count} tokens";
 
     /// <summary>Opens a file of tokens.</summary>
-    /// <exception cref="InvalidDataException">The file cannot be read or is invalid. The message is a sentence without a final period.</exception>
+    /// <exception cref="InvalidDataException">
+    /// The file cannot be read or is invalid. The message is a sentence without a final period.
+    /// </exception>
     public static TokensFile Open(string path) => new(new SettingFile("Security:TokensFile", path));
 
     private protected override void Load(string[] texts)

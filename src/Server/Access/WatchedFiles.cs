@@ -8,8 +8,9 @@ namespace Diststore.Server.Access;
 public sealed record SettingFile(string Setting, string Path);
 
 /// <summary>
-/// Small files whose changes take effect without a restart, while a <see cref="FileWatcher"/> runs. If they are invalid, the previous
-/// content stays in use. A host that restarts within the process reuses the instance. Thread-safe.
+/// Small files whose changes take effect without a restart, while a <see cref="FileWatcher"/> runs. If they are
+/// invalid, the previous content stays in use. A host that restarts within the process reuses the instance.
+/// Thread-safe.
 /// </summary>
 /// <param name="files">The files, which change together.</param>
 /// <param name="secret">The one of them that other users must not read.</param>
@@ -45,7 +46,9 @@ public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int 
     /// <summary>Describes the content that is in use, for the log.</summary>
     internal abstract string Description { get; }
 
-    /// <summary>Loads changed files. Compares their content, because a replaced file can have the same time and length.</summary>
+    /// <summary>
+    /// Loads changed files. Compares their content, because a replaced file can have the same time and length.
+    /// </summary>
     internal void Reload(TimeProvider time)
     {
         lock (_gate)
@@ -72,7 +75,9 @@ public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int 
         new($"{file.Setting} names {file.Path}, {problem}");
 
     /// <summary>Loads the files for the first time.</summary>
-    /// <exception cref="InvalidDataException">A file is invalid. The message is a sentence without a final period.</exception>
+    /// <exception cref="InvalidDataException">
+    /// A file is invalid. The message is a sentence without a final period.
+    /// </exception>
     private protected void LoadFirst()
     {
         (string state, string[]? texts) = Read();

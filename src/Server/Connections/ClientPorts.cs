@@ -10,7 +10,10 @@ internal static class ClientPorts
     /// <summary>Kestrel's buffer for a response that the client has not read, in bytes.</summary>
     public const int ResponseBufferBytes = 64 * 1024;
 
-    /// <summary>Counts the connections of a port against <c>Limits:MaxConnections</c> and in the activity, and runs them on the scheduler.</summary>
+    /// <summary>
+    /// Counts the connections of a port against <c>Limits:MaxConnections</c> and in the activity, and runs them on the
+    /// scheduler.
+    /// </summary>
     /// <param name="listen">The port.</param>
     /// <param name="refusal">The bytes that a client gets at the limit.</param>
     public static void UseLimits(this ListenOptions listen, byte[]? refusal = null)

@@ -12,7 +12,9 @@ internal sealed class ConnectionStats
     private long _bytes;
     private RequestCounts _collected; // guarded by the lock of RequestStats
 
-    /// <summary>The name of the last request's token; null without one. Written under the lock of RequestStats.</summary>
+    /// <summary>
+    /// The name of the last request's token; null without one. Written under the lock of RequestStats.
+    /// </summary>
     public string? Token { get; set; }
 
     /// <summary>Counts read keys.</summary>

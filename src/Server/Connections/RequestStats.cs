@@ -28,7 +28,9 @@ internal sealed class RequestStats : IRequestStats
     private readonly LatencyHistogram _writeLatencies = new();
     private readonly SampleRate _readRate = new();
     private readonly SampleRate _writeRate = new();
-    private readonly Dictionary<string, long> _writesByToken = new(StringComparer.Ordinal); // only names of valid tokens
+
+    // Only names of valid tokens.
+    private readonly Dictionary<string, long> _writesByToken = new(StringComparer.Ordinal);
     private RequestCounts _total;
     private double _keyReads;
     private long _collectedAt; // written under _lock
@@ -111,7 +113,9 @@ internal sealed class RequestStats : IRequestStats
         }
     }
 
-    /// <summary>Collects the counts of all connections if that is due. Call it after the requests of a connection have ended.</summary>
+    /// <summary>
+    /// Collects the counts of all connections if that is due. Call it after the requests of a connection have ended.
+    /// </summary>
     public void OnEnded(TrackedConnection connection)
     {
         if (connection.LastEndedAt - Volatile.Read(ref _collectedAt) >= _time.TimestampFrequency)
@@ -137,7 +141,9 @@ internal sealed class RequestStats : IRequestStats
         }
     }
 
-    /// <summary>Returns the number of requests for which this one stands in the sample; 0 if it is not sampled.</summary>
+    /// <summary>
+    /// Returns the number of requests for which this one stands in the sample; 0 if it is not sampled.
+    /// </summary>
     public int NextWeight(bool isWrite) => (isWrite ? _writeRate : _readRate).Next();
 
     /// <inheritdoc/>

@@ -17,8 +17,8 @@ internal enum ValueKind
 }
 
 /// <summary>
-/// The format of the values that are no strings: items, each with its length in front (<c>docs/formats.md</c>). An item is held as a
-/// text with one character for each byte, so that it can be compared and be a dictionary's key.
+/// The format of the values that are no strings: items, each with its length in front (<c>docs/formats.md</c>). An item
+/// is held as a text with one character for each byte, so that it can be compared and be a dictionary's key.
 /// </summary>
 internal static class CollectionValues
 {
@@ -50,7 +50,9 @@ internal static class CollectionValues
     /// <summary>Returns whether the items are pairs: a field and its value, or a member and its score.</summary>
     public static bool HasPairs(ValueKind kind) => kind is ValueKind.Hash or ValueKind.SortedSet;
 
-    /// <summary>Returns the items; <see langword="null"/> if the value is malformed. An HTTP client can store any bytes.</summary>
+    /// <summary>
+    /// Returns the items; <see langword="null"/> if the value is malformed. An HTTP client can store any bytes.
+    /// </summary>
     public static List<string>? Decode(ValueKind kind, ReadOnlySpan<byte> value)
     {
         var items = new List<string>();
@@ -67,7 +69,9 @@ internal static class CollectionValues
         return value.IsEmpty && items.Count > 0 && (!HasPairs(kind) || items.Count % 2 == 0) ? items : null;
     }
 
-    /// <summary>Returns the value; <see langword="null"/> if it would be longer than <paramref name="maxBytes"/>.</summary>
+    /// <summary>
+    /// Returns the value; <see langword="null"/> if it would be longer than <paramref name="maxBytes"/>.
+    /// </summary>
     public static byte[]? Encode(IReadOnlyCollection<string> items, long maxBytes)
     {
         long bytes = items.Sum(static item => (long)LengthBytes + item.Length);

@@ -79,7 +79,10 @@ public abstract record CommonSettings
             ? $"http://{new IPEndPoint(Address, Http.Port)}"
             : $"https://{new IPEndPoint(Address, Https.Port)}";
 
-    /// <summary>The address of the Redis protocol. Programs on the internet look for open ports of Redis, so others need a token.</summary>
+    /// <summary>
+    /// The address of the Redis protocol. Programs on the internet look for open ports of Redis, so others need a
+    /// token.
+    /// </summary>
     public IPAddress RedisAddress => HasTokens || IPAddress.IsLoopback(Address) ? Address : IPAddress.Loopback;
 
     /// <summary>The ports of the Redis protocol that are set, with the names of their settings.</summary>

@@ -16,7 +16,9 @@ namespace Diststore.Server.Http;
 /// </summary>
 public static class Telemetry
 {
-    /// <summary>Traces per second that begin at this process, unless <c>OTEL_TRACES_SAMPLER</c> says otherwise.</summary>
+    /// <summary>
+    /// Traces per second that begin at this process, unless <c>OTEL_TRACES_SAMPLER</c> says otherwise.
+    /// </summary>
     internal const int MaxTracesPerSecond = 10;
 
     private const string Endpoint = "OTEL_EXPORTER_OTLP_ENDPOINT";
@@ -89,7 +91,9 @@ public static class Telemetry
         !context.Request.Path.StartsWithSegments("/health", StringComparison.Ordinal)
         && context.Request.Path != "/metrics";
 
-    /// <summary>Samples a limited number of requests. Calls between nodes are traced only as a part of a request.</summary>
+    /// <summary>
+    /// Samples a limited number of requests. Calls between nodes are traced only as a part of a request.
+    /// </summary>
     private sealed class RequestSampler : Sampler
     {
         private long _second;

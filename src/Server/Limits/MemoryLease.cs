@@ -78,7 +78,9 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
         }
     }
 
-    /// <summary>Requires the minimum rate again after <see cref="StopEnforcingRate"/>. The measurement begins anew.</summary>
+    /// <summary>
+    /// Requires the minimum rate again after <see cref="StopEnforcingRate"/>. The measurement begins anew.
+    /// </summary>
     public void ResumeEnforcingRate()
     {
         if (_tooSlow is not null)

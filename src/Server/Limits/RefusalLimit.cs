@@ -12,7 +12,8 @@ internal sealed class RefusalLimit(TimeProvider time, TimeSpan period)
     private readonly Dictionary<IPAddress, (long AdmittedAt, int Suppressed)> _addresses = []; // guarded by _lock
 
     /// <summary>
-    /// Returns whether to log a refusal. <paramref name="suppressed"/> counts the earlier ones since the last logged one.
+    /// Returns whether to log a refusal. <paramref name="suppressed"/> counts the earlier ones since the last logged
+    /// one.
     /// </summary>
     public bool TryAdmit(IPAddress address, out int suppressed)
     {

@@ -15,13 +15,14 @@ using ReadResult = System.IO.Pipelines.ReadResult;
 namespace Diststore.Server.Redis;
 
 /// <summary>
-/// Serves one connection: reads commands, lets its <see cref="Session"/> execute them, and sends the replies. While the client does not read,
-/// replies gather up to 1 MiB. Then its commands gather within the memory limit, because some clients send a whole
-/// pipeline before they read. Not thread-safe.
+/// Serves one connection: reads commands, lets its <see cref="Session"/> execute them, and sends the replies. While the
+/// client does not read, replies gather up to 1 MiB. Then its commands gather within the memory limit, because some
+/// clients send a whole pipeline before they read. Not thread-safe.
 /// </summary>
 internal sealed class RedisConnection : IClient, IAsyncDisposable
 {
-    // The bytes of commands, and of replies, for which no memory is reserved. They are about those of the transport's buffers.
+    // The bytes of commands, and of replies, for which no memory is reserved. They are about those of the transport's
+    // buffers.
     private const int FreeBytes = 32 * 1024;
 
     // The commands of one client, whatever the memory limit allows. Their size must fit into an int.
@@ -92,7 +93,9 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
 
     private PipeReader Input => _connection.Transport.Input;
 
-    /// <summary>Serves the client until it has gone, or the host stops. Commands that have arrived get some more time.</summary>
+    /// <summary>
+    /// Serves the client until it has gone, or the host stops. Commands that have arrived get some more time.
+    /// </summary>
     public async Task RunAsync()
     {
         await using CancellationTokenRegistration stops = _stopping.UnsafeRegister(
@@ -123,7 +126,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
         catch (Exception exception) when (exception is IOException or OperationCanceledException)
         {
-            // The client has gone, or the connection was aborted: it was too slow, its token was revoked, or another one needs its place.
+            // The client has gone, or the connection was aborted: it was too slow, its token was revoked, or another
+            // one needs its place.
         }
     }
 
@@ -376,8 +380,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
         }
     }
 
-    // Begins to send the replies. Leaves them for later if earlier ones are still being sent, and there is room for more.
-    // A client without a token gets no room: it could take all memory from the others.
+    // Begins to send the replies. Leaves them for later if earlier ones are still being sent, and there is room for
+    // more. A client without a token gets no room: it could take all memory from the others.
     private async ValueTask SendAsync()
     {
         RespWriter replies = _session.Replies;
@@ -415,7 +419,8 @@ internal sealed class RedisConnection : IClient, IAsyncDisposable
     }
 
     // Waits until the earlier replies are sent. While the client reads none, it takes commands, or drops them if the
-    // session has ended. Otherwise a client that sends all before it reads would wait for this process, and this for it.
+    // session has ended. Otherwise a client that sends all before it reads would wait for this process, and this for
+    // it.
     private async ValueTask ReadWhileSendingAsync()
     {
         while (!_sending.IsCompleted && _reader.IsTrusted && !_hasInputEnded)

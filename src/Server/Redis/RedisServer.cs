@@ -36,7 +36,9 @@ public sealed record RedisPort(
     bool RequiresTls = false
 );
 
-/// <summary>Adds the Redis protocol to a host that has the HTTP API. Both share tokens, limits, the audit log and the activity.</summary>
+/// <summary>
+/// Adds the Redis protocol to a host that has the HTTP API. Both share tokens, limits, the audit log and the activity.
+/// </summary>
 public static class RedisServer
 {
     private const byte TlsHandshake = 0x16; // the first byte of a TLS connection (RFC 8446, section 5.1)

@@ -24,8 +24,8 @@ public sealed class ServerOptions
     public int MaxValueBytes { get; set; } = 4 * 1024 * 1024;
 
     /// <summary>
-    /// Bearer tokens (RFC 6750) with all rights. If there are any, here or in <see cref="TokensFile"/>, requests without
-    /// one return 401. Only <c>/health/*</c> and <c>/openapi/*</c> need none.
+    /// Bearer tokens (RFC 6750) with all rights. If there are any, here or in <see cref="TokensFile"/>, requests
+    /// without one return 401. Only <c>/health/*</c> and <c>/openapi/*</c> need none.
     /// </summary>
     public IReadOnlyList<string> Tokens { get; set; } = [];
 

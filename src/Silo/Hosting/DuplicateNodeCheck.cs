@@ -49,7 +49,8 @@ internal sealed class DuplicateNodeCheck(
     }
 
     /// <summary>
-    /// Repeats the check for the name, because nodes that join together may miss each other. Returns a problem, or null if it was stopped.
+    /// Repeats the check for the name, because nodes that join together may miss each other. Returns a problem, or null
+    /// if it was stopped.
     /// </summary>
     public async Task<string?> WatchAsync(CancellationToken stopping)
     {

@@ -14,7 +14,8 @@ internal sealed class NodeGroup : IAsyncDisposable
     private volatile bool _hasGivenUp;
 
     /// <summary>
-    /// Opens the stores of the nodes. The caller disposes <paramref name="logs"/> and <paramref name="console"/> after the group.
+    /// Opens the stores of the nodes. The caller disposes <paramref name="logs"/> and <paramref name="console"/> after
+    /// the group.
     /// </summary>
     public NodeGroup(StartupOptions options, NodeLogs logs, Clustering clustering, ConsoleLog console)
     {

@@ -29,7 +29,9 @@ internal static class NodeHostFactory
     // arrive. Otherwise the outcome of a write would be unknown. Longer than the default of Masters:ReplyTimeout.
     private static readonly TimeSpan GatewayDrainTime = TimeSpan.FromSeconds(2);
 
-    /// <summary>Builds the host of the node. Just before it listens for HTTP, it stops <paramref name="outage"/>.</summary>
+    /// <summary>
+    /// Builds the host of the node. Just before it listens for HTTP, it stops <paramref name="outage"/>.
+    /// </summary>
     public static async Task<WebApplication> BuildAsync(
         SiloSettings settings,
         IStore store,
@@ -218,8 +220,8 @@ internal static class NodeHostFactory
     }
 
     /// <summary>
-    /// The meters of an outage, which has no <c>/metrics</c>. With the names of the node's meters, their end would also end the
-    /// export of the node's metrics.
+    /// The meters of an outage, which has no <c>/metrics</c>. With the names of the node's meters, their end would also
+    /// end the export of the node's metrics.
     /// </summary>
     private sealed class UnreadMeters : IMeterFactory
     {

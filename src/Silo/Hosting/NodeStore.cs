@@ -9,8 +9,8 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Silo.Hosting;
 
 /// <summary>
-/// The store of a node over restarts of its host. A store that failed is reopened. A damaged one is kept, see <see cref="IQuarantine"/>,
-/// and an empty one takes its place. Not thread-safe.
+/// The store of a node over restarts of its host. A store that failed is reopened. A damaged one is kept, see
+/// <see cref="IQuarantine"/>, and an empty one takes its place. Not thread-safe.
 /// </summary>
 internal sealed partial class NodeStore : IAsyncDisposable
 {

@@ -20,7 +20,9 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     private static readonly TimeSpan SteadyUptime = TimeSpan.FromMinutes(1); // then the pause is short again
     private static readonly TimeSpan SlowStart = TimeSpan.FromSeconds(10); // then logs that the node has not joined yet
     private static readonly TimeSpan EndTimeout = TimeSpan.FromSeconds(15);
-    private static readonly TimeSpan StopTimeout = NodeHostFactory.ShutdownTimeout + TimeSpan.FromSeconds(2); // after the host's own
+
+    // After the host's own.
+    private static readonly TimeSpan StopTimeout = NodeHostFactory.ShutdownTimeout + TimeSpan.FromSeconds(2);
 
     private readonly SiloSettings _settings;
     private readonly Clustering _clustering;
@@ -78,7 +80,8 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
     }
 
     /// <summary>
-    /// Starts the node. If its disk is full, or it fails or loses the voters meanwhile, <see cref="WatchAsync"/> starts it later.
+    /// Starts the node. If its disk is full, or it fails or loses the voters meanwhile, <see cref="WatchAsync"/> starts
+    /// it later.
     /// </summary>
     /// <exception cref="ConfigurationException">The node cannot start.</exception>
     /// <exception cref="JoinRefusedException">The node may not join the cluster.</exception>
@@ -96,12 +99,14 @@ internal sealed partial class NodeSupervisor : IAsyncDisposable
         }
         catch (Exception exception) when (exception.GetBaseException() is MetadataUnavailableException)
         {
-            _fault.OnFatalException(this, Innermost(exception), null); // the voters were there before, and will be again
+            // The voters were there before, and will be again.
+            _fault.OnFatalException(this, Innermost(exception), null);
         }
         catch (Exception exception)
             when (exception.GetBaseException() is OperationCanceledException && _fault.Reason.IsCompleted)
         {
-            // The node has failed while its host started, for instance because it keeps its store. WatchAsync reports that.
+            // The node has failed while its host started, for instance because it keeps its store. WatchAsync reports
+            // that.
         }
         catch (Exception exception)
             when (exception is not (ConfigurationException or JoinRefusedException) && !stop.IsCancellationRequested)

@@ -100,7 +100,8 @@ internal static class OfflineOperations
             + $"This {(exists ? "replaces the" : "creates a")} store in {settings.DataPath}. Writes since the backup are lost.";
     }
 
-    // The view names this node as the only master, because nodes that start before it would otherwise elect one with an empty store.
+    // The view names this node as the only master, because nodes that start before it would otherwise elect one with an
+    // empty store.
     private static void StoreFirstView(MasterView view, SiloSettings settings)
     {
         try

@@ -10,16 +10,17 @@ using Orleans.Networking.Shared;
 namespace Diststore.Silo.Masters;
 
 /// <summary>
-/// Kestrel's sockets for the connections between nodes. The thread that receives bytes also handles them, as on the HTTP port. Orleans'
-/// own sockets change the thread for each message.
+/// Kestrel's sockets for the connections between nodes. The thread that receives bytes also handles them, as on the
+/// HTTP port. Orleans' own sockets change the thread for each message.
 /// </summary>
 internal sealed class InlineSockets(ILoggerFactory loggers) : IConnectionFactory, IDisposable
 {
-    // The same times as Orleans' own sockets. The system's default of two hours is longer than firewalls remember an idle connection.
+    // The same times as Orleans' own sockets. The system's default of two hours is longer than firewalls remember an
+    // idle connection.
     private static readonly SocketConnectionOptions Times = new();
 
-    // Orleans' own sockets have no limit. With Kestrel's 64 KiB, Orleans could not close a connection with TLS while the other end does
-    // not read: it first writes, on a blocked thread, what is left.
+    // Orleans' own sockets have no limit. With Kestrel's 64 KiB, Orleans could not close a connection with TLS while
+    // the other end does not read: it first writes, on a blocked thread, what is left.
     private const long MaxUnsentBytes = 256 << 20;
 
     private readonly SocketConnectionContextFactory _connections = new(

@@ -22,8 +22,8 @@ internal enum MasterCall : byte
 }
 
 /// <summary>
-/// One end of a connection between the masters. It carries the calls that writes and strong reads wait for. A grain call changes threads
-/// about five times at each end; here, the thread that reads a message runs the node.
+/// One end of a connection between the masters. It carries the calls that writes and strong reads wait for. A grain
+/// call changes threads about five times at each end; here, the thread that reads a message runs the node.
 /// <code>
 /// both: "DSM1", then messages
 /// message: length of the rest (4 bytes, little-endian), number of the call (4), MasterCall (1), content
@@ -38,10 +38,14 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
     /// <summary>The maximum size of a message, in bytes. The connection ends at a longer one.</summary>
     public const int MaxMessageBytes = 256 << 10;
 
-    /// <summary>The maximum number of calls that are not answered yet. Further calls fail. If they arrive anyway, the connection ends.</summary>
+    /// <summary>
+    /// The maximum number of calls that are not answered yet. Further calls fail. If they arrive anyway, the connection
+    /// ends.
+    /// </summary>
     public const int MaxCalls = 64;
 
-    // Of messages that wait while others are being written. Beyond it, the other end does not read, and the connection ends.
+    // Of messages that wait while others are being written. Beyond it, the other end does not read, and the connection
+    // ends.
     private const int MaxWaitingBytes = 4 * MaxMessageBytes;
 
     private const int HeaderBytes = 9;
@@ -49,7 +53,9 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
     private readonly IDuplexPipe _transport = connection.Transport; // later, the property can be the one below TLS
     private readonly ConcurrentDictionary<int, PendingCall> _calls = new();
     private readonly Lock _sending = new();
-    private readonly ArrayBufferWriter<byte> _content = new(); // of one message; guarded by _sending, like the next ones
+
+    // Of one message; guarded by _sending, like the next ones.
+    private readonly ArrayBufferWriter<byte> _content = new();
     private ArrayBufferWriter<byte> _next = new(); // messages for the next write
     private ArrayBufferWriter<byte> _current = new(); // messages that are being written
     private bool _isWriting;
@@ -64,11 +70,15 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
     /// <summary>Whether the connection is open.</summary>
     public bool IsOpen => !_hasEnded && !connection.ConnectionClosed.IsCancellationRequested;
 
-    /// <summary>Since when calls wait without any reply, as a timestamp; <see langword="null"/> if none waits.</summary>
+    /// <summary>
+    /// Since when calls wait without any reply, as a timestamp; <see langword="null"/> if none waits.
+    /// </summary>
     public long? WaitingSince => Volatile.Read(ref _waiting) > 0 ? Volatile.Read(ref _waitingSince) : null;
 
     /// <summary>Calls the other end. Node scheduler only.</summary>
-    /// <exception cref="IOException">The connection has ended, and the outcome is unknown. Or too many calls wait.</exception>
+    /// <exception cref="IOException">
+    /// The connection has ended, and the outcome is unknown. Or too many calls wait.
+    /// </exception>
     public Task<TReply> CallAsync<TRequest, TReply>(MasterCall kind, TRequest request)
     {
         if (Volatile.Read(ref _waiting) >= MaxCalls)
@@ -133,7 +143,8 @@ internal sealed class MasterConnection(ConnectionContext connection, Serializer 
         }
         finally
         {
-            Abort("the connection between the masters ends"); // otherwise its end waits until the caller has read all replies
+            // Otherwise its end waits until the caller has read all replies.
+            Abort("the connection between the masters ends");
         }
 
         void Handle(int number, MasterCall kind, ReadOnlySequence<byte> content)

@@ -14,12 +14,15 @@ using ReadResult = System.IO.Pipelines.ReadResult;
 namespace Diststore.Silo.Masters;
 
 /// <summary>
-/// Sends short batches to the other master on a connection of its own (<see cref="MasterConnection"/>), through its silo port. Everything
-/// else is a grain call, and so are these while there is no connection. Node scheduler only, except for <see cref="Accept"/>.
+/// Sends short batches to the other master on a connection of its own (<see cref="MasterConnection"/>), through its
+/// silo port. Everything else is a grain call, and so are these while there is no connection. Node scheduler only,
+/// except for <see cref="Accept"/>.
 /// </summary>
 internal sealed partial class MasterTransport : ITransport, IDisposable
 {
-    /// <summary>The other master handles a batch on the thread that serves its sockets, so a long one takes the other way.</summary>
+    /// <summary>
+    /// The other master handles a batch on the thread that serves its sockets, so a long one takes the other way.
+    /// </summary>
     private const int MaxBatchBytes = 64 << 10;
 
     private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(5);
@@ -137,7 +140,8 @@ internal sealed partial class MasterTransport : ITransport, IDisposable
         return start.SequenceEqual(MasterConnection.Magic);
     }
 
-    // Both calls can be repeated. Whatever is wrong with the connection, the other master must not leave the in-sync set for it.
+    // Both calls can be repeated. Whatever is wrong with the connection, the other master must not leave the in-sync
+    // set for it.
     private async Task<T> CallAsync<T>(Func<Task<T>> call, Func<Task<T>> callGrain)
     {
         Task<T>? direct = null;

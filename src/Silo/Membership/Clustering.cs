@@ -9,7 +9,9 @@ using Diststore.Silo.Voters;
 
 namespace Diststore.Silo.Membership;
 
-/// <summary>The register of the voters, which has the membership and the masters' view. All nodes of the process share it.</summary>
+/// <summary>
+/// The register of the voters, which has the membership and the masters' view. All nodes of the process share it.
+/// </summary>
 internal abstract class Clustering(MetadataClient register, Func<string?>? voter = null) : IAsyncDisposable
 {
     /// <summary>The voters that this process sees; none if it runs the whole cluster. Thread-safe.</summary>

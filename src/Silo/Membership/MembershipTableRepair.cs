@@ -4,9 +4,9 @@ namespace Diststore.Silo.Membership;
 
 /// <summary>
 /// Restores the membership table if the voters have lost it together with their disks. Orleans writes the row of a silo
-/// only when it joins, and ignores a table with a lower version than before. So each silo writes its row again. When all
-/// rows are there, one silo raises the version above the former one, and all read the table. No silo has to leave, and no
-/// role moves.
+/// only when it joins, and ignores a table with a lower version than before. So each silo writes its row again. When
+/// all rows are there, one silo raises the version above the former one, and all read the table. No silo has to leave,
+/// and no role moves.
 /// </summary>
 internal sealed partial class MembershipTableRepair(
     IMembershipTable table,
@@ -61,8 +61,8 @@ internal sealed partial class MembershipTableRepair(
         ClusterMembershipSnapshot known = membership.CurrentSnapshot;
         bool isActive = known.GetSiloStatus(local.SiloAddress) == SiloStatus.Active;
 
-        // After a loss, the new table can reach the version of the old one. Then it has other silos, and Orleans ignores it too.
-        // A newer table without this silo means that the silo was declared dead. Orleans handles that.
+        // After a loss, the new table can reach the version of the old one. Then it has other silos, and Orleans
+        // ignores it too. A newer table without this silo means that the silo was declared dead. Orleans handles that.
         bool isLost =
             rows.Version.Version < known.Version.Value
             || (rows.Version.Version == known.Version.Value && !Live(known).ToHashSet().SetEquals(Live(rows)));
@@ -85,7 +85,8 @@ internal sealed partial class MembershipTableRepair(
 
         if (own is null)
         {
-            await table.InsertRowAsync(OwnRow(), rows.Version.Next()); // if another silo was faster, the next check tries again
+            // If another silo was faster, the next check tries again.
+            await table.InsertRowAsync(OwnRow(), rows.Version.Next());
         }
         else if (ShouldRaiseVersion(rows, known))
         {

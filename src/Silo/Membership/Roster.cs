@@ -3,7 +3,9 @@ using Diststore.Silo.Voters;
 
 namespace Diststore.Silo.Membership;
 
-/// <summary>The nodes that are down and the names of the voters, from the last read of the membership table. Thread-safe.</summary>
+/// <summary>
+/// The nodes that are down and the names of the voters, from the last read of the membership table. Thread-safe.
+/// </summary>
 /// <param name="voter">Returns the address of this process as a voter, if it is one.</param>
 public sealed class Roster(Func<string?>? voter = null)
 {
@@ -39,8 +41,8 @@ public sealed class Roster(Func<string?>? voter = null)
 }
 
 /// <summary>
-/// Reads the membership table when a silo has died. Orleans learns that from other silos, and reads the table only every few
-/// seconds. Meanwhile the node would be neither live nor down.
+/// Reads the membership table when a silo has died. Orleans learns that from other silos, and reads the table only
+/// every few seconds. Meanwhile the node would be neither live nor down.
 /// </summary>
 internal sealed class RosterRefresh(IMembershipTable table, IClusterMembershipService membership) : BackgroundService
 {

@@ -34,8 +34,8 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
     ) => new(await VoterProcess.StartAsync(settings.Voter, settings, loggers, events), settings);
 
     /// <summary>
-    /// Makes the next start of this node replace the masters' view. The voters keep it, and while all nodes are stopped there is no
-    /// majority of them.
+    /// Makes the next start of this node replace the masters' view. The voters keep it, and while all nodes are stopped
+    /// there is no majority of them.
     /// </summary>
     public static void BeginWith(MasterView view, SiloSettings settings)
     {
@@ -162,7 +162,9 @@ internal sealed partial class VotersCluster(VoterProcess voter, SiloSettings set
     /// <summary>What a restore leaves for the next start.</summary>
     /// <param name="View">The view with the restored store as the only master.</param>
     /// <param name="Restored">When the store was restored.</param>
-    /// <param name="Known">The tag of the former view, if this node's voter knew the last one. Nothing is newer while it stays.</param>
+    /// <param name="Known">
+    /// The tag of the former view, if this node's voter knew the last one. Nothing is newer while it stays.
+    /// </param>
     /// <param name="Refused">The tag of the view that a start found to have newer data.</param>
     private sealed record FirstView(MasterView View, DateTimeOffset Restored, Guid Known, Guid Refused = default);
 

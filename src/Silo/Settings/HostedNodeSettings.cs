@@ -21,9 +21,14 @@ internal sealed record HostedNodeSettings
     /// <summary>Memory for caches of the data directory, in bytes.</summary>
     public required long DataCacheBytes { get; init; }
 
-    /// <summary>Where the node sends and receives datagrams. The port must be that of the silo, by which other nodes know the sender.</summary>
+    /// <summary>
+    /// Where the node sends and receives datagrams. The port must be that of the silo, by which other nodes know the
+    /// sender.
+    /// </summary>
     public required IPEndPoint Endpoint { get; init; }
 
-    /// <summary>The multicast group of the nodes; <see langword="null"/> if they send to each other one by one.</summary>
+    /// <summary>
+    /// The multicast group of the nodes; <see langword="null"/> if they send to each other one by one.
+    /// </summary>
     public IPEndPoint? Group { get; init; }
 }

@@ -16,8 +16,9 @@ internal static class NodeFolders
     public static string NameOf(int number) => string.Create(CultureInfo.InvariantCulture, $"{Prefix}{number}");
 
     /// <summary>
-    /// Returns the names of the nodes to start: the first <paramref name="count"/> ones. If an earlier run had more, its masters come
-    /// first, because only they have the data. There are more than <paramref name="count"/> then if the masters need that.
+    /// Returns the names of the nodes to start: the first <paramref name="count"/> ones. If an earlier run had more,
+    /// its masters come first, because only they have the data. There are more than <paramref name="count"/> then if
+    /// the masters need that.
     /// </summary>
     /// <param name="count">The value of <c>--nodes</c>.</param>
     /// <param name="settingsOf">Returns the settings of a node.</param>

@@ -8,7 +8,10 @@ namespace Diststore.Silo.Voters;
 /// <summary>Checks the host names in <c>Cluster:Join</c>.</summary>
 internal static class HostNames
 {
-    /// <summary>Refuses a name that leads to this machine and to others, as the name of a service does. Each node would take itself for the voter.</summary>
+    /// <summary>
+    /// Refuses a name that leads to this machine and to others, as the name of a service does. Each node would take
+    /// itself for the voter.
+    /// </summary>
     /// <exception cref="ConfigurationException">There is such a name.</exception>
     public static async Task CheckAsync(IEnumerable<string> listed)
     {

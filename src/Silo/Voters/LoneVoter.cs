@@ -5,8 +5,8 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Silo.Voters;
 
 /// <summary>
-/// The only voter of a cluster whose nodes all run in this process. It listens on no port, and keeps its state in memory: after a
-/// restart, the registry restores the last view from the nodes' stores.
+/// The only voter of a cluster whose nodes all run in this process. It listens on no port, and keeps its state in
+/// memory: after a restart, the registry restores the last view from the nodes' stores.
 /// </summary>
 public sealed class LoneVoter : IVoterTransport, IVoterStorage
 {

@@ -6,8 +6,8 @@ using Diststore.Silo.Membership;
 namespace Diststore.Silo.Voters;
 
 /// <summary>
-/// Orleans' membership table as a document of the register. Its tag is the ETag of the table and of all rows: each change of a
-/// row changes the table's version anyway.
+/// Orleans' membership table as a document of the register. Its tag is the ETag of the table and of all rows: each
+/// change of a row changes the table's version anyway.
 /// </summary>
 /// <param name="register">The register.</param>
 /// <param name="storeId">Returns the id of this node's store.</param>
@@ -20,14 +20,17 @@ public sealed class MetadataMembershipTable(
     Roster? roster = null
 ) : IMembershipTable
 {
-    // The last nodes of a cluster stop without a majority. Orleans would try to sign off until the time for the stop is over.
+    // The last nodes of a cluster stop without a majority. Orleans would try to sign off until the time for the stop is
+    // over.
     private static readonly TimeSpan SignOffTimeout = TimeSpan.FromSeconds(1);
 
     private volatile MembershipTableData? _last;
     private volatile bool _isAlone;
 
     /// <inheritdoc/>
-    /// <remarks>There is nothing to create. Orleans repeats the reads that follow until they succeed, but not this call.</remarks>
+    /// <remarks>
+    /// There is nothing to create. Orleans repeats the reads that follow until they succeed, but not this call.
+    /// </remarks>
     public Task InitializeMembershipTable(bool tryInitTableVersion) => Task.CompletedTask;
 
     /// <inheritdoc/>
@@ -127,7 +130,8 @@ public sealed class MetadataMembershipTable(
             new TableVersion(document.Version, tag)
         );
 
-        // If the voters have started just now, the signs of some members may still come. If there are none at all, everything starts.
+        // If the voters have started just now, the signs of some members may still come. If there are none at all,
+        // everything starts.
         DateTime AliveAt(MembershipRow row) =>
             alive.GetValueOrDefault(row.Silo, alive.Count == 0 || row.Alive > signs.Since ? row.Alive : signs.Since);
     }
@@ -178,7 +182,10 @@ internal sealed record MembershipDocument(int Version, MembershipRow[] Rows)
 
     private static readonly TimeSpan MaxDownTime = TimeSpan.FromDays(1);
 
-    /// <summary>Returns the last row of each node that failed or was declared dead within a day. A silo that leaves votes for its own death.</summary>
+    /// <summary>
+    /// Returns the last row of each node that failed or was declared dead within a day. A silo that leaves votes for
+    /// its own death.
+    /// </summary>
     public IEnumerable<MembershipRow> FindDown(DateTime now) =>
         Rows.Where(static row => row.Status != SiloStatus.Joining) // such a row stays for ever if its process is killed
             .GroupBy(static row => row.Name)

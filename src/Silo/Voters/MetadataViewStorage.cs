@@ -11,7 +11,8 @@ namespace Diststore.Silo.Voters;
 /// <param name="time">The clock.</param>
 public sealed partial class MetadataViewStorage(MetadataClient register, TimeProvider time) : IViewStorage
 {
-    // For this time after a read, storing the same content again needs no call: the majority that answered would store it too.
+    // For this time after a read, storing the same content again needs no call: the majority that answered would store
+    // it too.
     private static readonly TimeSpan ProvenTime = TimeSpan.FromMilliseconds(500);
 
     private volatile LastRead? _last;

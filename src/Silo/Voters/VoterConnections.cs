@@ -16,13 +16,17 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
 {
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan CallTimeout = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan ConnectionLifetime = TimeSpan.FromMinutes(2); // then a name may lead to another machine
+
+    // Then a name may lead to another machine.
+    private static readonly TimeSpan ConnectionLifetime = TimeSpan.FromMinutes(2);
 
     private readonly IPAddress _own;
     private readonly SocketConnectionContextFactory? _sockets;
     private readonly ConnectionDelegate? _guarded;
     private readonly HttpClient _http;
-    private readonly ConcurrentDictionary<string, bool> _refusing = []; // addresses that closed the last connection without a reply
+
+    // Addresses that closed the last connection without a reply.
+    private readonly ConcurrentDictionary<string, bool> _refusing = [];
 
     /// <param name="services">Services with a <see cref="ConnectionGuard"/>, if there is a key.</param>
     /// <param name="own">The address at which the voter of this machine listens.</param>
@@ -63,8 +67,8 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
     }
 
     /// <summary>
-    /// If this process has no cluster key: the addresses that probably require one, sorted. A voter with a key closes the connection
-    /// of a process that sends no handshake.
+    /// If this process has no cluster key: the addresses that probably require one, sorted. A voter with a key closes
+    /// the connection of a process that sends no handshake.
     /// </summary>
     public IReadOnlyList<string> RequiringKey =>
         _guarded is null ? [.. _refusing.Keys.Order(StringComparer.Ordinal)] : [];
@@ -209,7 +213,8 @@ internal sealed class VoterConnections : IVoterTransport, IDisposable
                     refusing.TryRemove(address, out _);
                 }
 
-                // Without a key, this can be the thread that serves sockets. A node builds its host after such calls, which takes seconds.
+                // Without a key, this can be the thread that serves sockets. A node builds its host after such calls,
+                // which takes seconds.
                 if (!Thread.CurrentThread.IsThreadPoolThread)
                 {
                     await Task.Yield();

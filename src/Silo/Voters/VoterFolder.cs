@@ -7,9 +7,9 @@ using Microsoft.Win32.SafeHandles;
 namespace Diststore.Silo.Voters;
 
 /// <summary>
-/// Keeps the state of a voter in a folder of its own, which is locked. Two files take turns, so that a write that is cut
-/// short leaves the former state. A file has the state twice, so that damage to one place loses nothing: each time a line with the
-/// SHA-256 of the next one, which has the state as JSON.
+/// Keeps the state of a voter in a folder of its own, which is locked. Two files take turns, so that a write that is
+/// cut short leaves the former state. A file has the state twice, so that damage to one place loses nothing: each time
+/// a line with the SHA-256 of the next one, which has the state as JSON.
 /// </summary>
 public sealed class VoterFolder : IVoterStorage, IDisposable
 {

@@ -14,7 +14,9 @@ namespace Diststore.Silo.Voters;
 
 /// <summary>Where the voters of a cluster are, and where this process keeps its own state.</summary>
 /// <param name="Endpoint">The address and port at which this process answers other voters.</param>
-/// <param name="Listed">The first voters, as <c>host:port</c>, or as a host that has the port of this process; the same at all processes.</param>
+/// <param name="Listed">
+/// The first voters, as <c>host:port</c>, or as a host that has the port of this process; the same at all processes.
+/// </param>
 /// <param name="Folder">The folder for the state.</param>
 /// <param name="ClusterKeys">The cluster keys; empty for none.</param>
 public sealed record VoterOptions(
@@ -35,8 +37,8 @@ public sealed record VoterOptions(
 }
 
 /// <summary>
-/// The voter of this process, and its access to the register. It outlives the hosts of the node, which need the membership
-/// before they start.
+/// The voter of this process, and its access to the register. It outlives the hosts of the node, which need the
+/// membership before they start.
 /// </summary>
 public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
 {
@@ -147,7 +149,9 @@ public sealed partial class VoterProcess : IVoterTransport, IAsyncDisposable
         return process;
     }
 
-    /// <summary>Waits until the register can be read and this process has its place among the voters, if it is one.</summary>
+    /// <summary>
+    /// Waits until the register can be read and this process has its place among the voters, if it is one.
+    /// </summary>
     /// <param name="onWaiting">Called with each reason for waiting.</param>
     /// <param name="stop">Ends the wait.</param>
     public async Task JoinAsync(Action<string> onWaiting, CancellationToken stop)

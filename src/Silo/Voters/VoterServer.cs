@@ -12,8 +12,8 @@ using Microsoft.Extensions.DependencyInjection;
 namespace Diststore.Silo.Voters;
 
 /// <summary>
-/// Answers the calls of other nodes to the voter of this process: HTTP/1.1 with JSON, behind the handshake that all ports
-/// inside the cluster have.
+/// Answers the calls of other nodes to the voter of this process: HTTP/1.1 with JSON, behind the handshake that all
+/// ports inside the cluster have.
 /// </summary>
 internal static class VoterServer
 {
@@ -25,7 +25,8 @@ internal static class VoterServer
     /// <summary>Listens on a port.</summary>
     public static void Listen(WebApplicationBuilder builder, IPEndPoint endpoint, IReadOnlyList<string> clusterKeys)
     {
-        builder.Services.AddSingleton(new ActivitySource("Diststore.Voters")); // otherwise each call would be a trace of its own
+        // Otherwise each call would be a trace of its own.
+        builder.Services.AddSingleton(new ActivitySource("Diststore.Voters"));
         builder.WebHost.UseKestrelCore();
         builder.WebHost.ConfigureKestrel(kestrel =>
         {

@@ -7,11 +7,12 @@ namespace Diststore.Storage.Files;
 
 /// <summary>What the files of a store must have.</summary>
 /// <param name="Sequence">
-/// The engine's sequence number that its log must reach. After a power loss this is the last synced write. After a crash of the
-/// process alone, it is the last write that the operating system received.
+/// The engine's sequence number that its log must reach. After a power loss this is the last synced write. After a
+/// crash of the process alone, it is the last write that the operating system received.
 /// </param>
 /// <param name="IsManifestCut">
-/// Whether the engine's manifest is shorter than it was. It then lacks table files that were written later, and the engine would delete them.
+/// Whether the engine's manifest is shorter than it was. It then lacks table files that were written later, and the
+/// engine would delete them.
 /// </param>
 public readonly record struct DurableWatermark(long Sequence, bool IsManifestCut);
 
@@ -25,7 +26,8 @@ public sealed class DataDirectory : IDisposable
     private const string WatermarkName = "diststore.mark";
     private const string DamageName = "diststore.damaged";
 
-    // The watermark's file has four numbers and the boot id. Each number is followed by its complement, so that a changed byte shows.
+    // The watermark's file has four numbers and the boot id. Each number is followed by its complement, so that a
+    // changed byte shows.
     private const int NumberBytes = 2 * sizeof(long);
     private const int SyncedAt = 0;
     private const int WrittenAt = NumberBytes;
@@ -80,12 +82,17 @@ public sealed class DataDirectory : IDisposable
         || Directory.EnumerateFiles(_path, "*.sst").Any()
         || Directory.EnumerateFiles(_path, "*.log").Any();
 
-    /// <summary>True if the engine's files have more than a new store has. Such a folder is never the remains of an interrupted creation.</summary>
+    /// <summary>
+    /// True if the engine's files have more than a new store has. Such a folder is never the remains of an interrupted
+    /// creation.
+    /// </summary>
     public bool HasData =>
         Directory.EnumerateFiles(_path, "*.sst").Any()
         || new DirectoryInfo(_path).EnumerateFiles("*.log").Sum(static log => log.Length) > MaxNewLogBytes;
 
-    /// <summary>The length of the engine's manifest as recorded last, in bytes. It grows with each new or deleted table file.</summary>
+    /// <summary>
+    /// The length of the engine's manifest as recorded last, in bytes. It grows with each new or deleted table file.
+    /// </summary>
     public long ManifestLength { get; private set; }
 
     /// <summary>The damage that an earlier process found, or <see langword="null"/>.</summary>
@@ -96,7 +103,8 @@ public sealed class DataDirectory : IDisposable
     public static bool ContainsStore(string path) => Signs.Any(name => File.Exists(Path.Combine(path, name)));
 
     /// <summary>
-    /// Creates the folder if necessary and locks it against other processes. If its store is marked to be kept, moves that store away.
+    /// Creates the folder if necessary and locks it against other processes. If its store is marked to be kept, moves
+    /// that store away.
     /// </summary>
     /// <exception cref="StoreOpenException">The folder cannot be used, or another process has locked it.</exception>
     public static DataDirectory Acquire(string path)
@@ -123,12 +131,15 @@ public sealed class DataDirectory : IDisposable
     }
 
     /// <summary>Locks the folder of a stopped node, to replace or delete its store.</summary>
-    /// <exception cref="StoreOpenException">A node is running on the folder, or it has other files and no store.</exception>
+    /// <exception cref="StoreOpenException">
+    /// A node is running on the folder, or it has other files and no store.
+    /// </exception>
     public static DataDirectory AcquireStopped(string path)
     {
         if (Directory.Exists(path) && !ContainsStore(path) && Directory.EnumerateFileSystemEntries(path).Any(IsForeign))
         {
-            // Acquire would change its permissions, and other programs use the same file names as a store: /var/log/syslog.log.
+            // Acquire would change its permissions, and other programs use the same file names as a store:
+            // /var/log/syslog.log.
             throw new StoreOpenException(
                 StoreOpenProblem.Unusable,
                 $"{path} is not a data directory: it has other files and no store"
@@ -238,7 +249,10 @@ public sealed class DataDirectory : IDisposable
         }
     }
 
-    /// <summary>Compares the engine's files with what was recorded about them. A number that is missing or damaged demands nothing.</summary>
+    /// <summary>
+    /// Compares the engine's files with what was recorded about them. A number that is missing or damaged demands
+    /// nothing.
+    /// </summary>
     public DurableWatermark ReadWatermark()
     {
         byte[] bytes = ReadWatermarkFile();
@@ -354,7 +368,8 @@ public sealed class DataDirectory : IDisposable
         _lock.Dispose();
     }
 
-    // The engine may not have synced its latest record yet. After a power loss, a whole manifest would then seem to be cut.
+    // The engine may not have synced its latest record yet. After a power loss, a whole manifest would then seem to be
+    // cut.
     private void MarkManifest()
     {
         if (_manifest?.Length is { } length && length != ManifestLength)

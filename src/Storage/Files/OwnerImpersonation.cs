@@ -4,8 +4,8 @@ using System.Runtime.InteropServices;
 namespace Diststore.Storage.Files;
 
 /// <summary>
-/// Lets root work in another user's data directory with only that user's file permissions. New files belong to that user,
-/// and links that the user left there cannot lead root to files that the user could not access.
+/// Lets root work in another user's data directory with only that user's file permissions. New files belong to that
+/// user, and links that the user left there cannot lead root to files that the user could not access.
 /// </summary>
 public static partial class OwnerImpersonation
 {

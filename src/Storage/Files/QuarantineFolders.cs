@@ -3,9 +3,10 @@ using System.Globalization;
 namespace Diststore.Storage.Files;
 
 /// <summary>
-/// The stores that a data directory has set aside, each in a folder of its own below <c>kept</c>. To keep a store, a marker with its
-/// description is written beside it. The next <see cref="DataDirectory.Acquire"/> moves the store's files, and the marker last: it
-/// becomes <c>kept.json</c>. So an interrupted move continues, and a folder with a description is complete.
+/// The stores that a data directory has set aside, each in a folder of its own below <c>kept</c>. To keep a store, a
+/// marker with its description is written beside it. The next <see cref="DataDirectory.Acquire"/> moves the store's
+/// files, and the marker last: it becomes <c>kept.json</c>. So an interrupted move continues, and a folder with a
+/// description is complete.
 /// </summary>
 /// <param name="dataPath">The data directory.</param>
 public sealed class QuarantineFolders(string dataPath)
@@ -80,7 +81,8 @@ public sealed class QuarantineFolders(string dataPath)
     }
 
     /// <summary>
-    /// Lets the store in <see cref="RepairedPath"/> take the place of the store in the data directory, once that one is marked to be kept.
+    /// Lets the store in <see cref="RepairedPath"/> take the place of the store in the data directory, once that one is
+    /// marked to be kept.
     /// </summary>
     public void UseRepaired() => Write(Path.Combine(RepairedPath, UnfinishedName), ReadyFile, "");
 
@@ -130,8 +132,8 @@ public sealed class QuarantineFolders(string dataPath)
     }
 
     /// <summary>
-    /// Moves the store's files if it is marked to be kept, and then those of a repaired store to their place. The caller has locked the
-    /// data directory.
+    /// Moves the store's files if it is marked to be kept, and then those of a repaired store to their place. The
+    /// caller has locked the data directory.
     /// </summary>
     /// <param name="files">Lists the files of the store in a folder.</param>
     /// <exception cref="StoreOpenException">There are too many kept stores.</exception>

@@ -60,7 +60,8 @@ public sealed class AvailabilityTests
             ["b"]
         ),
         (Healthy with { InSync = [A], Primary = PrimaryProblems.DiskFailed }, WriteRefusal.DiskFailed, ["a"]),
-        (With(PrimaryProblems.SecondaryLost), WriteRefusal.SecondaryLost, ["a"]), // this node may reach the secondary, the primary does not
+        // This node may reach the secondary, the primary does not.
+        (With(PrimaryProblems.SecondaryLost), WriteRefusal.SecondaryLost, ["a"]),
         (
             With(PrimaryProblems.SecondaryLost) with
             {

@@ -46,7 +46,8 @@ internal static class Shell
             RedirectStandardError = true,
             WorkingDirectory = folder ?? "",
         };
-        start.Environment["DOTNET_ROOT"] = System.IO.Path.GetDirectoryName(Environment.ProcessPath); // the tests run in dotnet
+        // The tests run in dotnet.
+        start.Environment["DOTNET_ROOT"] = System.IO.Path.GetDirectoryName(Environment.ProcessPath);
         foreach ((string name, string value) in environment)
         {
             start.Environment[name] = value;

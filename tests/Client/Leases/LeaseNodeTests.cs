@@ -2,7 +2,9 @@ using Diststore.Tests.Common;
 
 namespace Diststore.Client.Tests.Leases;
 
-/// <summary>Leases on a real node. <see cref="LeaseSimulationTests"/> proves their rules with simulated clocks.</summary>
+/// <summary>
+/// Leases on a real node. <see cref="LeaseSimulationTests"/> proves their rules with simulated clocks.
+/// </summary>
 public sealed class LeaseNodeTests
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromMinutes(2);

@@ -21,7 +21,9 @@ internal sealed class LeaseServer(LeaseWorld world)
     /// <summary>Weakens a rule: contenders read a shorter term than the holder has.</summary>
     public bool ShortensTerms { get; init; }
 
-    /// <summary>Creates the network between a machine and this server. It delays and loses requests and responses.</summary>
+    /// <summary>
+    /// Creates the network between a machine and this server. It delays and loses requests and responses.
+    /// </summary>
     public HttpMessageHandler Connect(LeaseWorld.Machine machine) => new Network(world, machine, this);
 
     private HttpResponseMessage Respond(HttpRequestMessage request, byte[] body)

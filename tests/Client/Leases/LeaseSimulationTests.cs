@@ -3,7 +3,8 @@ using Diststore.Tests.Common;
 namespace Diststore.Client.Tests.Leases;
 
 /// <summary>
-/// Runs contenders on machines with wrong clocks, pauses and a bad network. <c>DISTSTORE_INPUTS</c> sets the number of seeds.
+/// Runs contenders on machines with wrong clocks, pauses and a bad network. <c>DISTSTORE_INPUTS</c> sets the number of
+/// seeds.
 /// </summary>
 public sealed class LeaseSimulationTests
 {

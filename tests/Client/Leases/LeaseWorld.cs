@@ -1,6 +1,8 @@
 namespace Diststore.Client.Tests.Leases;
 
-/// <summary>Events in the order of a simulated time, on one thread. Each machine has its own clock and can be paused.</summary>
+/// <summary>
+/// Events in the order of a simulated time, on one thread. Each machine has its own clock and can be paused.
+/// </summary>
 internal sealed class LeaseWorld(int seed)
 {
     private readonly PriorityQueue<Action, (long Time, long Order)> _events = new();
@@ -38,7 +40,9 @@ internal sealed class LeaseWorld(int seed)
         }
     }
 
-    /// <summary>A machine's clock. <paramref name="rate"/> is its speed. While the machine is paused, no timer fires.</summary>
+    /// <summary>
+    /// A machine's clock. <paramref name="rate"/> is its speed. While the machine is paused, no timer fires.
+    /// </summary>
     internal sealed class Machine(LeaseWorld world, double rate) : TimeProvider
     {
         private readonly List<Action> _missed = [];

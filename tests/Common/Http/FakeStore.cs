@@ -17,7 +17,8 @@ internal sealed class FakeStore : IDiststore, INodeAccess, IClusterEvents
 
     private static readonly NodeInstruments Instruments = new(Name, null);
 
-    private readonly ConcurrentDictionary<string, Entry> _changes = new(); // latest change of each key, including tombstones
+    // Latest change of each key, including tombstones.
+    private readonly ConcurrentDictionary<string, Entry> _changes = new();
     private readonly ConcurrentDictionary<Guid, Queue<byte[]>> _backups = new(); // remaining parts
     private readonly Dictionary<string, Entry> _memories = []; // idempotency records; guarded by its own lock
     private volatile TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -1,6 +1,8 @@
 namespace Diststore.Tests.Common.Redis;
 
-/// <summary>Scripts that would take all time or all memory, each with a part of the error that ends it. Each gets one key.</summary>
+/// <summary>
+/// Scripts that would take all time or all memory, each with a part of the error that ends it. Each gets one key.
+/// </summary>
 internal static class HostileScripts
 {
     private const string Time = "runs for more than 200 ms";

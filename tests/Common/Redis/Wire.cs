@@ -65,7 +65,9 @@ internal sealed class Wire(TcpClient socket) : IDisposable
         return [.. replies];
     }
 
-    /// <summary>Reads a reply: a value alone, an array in brackets, all else with its first character. Returns null at the end.</summary>
+    /// <summary>
+    /// Reads a reply: a value alone, an array in brackets, all else with its first character. Returns null at the end.
+    /// </summary>
     public async Task<string?> ReadAsync()
     {
         string? line;

@@ -3,7 +3,9 @@ using Diststore.Storage.Files;
 
 namespace Diststore.Core.Tests.Storage;
 
-/// <summary>A log that is missing or cut in the middle is found when the store opens. The end of an honest crash is not.</summary>
+/// <summary>
+/// A log that is missing or cut in the middle is found when the store opens. The end of an honest crash is not.
+/// </summary>
 [Trait("Category", "long")]
 public sealed class LogHoleTests : IDisposable
 {

@@ -41,7 +41,10 @@ public sealed class RepairTests : IDisposable
         await CheckCompleteAsync();
     }
 
-    /// <summary>No other node has these rows. The first byte is in a block of rows, and the last one makes the whole file unreadable.</summary>
+    /// <summary>
+    /// No other node has these rows. The first byte is in a block of rows, and the last one makes the whole file
+    /// unreadable.
+    /// </summary>
     [Theory]
     [InlineData("default", true)]
     [InlineData("default", false)]
@@ -56,7 +59,9 @@ public sealed class RepairTests : IDisposable
         await CheckCompleteAsync();
     }
 
-    /// <summary>The other master may have applied the batch, so a store without it must not take this one's place.</summary>
+    /// <summary>
+    /// The other master may have applied the batch, so a store without it must not take this one's place.
+    /// </summary>
     [Fact]
     public async Task A_store_without_a_pending_batch_is_never_complete()
     {
@@ -114,7 +119,9 @@ public sealed class RepairTests : IDisposable
         await CheckCompleteAsync();
     }
 
-    /// <summary>Writes that follow a damaged one are still on the disk, although the engine skips the rest of a block.</summary>
+    /// <summary>
+    /// Writes that follow a damaged one are still on the disk, although the engine skips the rest of a block.
+    /// </summary>
     [Fact]
     public async Task Holes_in_the_same_block_of_both_logs()
     {

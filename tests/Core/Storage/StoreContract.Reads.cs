@@ -258,7 +258,8 @@ public abstract partial class StoreContract
     [Fact]
     public async Task Pages_read_on_other_threads_are_consistent()
     {
-        // Each batch writes the same number to both keys, so any page must show one number and the point that goes with it.
+        // Each batch writes the same number to both keys, so any page must show one number and the point that goes with
+        // it.
         const int Writes = 500;
         using var stop = new CancellationTokenSource();
         Task[] readers =
@@ -304,7 +305,8 @@ public abstract partial class StoreContract
     [Fact]
     public async Task A_snapshot_of_many_keys_never_contains_half_a_batch()
     {
-        // Each batch writes its number to all keys but some, which it deletes together; values lie in their rows and apart from them.
+        // Each batch writes its number to all keys but some, which it deletes together; values lie in their rows and
+        // apart from them.
         string[] keys = [.. Enumerable.Range(0, 40).Select(static i => $"k{i}")];
         string padding = new('.', 3000);
         const int MinStates = 50; // of both readers

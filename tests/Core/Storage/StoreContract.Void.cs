@@ -55,7 +55,8 @@ public abstract partial class StoreContract
         await WriteAsync(Store, 1, Memory(1), VoidUpto(Many + 3));
         await RemoveAllVoidAsync(Store);
         Assert.Equal((Many - 1L, 0L), (Store.State.Entries, Store.State.Idempotency.Count));
-        Assert.Equal(Many + 1, (await Store.ScanAsync(All)).Entries.Length); // and a tombstone, and the row that says so
+        // And a tombstone, and the row that says so.
+        Assert.Equal(Many + 1, (await Store.ScanAsync(All)).Entries.Length);
     }
 
     [Fact]

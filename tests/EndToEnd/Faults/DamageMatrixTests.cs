@@ -8,9 +8,9 @@ using Xunit.Abstractions;
 namespace Diststore.EndToEnd.Tests.Faults;
 
 /// <summary>
-/// Damages each kind of file in the data folder of one master or both, while the nodes are stopped or run, then restarts them and
-/// forces a failover. <c>DISTSTORE_DAMAGE</c> selects other cases than the usual ones: those whose name matches this regular
-/// expression, so all for a dot.
+/// Damages each kind of file in the data folder of one master or both, while the nodes are stopped or run, then
+/// restarts them and forces a failover. <c>DISTSTORE_DAMAGE</c> selects other cases than the usual ones: those whose
+/// name matches this regular expression, so all for a dot.
 /// </summary>
 [Trait("Category", "nightly")]
 public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelper output)
@@ -209,7 +209,8 @@ public sealed class DamageMatrixTests(DamageMatrixTests.Rig rig, ITestOutputHelp
         private Task BeginLogsAsync() =>
             Task.WhenAll(_masters.Select(name => StoreFile.BeginLogAsync(_cluster, _cluster[name])));
 
-        // Waits until all data is there. If neither disk has some of it, the cluster must say so, and an operator accepts the loss.
+        // Waits until all data is there. If neither disk has some of it, the cluster must say so, and an operator
+        // accepts the loss.
         private async Task<int> RecoverAsync(Case one, SiloProcess[] damaged, KnownKeys keys)
         {
             string? loss = null;

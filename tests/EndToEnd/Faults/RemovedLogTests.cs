@@ -3,7 +3,9 @@ using Diststore.Tests.Common;
 
 namespace Diststore.EndToEnd.Tests.Faults;
 
-/// <summary>A master whose engine has lost a log that is not the newest one. Its log still ends where it must.</summary>
+/// <summary>
+/// A master whose engine has lost a log that is not the newest one. Its log still ends where it must.
+/// </summary>
 [Trait("Category", "nightly")]
 public sealed class RemovedLogTests
 {
@@ -21,7 +23,8 @@ public sealed class RemovedLogTests
         await keys.WriteAsync(cluster[1].Http, KnownKeys.Numbered("key", 0, Keys), "first", cluster.Tails);
         await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
         Parallel.ForEach(cluster.Nodes, static node => node.Kill());
-        await cluster.StartAgainAsync(); // writes tables, so that only the second value of each key is in a log that is removed
+        // Writes tables, so that only the second value of each key is in a log that is removed.
+        await cluster.StartAgainAsync();
         ClusterView view = await cluster.WaitForTwoMastersAsync(cluster[1], Deadline);
         SiloProcess damaged = cluster[view.Secondary!];
         await keys.WriteAsync(cluster[1].Http, KnownKeys.Numbered("key", 0, Keys), "second", cluster.Tails);

@@ -51,7 +51,8 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
         int rounds = LongRun.Number("DISTSTORE_ROLLBACK_ROUNDS", nodes == 3 ? 2 : 1);
         for (int round = 0; round < rounds; round++)
         {
-            // Half of the rounds restore the voter too, and half of each kind kill at once. Few rounds have one of each.
+            // Half of the rounds restore the voter too, and half of each kind kill at once. Few rounds have one of
+            // each.
             bool withVoter = (round + nodes / 4) % 2 == 1;
             bool atOnce = (round + round / 2) % 2 == 1;
             var clock = Stopwatch.StartNew();
@@ -159,7 +160,8 @@ public sealed class RolledBackStoreTests(ITestOutputHelper output)
         await Folder.CopyAsync(copy, data);
     }
 
-    // Waits until the nodes without the newer store have decided. If they must not elect, no node may return an old value.
+    // Waits until the nodes without the newer store have decided. If they must not elect, no node may return an old
+    // value.
     private static async Task<Outcome> ObserveAsync(
         TestCluster cluster,
         KnownKeys keys,

@@ -103,7 +103,9 @@ internal sealed partial class ChildProcess : IDisposable
         return new ChildProcess(process, log);
     }
 
-    /// <summary>Runs a program until it exits. Fails after the deadline, by default <see cref="Eventually.Timeout"/>.</summary>
+    /// <summary>
+    /// Runs a program until it exits. Fails after the deadline, by default <see cref="Eventually.Timeout"/>.
+    /// </summary>
     public static async Task<(int ExitCode, string Output)> RunAsync(
         string directory,
         IEnumerable<string> command,

@@ -4,8 +4,8 @@ namespace Diststore.EndToEnd.Tests.Harness;
 internal static class HostilePage
 {
     /// <summary>
-    /// A function that reads <c>path</c> of the server <c>api</c> in each way, or in those without <c>frames</c>. Returns
-    /// the outcomes as the page sees them, each as <c>way: outcome</c>.
+    /// A function that reads <c>path</c> of the server <c>api</c> in each way, or in those without <c>frames</c>.
+    /// Returns the outcomes as the page sees them, each as <c>way: outcome</c>.
     /// </summary>
     public const string Read = """
         async ({ api, path, frames }) => {
@@ -38,8 +38,8 @@ internal static class HostilePage
         """;
 
     /// <summary>
-    /// A function that writes to the server <c>api</c> in each way, and deletes the key <c>victim</c>. Each way has a key
-    /// of its own, which begins with <c>prefix</c>. Returns these keys.
+    /// A function that writes to the server <c>api</c> in each way, and deletes the key <c>victim</c>. Each way has a
+    /// key of its own, which begins with <c>prefix</c>. Returns these keys.
     /// </summary>
     public const string Write = """
         async ({ api, prefix }) => {

@@ -137,7 +137,8 @@ internal sealed class HttpApi : IDisposable
     }
 
     /// <summary>
-    /// Sends a request until the answer is not 503, for tests that have harmed nodes. Repeating the request must be safe.
+    /// Sends a request until the answer is not 503, for tests that have harmed nodes. Repeating the request must be
+    /// safe.
     /// </summary>
     public static Task<Answer> UntilKnownAsync(Func<Task<Answer>> send, Func<string>? explain = null) =>
         Eventually.GetAsync<Answer>(

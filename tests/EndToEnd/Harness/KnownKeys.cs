@@ -30,7 +30,9 @@ internal sealed class KnownKeys
             .Range(first, count)
             .Select(number => string.Create(CultureInfo.InvariantCulture, $"{prefix} {number:000}"));
 
-    /// <summary>Writes a value to each key, or deletes the keys if it is null. Returns when all writes are acknowledged.</summary>
+    /// <summary>
+    /// Writes a value to each key, or deletes the keys if it is null. Returns when all writes are acknowledged.
+    /// </summary>
     /// <param name="http">The node that receives the writes.</param>
     /// <param name="keys">The keys.</param>
     /// <param name="value">The beginning of each value, or <see langword="null"/>.</param>
@@ -64,8 +66,8 @@ internal sealed class KnownKeys
         Eventually.TrueAsync(() => FindProblemAsync(cluster), deadline, cluster.Tails);
 
     /// <summary>
-    /// Returns <see langword="null"/> if all nodes run, two masters are in sync, and each node returns all keys. Fails if a node has
-    /// ended or returns a wrong value.
+    /// Returns <see langword="null"/> if all nodes run, two masters are in sync, and each node returns all keys. Fails
+    /// if a node has ended or returns a wrong value.
     /// </summary>
     public async Task<string?> FindProblemAsync(TestCluster cluster)
     {

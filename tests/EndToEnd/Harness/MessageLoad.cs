@@ -7,8 +7,9 @@ using Diststore.Tests.Common.Redis;
 namespace Diststore.EndToEnd.Tests.Harness;
 
 /// <summary>
-/// Ten publishers and a hundred subscribers, spread over some servers. Each publisher sends its numbered messages to ten channels in
-/// turn, and each channel has ten subscribers. A client that has lost its connection opens a new one to the same server.
+/// Ten publishers and a hundred subscribers, spread over some servers. Each publisher sends its numbered messages to
+/// ten channels in turn, and each channel has ten subscribers. A client that has lost its connection opens a new one to
+/// the same server.
 /// </summary>
 internal sealed class MessageLoad : IDisposable
 {
@@ -58,7 +59,9 @@ internal sealed class MessageLoad : IDisposable
     /// <summary>The number of acknowledged messages.</summary>
     public int Published => Volatile.Read(ref _published);
 
-    /// <summary>Waits until each subscriber has received more messages than can be under way. Fails if a client has failed.</summary>
+    /// <summary>
+    /// Waits until each subscriber has received more messages than can be under way. Fails if a client has failed.
+    /// </summary>
     public async Task WaitForMessagesAsync(TestCluster cluster, IPAddress? except = null)
     {
         (Subscriber Subscriber, int Count)[] needed =
@@ -199,7 +202,8 @@ internal sealed class MessageLoad : IDisposable
         }
 
         subscriber.HasSeenEnd = message == $"[message {subscriber.Channel} end]";
-        Assert.True(subscriber.HasSeenEnd || await wire.ReadAsync() is null, message); // only the end of the connection may cut a message
+        // Only the end of the connection may cut a message.
+        Assert.True(subscriber.HasSeenEnd || await wire.ReadAsync() is null, message);
     }
 
     /// <summary>A subscription. Both arrays have an element for each publisher.</summary>

@@ -15,7 +15,9 @@ internal sealed class NumberedKey
     /// <summary>The number of acknowledged writes.</summary>
     public int Writes => _writes.Count;
 
-    /// <summary>Writes the next number through a running node. A write with an unknown outcome does not count.</summary>
+    /// <summary>
+    /// Writes the next number through a running node. A write with an unknown outcome does not count.
+    /// </summary>
     public async Task WriteAsync(TestCluster cluster)
     {
         int number = (_writes.Count > 0 ? _writes[^1].Number : 0) + 1;
@@ -32,7 +34,9 @@ internal sealed class NumberedKey
     public Task WriteAsync(TestCluster cluster, CancellationToken stop, int perSecond = 10) =>
         EachAsync(perSecond, () => WriteAsync(cluster), stop);
 
-    /// <summary>Reads until cancelled, and returns each number with the time at which its read began. 404 counts as 0.</summary>
+    /// <summary>
+    /// Reads until cancelled, and returns each number with the time at which its read began. 404 counts as 0.
+    /// </summary>
     public static async Task<List<(int Number, long BegunAt)>> ReadAsync(HttpApi http, CancellationToken stop)
     {
         List<(int, long)> reads = [];

@@ -6,14 +6,17 @@ using Diststore.Tests.Common;
 namespace Diststore.EndToEnd.Tests.Harness;
 
 /// <summary>
-/// A script of the folder <c>RedisLoad</c>, which uses a real client library and never repeats a command. Not thread-safe.
+/// A script of the folder <c>RedisLoad</c>, which uses a real client library and never repeats a command. Not
+/// thread-safe.
 /// <para>
-/// Its arguments are an address, a port and the first of its unique values. It ends if its directory has a file <c>stop</c>.
-/// It pauses for 50 ms after each operation. All scripts share a counter, a lock and a register, which get new keys every 2 s.
+/// Its arguments are an address, a port and the first of its unique values. It ends if its directory has a file
+/// <c>stop</c>. It pauses for 50 ms after each operation. All scripts share a counter, a lock and a register, which get
+/// new keys every 2 s.
 /// </para>
 /// <para>
-/// It prints <c>KIND KEY VALUE EXPECTED BEGAN ENDED REPLY</c> for each operation. 0 stands for no value. Times are nanoseconds of
-/// <c>CLOCK_MONOTONIC</c>. The reply is a number, <c>OK</c>, <c>nil</c>, an error after a hyphen, or <c>lost</c> for a lost connection.
+/// It prints <c>KIND KEY VALUE EXPECTED BEGAN ENDED REPLY</c> for each operation. 0 stands for no value. Times are
+/// nanoseconds of <c>CLOCK_MONOTONIC</c>. The reply is a number, <c>OK</c>, <c>nil</c>, an error after a hyphen, or
+/// <c>lost</c> for a lost connection.
 /// </para>
 /// </summary>
 internal sealed class RedisLoadClient : IDisposable
@@ -94,7 +97,9 @@ internal sealed class RedisLoadClient : IDisposable
         );
     }
 
-    /// <summary>Ends all scripts of its directory, and waits for this one. Killing it would lose the line of its last operation.</summary>
+    /// <summary>
+    /// Ends all scripts of its directory, and waits for this one. Killing it would lose the line of its last operation.
+    /// </summary>
     public async Task StopAsync()
     {
         await File.WriteAllTextAsync(Path.Combine(_directory, "stop"), "");

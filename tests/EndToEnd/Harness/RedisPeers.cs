@@ -4,7 +4,9 @@ using Diststore.Tests.Common.Redis;
 
 namespace Diststore.EndToEnd.Tests.Harness;
 
-/// <summary>Two instances of the program <c>RedisApp</c> with SignalR and FusionCache, at two servers. Disposing kills them.</summary>
+/// <summary>
+/// Two instances of the program <c>RedisApp</c> with SignalR and FusionCache, at two servers. Disposing kills them.
+/// </summary>
 internal sealed class RedisPeers(params IPEndPoint[] servers) : IDisposable
 {
     private readonly TempDirectory _directory = new();
@@ -44,7 +46,8 @@ internal sealed class RedisPeers(params IPEndPoint[] servers) : IDisposable
         ];
         string[] replies = await Task.WhenAll(servers.Select(static server => AskAsync(server, "PUBSUB CHANNELS")));
 
-        // Each connection of StackExchange.Redis subscribes to a channel that begins with an underscore, and some are opened later.
+        // Each connection of StackExchange.Redis subscribes to a channel that begins with an underscore, and some are
+        // opened later.
         IEnumerable<string> channels = replies
             .SelectMany(static reply => reply[1..^1].Split(' '))
             .Where(static channel => channel[0] != '_');
@@ -52,7 +55,9 @@ internal sealed class RedisPeers(params IPEndPoint[] servers) : IDisposable
         _subscribers = (command, await AskAsync(servers[0], command));
     }
 
-    /// <summary>Uses the instances, and returns the results. A further instance at each of some servers uses data protection.</summary>
+    /// <summary>
+    /// Uses the instances, and returns the results. A further instance at each of some servers uses data protection.
+    /// </summary>
     public async Task<string> UseAsync(IPEndPoint[] protectors)
     {
         // As with Redis, a message is lost if the library has not yet subscribed again.

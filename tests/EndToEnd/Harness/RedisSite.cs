@@ -7,15 +7,16 @@ using Diststore.Tests.Common;
 namespace Diststore.EndToEnd.Tests.Harness;
 
 /// <summary>
-/// An instance of the program <c>RedisApp</c> at each node, and their callers. The instances take turns on one ASP.NET session, and
-/// contend for one lock of DistributedLock. Disposing kills the instances.
+/// An instance of the program <c>RedisApp</c> at each node, and their callers. The instances take turns on one ASP.NET
+/// session, and contend for one lock of DistributedLock. Disposing kills the instances.
 /// </summary>
 internal sealed class RedisSite : IDisposable
 {
     private const int LeaseSeconds = 6;
     private const int RetryMilliseconds = 50;
 
-    // A holder keeps the lock until so many attempts of the others were refused. So a lock is often held during a failover.
+    // A holder keeps the lock until so many attempts of the others were refused. So a lock is often held during a
+    // failover.
     private const int RefusalsPerHold = 3;
 
     private static readonly string[] ExpectedErrors =
@@ -40,7 +41,9 @@ internal sealed class RedisSite : IDisposable
     /// <summary>The number of turns with an acknowledged write.</summary>
     public int Turns => _instances.Sum(static instance => instance.Turns);
 
-    /// <summary>Returns the command that starts the program with a major version of the Redis cache, without its arguments.</summary>
+    /// <summary>
+    /// Returns the command that starts the program with a major version of the Redis cache, without its arguments.
+    /// </summary>
     public static string[] Command(int version) =>
         ["dotnet", Programs.Built($"tests/EndToEnd/RedisApp/Cache{version}", $"Cache{version}")];
 
@@ -63,7 +66,10 @@ internal sealed class RedisSite : IDisposable
         _callers = [TakeTurnsAsync(), .. _instances.Select(ContendAsync)];
     }
 
-    /// <summary>Waits for so many more turns at each selected node, and for another hold of the lock. Fails if a caller has failed.</summary>
+    /// <summary>
+    /// Waits for so many more turns at each selected node, and for another hold of the lock. Fails if a caller has
+    /// failed.
+    /// </summary>
     public async Task WaitForWritesAsync(Predicate<IPAddress> nodes, int writes, TestCluster cluster)
     {
         (Instance Instance, int Turns)[] needed =
@@ -108,7 +114,8 @@ internal sealed class RedisSite : IDisposable
         _directory.Dispose();
     }
 
-    // After a failure the next instance goes on, as behind a load balancer. A failed write may take effect later, but only once.
+    // After a failure the next instance goes on, as behind a load balancer. A failed write may take effect later, but
+    // only once.
     private async Task TakeTurnsAsync()
     {
         var unknown = new HashSet<int>();

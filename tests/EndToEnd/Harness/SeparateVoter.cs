@@ -8,8 +8,8 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Diststore.EndToEnd.Tests.Harness;
 
 /// <summary>
-/// The only voter of a cluster, in a process without a node. So either of two nodes can be lost, and a test can stop the
-/// voter while all nodes run.
+/// The only voter of a cluster, in a process without a node. So either of two nodes can be lost, and a test can stop
+/// the voter while all nodes run.
 /// </summary>
 internal sealed class SeparateVoter : IDisposable
 {
@@ -58,7 +58,9 @@ internal sealed class SeparateVoter : IDisposable
         }
     }
 
-    /// <summary>Runs the program of the process. It ends with its standard input, so it never outlives the process of the test.</summary>
+    /// <summary>
+    /// Runs the program of the process. It ends with its standard input, so it never outlives the process of the test.
+    /// </summary>
     public static async Task RunProgramAsync(string[] args)
     {
         var options = new VoterOptions(IPEndPoint.Parse(args[0]), [args[0]], args[1], args[3..]);

@@ -6,9 +6,9 @@ using Diststore.Tests.Common;
 namespace Diststore.EndToEnd.Tests.Harness;
 
 /// <summary>
-/// Clients that expect every request to succeed. Each posts the next number to its own key at one server. At the next server
-/// it reads the key, reads it strongly, and reads a key that does not exist.
-/// Failures are recorded with their time, together with the events of the test.
+/// Clients that expect every request to succeed. Each posts the next number to its own key at one server. At the next
+/// server it reads the key, reads it strongly, and reads a key that does not exist. Failures are recorded with their
+/// time, together with the events of the test.
 /// </summary>
 internal sealed class SteadyLoad(params HttpApi[] servers)
 {

@@ -17,7 +17,9 @@ internal enum FileDamage
 
 /// <summary>One of the files in a node's data folder.</summary>
 /// <param name="Name">Its name in results.</param>
-/// <param name="Find">Returns its path, or <see langword="null"/> if the folder has no such file now. The argument is the data folder.</param>
+/// <param name="Find">
+/// Returns its path, or <see langword="null"/> if the folder has no such file now. The argument is the data folder.
+/// </param>
 internal sealed record StoreFile(string Name, Func<string, string?> Find)
 {
     // The engine writes the name of the column family into the properties of each table.
@@ -85,8 +87,8 @@ internal sealed record StoreFile(string Name, Func<string, string?> Find)
     }
 
     /// <summary>
-    /// Makes the engine of a node begin another log. It still needs the earlier one for all rows but the local-only ones, which
-    /// fill their buffer here.
+    /// Makes the engine of a node begin another log. It still needs the earlier one for all rows but the local-only
+    /// ones, which fill their buffer here.
     /// </summary>
     public static async Task BeginLogAsync(TestCluster cluster, SiloProcess node)
     {

@@ -12,8 +12,8 @@ internal sealed record ClusterShape
     public required int Nodes { get; init; }
 
     /// <summary>
-    /// Whether a process without a node is the only voter. Two nodes always have it. By default, the first three nodes are
-    /// voters, or the only one.
+    /// Whether a process without a node is the only voter. Two nodes always have it. By default, the first three nodes
+    /// are voters, or the only one.
     /// </summary>
     public bool HasSeparateVoter { get; init; }
 
@@ -151,8 +151,8 @@ internal sealed class TestCluster : IAsyncDisposable
         {
             shape.Prepare?.Invoke(Path.Combine(cluster._directory.Path, "data"));
 
-            // Start the voters first, because others join through them. Then start two at a time. On a small machine, more
-            // would be so slow that the others declare them dead.
+            // Start the voters first, because others join through them. Then start two at a time. On a small machine,
+            // more would be so slow that the others declare them dead.
             int first = voter is null ? Voters : 1;
             foreach (SiloProcess[] pair in cluster._nodes.Skip(first).Chunk(2).Prepend([.. cluster._nodes.Take(first)]))
             {
@@ -260,7 +260,9 @@ internal sealed class TestCluster : IAsyncDisposable
             Tails
         );
 
-    /// <summary>Makes one of three nodes the primary and kills the other master, so that all data comes from that node's disk.</summary>
+    /// <summary>
+    /// Makes one of three nodes the primary and kills the other master, so that all data comes from that node's disk.
+    /// </summary>
     public async Task FailOverToAsync(SiloProcess next, TimeSpan deadline)
     {
         ClusterView view = await WaitForTwoMastersAsync(next, deadline);

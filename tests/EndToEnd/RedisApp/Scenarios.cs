@@ -55,7 +55,8 @@ internal static class Scenarios
             app.Services.GetRequiredService<HybridCache>(),
             app.Services.GetRequiredService<IDatabase>()
         );
-        var options = new HybridCacheEntryOptions { Flags = HybridCacheEntryFlags.DisableLocalCache }; // otherwise no read would reach Redis
+        // Otherwise no read would reach Redis.
+        var options = new HybridCacheEntryOptions { Flags = HybridCacheEntryFlags.DisableLocalCache };
         string key = $"{Key}:hybrid";
         ValueTask<string> GetAsync(string otherwise) =>
             cache.GetOrCreateAsync(key, _ => ValueTask.FromResult(otherwise), options, [key]);

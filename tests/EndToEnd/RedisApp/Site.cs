@@ -4,7 +4,9 @@ using StackExchange.Redis;
 
 namespace Diststore.RedisApp;
 
-/// <summary>The HTTP endpoints. If a request fails, the response has the status 503 and the type and message of the exception.</summary>
+/// <summary>
+/// The HTTP endpoints. If a request fails, the response has the status 503 and the type and message of the exception.
+/// </summary>
 internal static class Site
 {
     /// <summary>Prints the URL, and serves requests until the process is killed.</summary>

@@ -263,7 +263,8 @@ public sealed class ClusterDiststoreTests
     [Fact]
     public async Task Single_reads_are_limited_and_refused_without_a_retry_when_the_queue_is_full()
     {
-        SynchronizationContext.SetSynchronizationContext(null); // xunit's would start a thread for each of thousands of continuations
+        // Xunit's would start a thread for each of thousands of continuations.
+        SynchronizationContext.SetSynchronizationContext(null);
         foreach ((string method, bool isLocal) in new[] { ("a.GetAsync", false), ("a.GetLocalAsync", true) })
         {
             var nodes = new FakeNodes("a");

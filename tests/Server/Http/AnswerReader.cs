@@ -19,7 +19,9 @@ internal sealed partial class AnswerReader(Stream stream, bool mayBeHead)
     private bool _isEnd;
     private bool _isReset;
 
-    /// <summary>Reads until the server says that it closes, or does so; gives the statuses, those of 1xx left out.</summary>
+    /// <summary>
+    /// Reads until the server says that it closes, or does so; gives the statuses, those of 1xx left out.
+    /// </summary>
     public async Task<List<int>> ReadAllAsync(CancellationToken deadline)
     {
         try

@@ -191,7 +191,9 @@ public sealed class IdempotencyTests : IAsyncLifetime
         Assert.Contains("from 1 to 300", answer.Body, StringComparison.Ordinal);
     }
 
-    /// <summary>Stores keep fingerprints, and during an upgrade nodes of two releases have to recognize the same repeats.</summary>
+    /// <summary>
+    /// Stores keep fingerprints, and during an upgrade nodes of two releases have to recognize the same repeats.
+    /// </summary>
     [Theory]
     [InlineData(
         "PUT",

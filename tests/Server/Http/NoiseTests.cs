@@ -58,8 +58,8 @@ public sealed class NoiseTests(ITestOutputHelper output)
     /// <summary>Those that requests which are right, or wrong in one place, are sure to meet.</summary>
     private static readonly int[] Met = [200, 201, 204, 400, 401, 404, 405, 412, 413, 415, 501, 505];
 
-    // Whatever came before it, this ends the connection: it is answered as a request of its own, or makes a mess of what
-    // had not ended.
+    // Whatever came before it, this ends the connection: it is answered as a request of its own, or makes a mess of
+    // what had not ended.
     private static readonly byte[] Last =
         "GET /health/live HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"u8.ToArray();
 
@@ -353,7 +353,8 @@ public sealed class NoiseTests(ITestOutputHelper output)
             await stream.WriteAsync((byte[])[.. input, .. Last], deadline.Token);
             if (Contains(input, "length") || Contains(input, "chunked"))
             {
-                // Not at once: if bytes are left over when the server closes, the client can lose the end of a long answer.
+                // Not at once: if bytes are left over when the server closes, the client can lose the end of a long
+                // answer.
                 await ((Task)statuses)
                     .WaitAsync(Patience, deadline.Token)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

@@ -2,7 +2,9 @@ using Diststore.Tests.Common.Http;
 
 namespace Diststore.Server.Tests.Http;
 
-/// <summary>While a node's host is down, the process is live and every response says why the node is not ready.</summary>
+/// <summary>
+/// While a node's host is down, the process is live and every response says why the node is not ready.
+/// </summary>
 public sealed class OutageApiTests
 {
     private const string Reason = "n1 is down: no space";

@@ -58,7 +58,8 @@ public sealed class StatsTests : IAsyncLifetime
             [8, 5, 1, 1],
             Numbers(process, "readsPerSecond", "hitsPerSecond", "writesPerSecond", "errorsPerSecond")
         );
-        Assert.True(process.GetProperty("bytesPerSecond").GetDouble() > 1000, process.ToString()); // headers of ten responses
+        // Headers of ten responses.
+        Assert.True(process.GetProperty("bytesPerSecond").GetDouble() > 1000, process.ToString());
         Assert.NotEqual(JsonValueKind.Null, process.GetProperty("readP99Ms").ValueKind);
         Assert.NotEqual(JsonValueKind.Null, process.GetProperty("writeP99Ms").ValueKind);
         Assert.Equal(1, process.GetProperty("connections").GetInt32());

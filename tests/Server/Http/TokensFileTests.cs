@@ -176,7 +176,8 @@ public sealed class TokensFileTests : IDisposable
                 "next",
                 FakeStore.Name
             );
-        server.Store.BackupParts = new Queue<byte[]>(Enumerable.Repeat(new byte[1 << 20], 100_000)); // more than can be read before the deadline
+        // More than can be read before the deadline.
+        server.Store.BackupParts = new Queue<byte[]>(Enumerable.Repeat(new byte[1 << 20], 100_000));
         using var request = new HttpRequestMessage(new HttpMethod(method), target);
         request.Headers.Add("Authorization", "Bearer one");
         request.Content =

@@ -226,7 +226,8 @@ public sealed class WatchersTests
             .WaitAsync(Deadline);
         Assert.Equal(HttpStatusCode.OK, answer.StatusCode);
 
-        // Two reads follow at once, the others after pauses of 100 ms. A read that took 50 ms on a busy machine needs no pause.
+        // Two reads follow at once, the others after pauses of 100 ms. A read that took 50 ms on a busy machine needs
+        // no pause.
         Assert.InRange(
             TimeProvider.System.GetElapsedTime(began),
             TimeSpan.FromMilliseconds(45 * (Reads - 3)),

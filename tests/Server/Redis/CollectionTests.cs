@@ -5,7 +5,10 @@ using Diststore.Tests.Common.Redis;
 
 namespace Diststore.Server.Tests.Redis;
 
-/// <summary>The format and the bounds of values that are no strings. <see cref="ComparisonTests"/> has what their commands reply.</summary>
+/// <summary>
+/// The format and the bounds of values that are no strings. <see cref="ComparisonTests"/> has what their commands
+/// reply.
+/// </summary>
 public sealed class CollectionTests
 {
     [Fact]

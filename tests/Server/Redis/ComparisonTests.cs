@@ -8,7 +8,9 @@ using Diststore.Tests.Common.Redis;
 
 namespace Diststore.Server.Tests.Redis;
 
-/// <summary>Sends random pipelines, valid and invalid, to a node and to a real Redis. Every reply must be the same.</summary>
+/// <summary>
+/// Sends random pipelines, valid and invalid, to a node and to a real Redis. Every reply must be the same.
+/// </summary>
 public sealed class ComparisonTests
 {
     private const string Server = "/usr/bin/redis-server";
@@ -187,7 +189,8 @@ public sealed class ComparisonTests
         }
     }
 
-    // If the type of the key and an argument are both wrong, Redis names the argument for some commands. Here the type comes first.
+    // If the type of the key and an argument are both wrong, Redis names the argument for some commands. Here the type
+    // comes first.
     private static bool DiffersOnlyByWrongType(string expected, string actual) =>
         Regex.IsMatch(
             expected,

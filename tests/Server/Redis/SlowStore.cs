@@ -5,7 +5,9 @@ using Diststore.Core.Nodes;
 
 namespace Diststore.Server.Tests.Redis;
 
-/// <summary>A node whose listings can be held back, and whose answers to writes, messages and polls can be replaced.</summary>
+/// <summary>
+/// A node whose listings can be held back, and whose answers to writes, messages and polls can be replaced.
+/// </summary>
 internal sealed class SlowStore(Node node) : IDiststore, IMessageBus
 {
     public bool HasLostPrimary => node.HasLostPrimary;

@@ -10,8 +10,8 @@ using Microsoft.Extensions.Configuration;
 namespace Diststore.Server.Tests.Silo;
 
 /// <summary>
-/// Checks the manifests in <c>docker/kubernetes</c> for mistakes that Kubernetes accepts. Unknown fields fail already when
-/// the files are read.
+/// Checks the manifests in <c>docker/kubernetes</c> for mistakes that Kubernetes accepts. Unknown fields fail already
+/// when the files are read.
 /// </summary>
 public sealed partial class KubernetesTests
 {

@@ -8,7 +8,8 @@ using Orleans.Runtime;
 namespace Diststore.Server.Tests.Silo;
 
 /// <summary>
-/// What Orleans expects of a membership table; after its own MembershipTableTestsBase. With one voter in this process, and with three.
+/// What Orleans expects of a membership table; after its own MembershipTableTestsBase. With one voter in this process,
+/// and with three.
 /// </summary>
 public abstract class MembershipTableContract : IAsyncLifetime
 {

@@ -14,7 +14,8 @@ internal sealed class VoterGroup : IAsyncDisposable
 {
     private const string Key = "a-key-for-these-tests";
 
-    private readonly TempDirectory _folder = new(inMemory: true); // a write to a busy disk can take longer than voters wait for each other
+    // A write to a busy disk can take longer than voters wait for each other.
+    private readonly TempDirectory _folder = new(inMemory: true);
     private readonly int[] _ports = Ports.Free(3, [IPAddress.Loopback, IPAddress.Parse("127.0.0.2")]);
     private readonly VoterProcess?[] _voters = new VoterProcess?[3];
     private readonly string? _key;

@@ -124,7 +124,9 @@ public sealed class VoterProcessTests
         Assert.Equal("kept", await ReadAsync(voters.Register(1)));
     }
 
-    /// <summary>It has forgotten what it promised, and what it accepted. The others know that from their disks.</summary>
+    /// <summary>
+    /// It has forgotten what it promised, and what it accepted. The others know that from their disks.
+    /// </summary>
     [Fact, Trait("Category", "long")]
     public async Task A_restored_voter_waits_for_the_others_and_learns_from_them()
     {
@@ -250,7 +252,8 @@ public sealed class VoterProcessTests
     }
 
     /// <summary>
-    /// The others went on while the restored node was off. Their clocks may be wrong, so the time of the last write alone does not decide.
+    /// The others went on while the restored node was off. Their clocks may be wrong, so the time of the last write
+    /// alone does not decide.
     /// </summary>
     [Theory, Trait("Category", "long")]
     [InlineData("nothing", -1, null)]

@@ -1,8 +1,8 @@
 namespace Diststore.Core.Model.Entries;
 
 /// <summary>
-/// A command that the primary evaluates against the newest state of its keys. Only an <see cref="ICommandEvaluator"/> knows what it
-/// means. Its result is ordinary entries, so replicas, copies and backups know nothing of commands.
+/// A command that the primary evaluates against the newest state of its keys. Only an <see cref="ICommandEvaluator"/>
+/// knows what it means. Its result is ordinary entries, so replicas, copies and backups know nothing of commands.
 /// </summary>
 /// <param name="Arguments">The name and the arguments, as the client sent them.</param>
 /// <param name="Keys">The keys that it may read or write, as they are stored.</param>
@@ -20,7 +20,10 @@ public sealed record Command(
     [property: Id(5)] LogPosition[]? Versions = null
 )
 {
-    /// <summary>The bytes of loaded values, new entries and replies at which a batch ends. A transaction may have so many, and no more.</summary>
+    /// <summary>
+    /// The bytes of loaded values, new entries and replies at which a batch ends. A transaction may have so many, and
+    /// no more.
+    /// </summary>
     public const int MaxBytes = 4 << 20;
 
     /// <summary>The maximum number of keys, including those of the parts.</summary>
@@ -49,8 +52,8 @@ public sealed record Command(
 
 /// <summary>The result of a run of commands.</summary>
 /// <param name="Replies">
-/// The replies to the first commands, at least one. The others were not evaluated, because the batch was full. A reply is
-/// <see langword="null"/> if the run was repeated, and the reply was too long to be remembered.
+/// The replies to the first commands, at least one. The others were not evaluated, because the batch was full. A reply
+/// is <see langword="null"/> if the run was repeated, and the reply was too long to be remembered.
 /// </param>
 /// <param name="Versions">The newest version of each key of these commands, tombstones included; zero for none.</param>
 [GenerateSerializer, Immutable, Alias("diststore.runresult")]
@@ -59,6 +62,8 @@ public sealed record RunResult([property: Id(0)] byte[]?[] Replies, [property: I
 /// <summary>Gives commands their meaning. Does no I/O, has no state, and never throws.</summary>
 public interface ICommandEvaluator
 {
-    /// <summary>Evaluates a command, and returns its reply. It must be refused if <see cref="KeySpace.HasValuesFor"/> is false.</summary>
+    /// <summary>
+    /// Evaluates a command, and returns its reply. It must be refused if <see cref="KeySpace.HasValuesFor"/> is false.
+    /// </summary>
     byte[] Evaluate(Command command, KeySpace keys);
 }

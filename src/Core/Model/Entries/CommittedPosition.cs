@@ -2,7 +2,9 @@ using System.Globalization;
 
 namespace Diststore.Core.Model.Entries;
 
-/// <summary>The end of the committed log at some time. Every later write of that history has a higher sequence.</summary>
+/// <summary>
+/// The end of the committed log at some time. Every later write of that history has a higher sequence.
+/// </summary>
 /// <param name="History">The id of the history.</param>
 /// <param name="Sequence">The last committed sequence; 0 before the first write.</param>
 [GenerateSerializer, Immutable, Alias("diststore.committedposition")]

@@ -33,7 +33,9 @@ public static class InternalKeys
     /// <summary>Returns the key of an idempotency record: NUL and the hash of the idempotency key, in hex.</summary>
     public static string IdempotencyRecord(ReadOnlySpan<byte> sha256) => "\0" + Convert.ToHexStringLower(sha256);
 
-    /// <summary>Returns the key of a short-lived idempotency record: NUL and half of the hash, in Base64 for URLs.</summary>
+    /// <summary>
+    /// Returns the key of a short-lived idempotency record: NUL and half of the hash, in Base64 for URLs.
+    /// </summary>
     /// <param name="record">The <see cref="IdempotencyRecord"/> of the same idempotency key.</param>
     public static string ShortIdempotencyRecord(string record)
     {

@@ -11,7 +11,9 @@ public sealed class KeySpace
 
     private readonly Dictionary<string, KeyState> _stored;
     private readonly Dictionary<string, KeyState> _changed = new(StringComparer.Ordinal);
-    private readonly Dictionary<string, KeyState?> _undo = new(StringComparer.Ordinal); // the states before the current command
+
+    // The states before the current command.
+    private readonly Dictionary<string, KeyState?> _undo = new(StringComparer.Ordinal);
     private HashSet<string>? _read; // keys whose stored value is counted
 
     internal KeySpace(
@@ -27,7 +29,9 @@ public sealed class KeySpace
     /// <summary>The maximum length of a value, in bytes.</summary>
     public long MaxValueBytes { get; }
 
-    /// <summary>Whether the stored data has reached 90 % of its quota. The rest is for writes that are no commands.</summary>
+    /// <summary>
+    /// Whether the stored data has reached 90 % of its quota. The rest is for writes that are no commands.
+    /// </summary>
     public bool IsNearlyFull { get; }
 
     /// <summary>The bytes of the values that were read, of the changed entries, and of the work on them.</summary>
@@ -42,10 +46,15 @@ public sealed class KeySpace
     /// <summary>Returns the head of a key of the command; <see langword="null"/> if it does not exist.</summary>
     public EntryHead? Find(string key) => StateOf(key).Live;
 
-    /// <summary>Returns the version of the last change of a key, which may be a delete; zero if there is none.</summary>
+    /// <summary>
+    /// Returns the version of the last change of a key, which may be a delete; zero if there is none.
+    /// </summary>
     public LogPosition VersionOf(string key) => StateOf(key).Head?.Version ?? LogPosition.Zero;
 
-    /// <summary>Returns the value of one of the command's <see cref="Command.ValueKeys"/>; <see langword="null"/> if it does not exist.</summary>
+    /// <summary>
+    /// Returns the value of one of the command's <see cref="Command.ValueKeys"/>; <see langword="null"/> if it does not
+    /// exist.
+    /// </summary>
     public byte[]? ValueOf(string key)
     {
         byte[]? value = StateOf(key).Value;
@@ -53,14 +62,18 @@ public sealed class KeySpace
         return value;
     }
 
-    /// <summary>Returns whether the values that a command needs were loaded. They are not if they are too long together.</summary>
+    /// <summary>
+    /// Returns whether the values that a command needs were loaded. They are not if they are too long together.
+    /// </summary>
     public bool HasValuesFor(Command command)
     {
         ArgumentNullException.ThrowIfNull(command);
         return command.ValueKeys.All(key => StateOf(key) is not { Live: not null, Value: null });
     }
 
-    /// <summary>Counts the working memory of a command, in bytes, so that many such commands do not hold up a batch.</summary>
+    /// <summary>
+    /// Counts the working memory of a command, in bytes, so that many such commands do not hold up a batch.
+    /// </summary>
     public void Spend(long bytes) => UsedBytes += bytes;
 
     /// <summary>Stores a value, which must not change afterwards.</summary>

@@ -18,7 +18,9 @@ public enum ReadScope
 /// <param name="OnlyIfCached">Do not call other nodes; return <see cref="ReadOutcome.NotCached"/> instead.</param>
 /// <param name="NoStore">Do not keep fetched entries as copies.</param>
 /// <param name="MinSequence">The sequence of a write that the data must include, such as the client's last one.</param>
-/// <param name="IncludesOrigin">Whether the result has an <see cref="Origin"/>, for a gateway that keeps copies.</param>
+/// <param name="IncludesOrigin">
+/// Whether the result has an <see cref="Origin"/>, for a gateway that keeps copies.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.readoptions")]
 public readonly record struct ReadOptions(
     [property: Id(0)] ReadScope Scope = ReadScope.Replicated,
@@ -88,7 +90,9 @@ public enum Forwarding
 /// <param name="Age">How long ago the data was surely current; never negative.</param>
 /// <param name="Forwarding">The reason for which the read was forwarded, if it was.</param>
 /// <param name="IsStored">Whether the fetched entry was kept as a copy.</param>
-/// <param name="Origin">The state that contained the entry. Always set if <see cref="ReadOptions.IncludesOrigin"/> is.</param>
+/// <param name="Origin">
+/// The state that contained the entry. Always set if <see cref="ReadOptions.IncludesOrigin"/> is.
+/// </param>
 /// <param name="RemainingTimeToLive">A lower bound of the entry's remaining time to live, if it expires.</param>
 [GenerateSerializer, Immutable, Alias("diststore.readresult")]
 public readonly record struct ReadResult(

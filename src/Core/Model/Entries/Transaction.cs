@@ -8,7 +8,9 @@ namespace Diststore.Core.Model.Entries;
 /// <param name="Conditions">Conditions in addition to those of the operations.</param>
 /// <param name="IsSingleKey">Whether this is a write of one key. Deleting a missing key is then not found.</param>
 /// <param name="IdempotencyToken">Identifies the request, so that it is done only once if it is sent again.</param>
-/// <param name="MaxBytes">The maximum bytes of all resulting values, including unchanged ones, and of those in conditions.</param>
+/// <param name="MaxBytes">
+/// The maximum bytes of all resulting values, including unchanged ones, and of those in conditions.
+/// </param>
 /// <param name="Commands">A run of commands instead of operations, see <see cref="OfRun"/>.</param>
 /// <param name="IsRepeat">
 /// Whether an earlier attempt may still be on its way. The outcome is then recorded even without a change.
@@ -30,7 +32,8 @@ public sealed record Transaction(
     /// <summary>The maximum number of conditions.</summary>
     public const int MaxConditions = 64;
 
-    // A node that does not know commands, or has no evaluator, refuses the run because of this. Otherwise it would acknowledge it.
+    // A node that does not know commands, or has no evaluator, refuses the run because of this. Otherwise it would
+    // acknowledge it.
     private static readonly KeyCondition[] NeverHolds =
     [
         new("-", Condition.Exists with { IfNoneMatch = Condition.Exists.IfMatch }),
@@ -55,7 +58,9 @@ public sealed record Transaction(
     public static Transaction Of(Write write, IdempotencyToken? token = null) =>
         new([write], [], IsSingleKey: true, token);
 
-    /// <summary>Creates a run: commands that are evaluated one after the other, in one batch. Each fails alone.</summary>
+    /// <summary>
+    /// Creates a run: commands that are evaluated one after the other, in one batch. Each fails alone.
+    /// </summary>
     /// <param name="commands">At least one command.</param>
     /// <param name="token">A short-lived token, if a command may write.</param>
     /// <param name="maxValueBytes">The maximum length of each value.</param>
@@ -101,7 +106,9 @@ public sealed record IdempotencyToken(
     [property: Id(3)] CommittedPosition? Position = null
 )
 {
-    /// <summary>The longest <see cref="Lifetime"/> of a short-lived record. It is the default timeout of the .NET client.</summary>
+    /// <summary>
+    /// The longest <see cref="Lifetime"/> of a short-lived record. It is the default timeout of the .NET client.
+    /// </summary>
     public static TimeSpan MaxShortLifetime { get; } = TimeSpan.FromSeconds(30);
 
     /// <summary>Whether the record is short-lived. Others stay for <c>NodeSettings.IdempotencyRetention</c>.</summary>

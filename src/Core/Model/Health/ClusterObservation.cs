@@ -80,7 +80,9 @@ public sealed record ClusterObservation
     /// <summary>The master that must reply before the registry restores a lost view.</summary>
     public string? MissingMaster { get; init; }
 
-    /// <summary>The store that was refused as the primary because acknowledged writes are missing in it, if any.</summary>
+    /// <summary>
+    /// The store that was refused as the primary because acknowledged writes are missing in it, if any.
+    /// </summary>
     public OlderStore? OlderStore { get; init; }
 
     /// <summary>The problems that the primary reports; <see langword="null"/> if it did not reply.</summary>
@@ -89,7 +91,9 @@ public sealed record ClusterObservation
     /// <summary>Whether the node knows a view, and has not reached its primary for some time.</summary>
     public bool HasLostPrimary { get; init; }
 
-    /// <summary>The voters that keep the registry's view; none if it is kept elsewhere, or if no voter replied.</summary>
+    /// <summary>
+    /// The voters that keep the registry's view; none if it is kept elsewhere, or if no voter replied.
+    /// </summary>
     public IReadOnlyCollection<VoterStatus> Voters { get; init; } = [];
 
     /// <summary>The address of the voter on the primary's node, if it has one.</summary>

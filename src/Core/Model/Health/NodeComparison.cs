@@ -9,10 +9,14 @@ internal static class NodeComparison
     /// <summary>The free bytes below which a disk counts as full.</summary>
     private const long MinFreeBytes = 16 << 20;
 
-    /// <summary>The largest difference of clocks that is accepted. It exceeds the time that a round of pings can take.</summary>
+    /// <summary>
+    /// The largest difference of clocks that is accepted. It exceeds the time that a round of pings can take.
+    /// </summary>
     private static readonly TimeSpan MaxClockOffset = TimeSpan.FromSeconds(5);
 
-    /// <summary>Returns the own warnings of all nodes, and those of the comparison. Each begins with the name of its node.</summary>
+    /// <summary>
+    /// Returns the own warnings of all nodes, and those of the comparison. Each begins with the name of its node.
+    /// </summary>
     public static IEnumerable<string> WarningsOf(IReadOnlyCollection<PingReply> all)
     {
         PingReply? usual = WithUsualClock(all);

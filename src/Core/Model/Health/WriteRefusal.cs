@@ -48,7 +48,9 @@ public enum WriteRefusal
     /// <summary>The nodes hold data of different clusters. An operator has to decide which data to keep.</summary>
     ClustersDiffer = 14,
 
-    /// <summary>The only master in sync that is back has lost acknowledged writes. The other one, or an operator, is needed.</summary>
+    /// <summary>
+    /// The only master in sync that is back has lost acknowledged writes. The other one, or an operator, is needed.
+    /// </summary>
     StoreIsOlder = 15,
 
     /// <summary>The data has 90 % of <c>Data:MaxBytes</c>. Only Redis commands that store more are refused.</summary>

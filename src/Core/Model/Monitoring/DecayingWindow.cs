@@ -9,7 +9,9 @@ public sealed class DecayingWindow(TimeSpan length)
     private readonly double _averageAge = length.TotalSeconds / 2;
     private double _seconds; // the sum of the weights of all past time
 
-    /// <summary>The time by which a sum of counts is divided to get a rate. At least a second: a process may have just started.</summary>
+    /// <summary>
+    /// The time by which a sum of counts is divided to get a rate. At least a second: a process may have just started.
+    /// </summary>
     public double Seconds => Math.Max(1, _seconds);
 
     /// <summary>The factor for all counts from before the last step.</summary>

@@ -14,7 +14,9 @@ namespace Diststore.Core.Model.Monitoring;
 /// <param name="record">Stores an event. It must not block.</param>
 public sealed class EventRecorder(string node, Action<EventDraft> record)
 {
-    /// <summary>The reason for a view without the other master, at the primary's request. The primary logs why.</summary>
+    /// <summary>
+    /// The reason for a view without the other master, at the primary's request. The primary logs why.
+    /// </summary>
     public const string DroppedByPrimary = "the primary lost the other master";
 
     /// <summary>The kind of the event of a complete backup.</summary>

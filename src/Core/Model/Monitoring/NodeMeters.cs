@@ -6,8 +6,8 @@ namespace Diststore.Core.Model.Monitoring;
 public static class NodeMeters
 {
     /// <summary>
-    /// The buckets of histograms of latencies, in seconds. The OpenTelemetry conventions begin at 5 ms, but a hit takes less than
-    /// 0.1 ms, and so does an fsync of a good disk.
+    /// The buckets of histograms of latencies, in seconds. The OpenTelemetry conventions begin at 5 ms, but a hit takes
+    /// less than 0.1 ms, and so does an fsync of a good disk.
     /// </summary>
     public static InstrumentAdvice<double> LatencyBuckets { get; } =
         new()

@@ -3,10 +3,14 @@ using Diststore.Core.Model.Views;
 
 namespace Diststore.Core.Model.Protocol;
 
-/// <summary>Carries the messages of Redis clients between processes, through the primary. Nodes and gateways implement it.</summary>
+/// <summary>
+/// Carries the messages of Redis clients between processes, through the primary. Nodes and gateways implement it.
+/// </summary>
 public interface IMessageBus
 {
-    /// <summary>Sends a request to the <c>MessageHub</c> of the primary. Repeats it after a failover, if that is safe.</summary>
+    /// <summary>
+    /// Sends a request to the <c>MessageHub</c> of the primary. Repeats it after a failover, if that is safe.
+    /// </summary>
     ValueTask<MessageReply> ExchangeAsync(MessageRequest request);
 }
 
@@ -40,8 +44,8 @@ public enum MessageRequestKind
 /// <param name="Kind">What it asks for.</param>
 /// <param name="Id">The publishing process, or the link.</param>
 /// <param name="Number">
-/// For a link, the number of the last reply with messages. For a publisher, how often an outcome was unknown. The primary refuses a lower number
-/// than it has seen, so that messages that were late cannot arrive after newer ones.
+/// For a link, the number of the last reply with messages. For a publisher, how often an outcome was unknown. The
+/// primary refuses a lower number than it has seen, so that messages that were late cannot arrive after newer ones.
 /// </param>
 /// <param name="Messages">The messages to publish.</param>
 /// <param name="Receivers">For each message of the last reply, the number of its receivers.</param>
@@ -81,7 +85,9 @@ public enum MessageOutcome
 /// <param name="Outcome">The outcome.</param>
 /// <param name="Link">The new link.</param>
 /// <param name="Messages">The next messages of a link, if there are some. They have the next number.</param>
-/// <param name="Receivers">For each published message, the number of its receivers in all processes that have answered in time.</param>
+/// <param name="Receivers">
+/// For each published message, the number of its receivers in all processes that have answered in time.
+/// </param>
 /// <param name="View">The newest view that a node knows, if it is not the primary.</param>
 [GenerateSerializer, Immutable, Alias("diststore.messagereply")]
 public sealed record MessageReply(

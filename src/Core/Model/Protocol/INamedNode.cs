@@ -9,7 +9,9 @@ namespace Diststore.Core.Model.Protocol;
 [Alias("diststore.INamedNode")]
 public interface INamedNode
 {
-    /// <summary>Returns the part of a <see cref="IPeer.ReadSnapshotAsync"/> that begins at <paramref name="from"/>.</summary>
+    /// <summary>
+    /// Returns the part of a <see cref="IPeer.ReadSnapshotAsync"/> that begins at <paramref name="from"/>.
+    /// </summary>
     [Alias("ReadSnapshotRest"), ResponseTimeout(CallTimeouts.Limit)]
     Task<SnapshotPart> ReadSnapshotRestAsync(Guid id, int from);
 

@@ -8,7 +8,9 @@ namespace Diststore.Core.Model.Protocol;
 [Alias("diststore.IPeer")]
 public interface IPeer : INamedNode
 {
-    /// <summary>Orders a write, on the primary. After a cancellation it drops the write, unless it has evaluated it.</summary>
+    /// <summary>
+    /// Orders a write, on the primary. After a cancellation it drops the write, unless it has evaluated it.
+    /// </summary>
     [Alias("Write"), ResponseTimeout(CallTimeouts.Limit)]
     Task<WriteReply> WriteOnPrimaryAsync(WriteRequest request, CancellationToken cancellationToken = default);
 
@@ -45,13 +47,17 @@ public interface IPeer : INamedNode
     Task<LogReply> FindInLogAsync(LogRequest request);
 
     /// <summary>
-    /// Returns exactly these versions, for the repair of a damaged store: up to <c>BatchLimits.MaxRequests</c>, from the node's store,
-    /// its kept stores and its copies. Stops at <c>BatchLimits.MaxResponseBytes</c>, but never before the first one.
+    /// Returns exactly these versions, for the repair of a damaged store: up to <c>BatchLimits.MaxRequests</c>, from
+    /// the node's store, its kept stores and its copies. Stops at <c>BatchLimits.MaxResponseBytes</c>, but never before
+    /// the first one.
     /// </summary>
     [Alias("ReadVersions"), ResponseTimeout(CallTimeouts.Limit)]
     Task<Entry?[]> ReadVersionsAsync(KeyVersion[] wanted);
 
-    /// <summary>Returns the next rows in the change indexes of this node's kept stores, see <see cref="IQuarantine.ReadIndexAsync"/>.</summary>
+    /// <summary>
+    /// Returns the next rows in the change indexes of this node's kept stores, see
+    /// <see cref="IQuarantine.ReadIndexAsync"/>.
+    /// </summary>
     [Alias("ReadKeptIndex"), ResponseTimeout(CallTimeouts.Limit)]
     Task<KeyVersion[]> ReadQuarantinedIndexAsync(long after);
 

@@ -29,8 +29,8 @@ public interface IRegistry
     Task<MasterView?> RemoveFromInSyncAsync(long epoch, MasterId primary);
 
     /// <summary>
-    /// Adds a learner to the in-sync set, for the primary of that epoch. Refused unless the learner answers that its log
-    /// reaches <paramref name="sequence"/>.
+    /// Adds a learner to the in-sync set, for the primary of that epoch. Refused unless the learner answers that its
+    /// log reaches <paramref name="sequence"/>.
     /// </summary>
     [Alias("AddToInSync"), ResponseTimeout(CallTimeouts.Limit)]
     Task<MasterView?> AddToInSyncAsync(long epoch, MasterId primary, MasterId learner, long sequence);
@@ -71,8 +71,12 @@ public interface IRegistry
 /// <summary>The state of the registry and its storage.</summary>
 /// <param name="View">The stored view; <see langword="null"/> if there is none.</param>
 /// <param name="IsWritable">Whether the storage accepts writes.</param>
-/// <param name="Awaited">The name of the master that must reply before the registry restores a lost view, if any.</param>
-/// <param name="Older">The store that was refused as the primary because acknowledged writes are missing in it, if any.</param>
+/// <param name="Awaited">
+/// The name of the master that must reply before the registry restores a lost view, if any.
+/// </param>
+/// <param name="Older">
+/// The store that was refused as the primary because acknowledged writes are missing in it, if any.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.storagereport")]
 public sealed record StorageReport(
     [property: Id(0)] MasterView? View,
@@ -98,7 +102,9 @@ public sealed record OperatorReply(
 /// <param name="Committed">The committed position. It may belong to a former history.</param>
 public sealed record StoredView(MasterView? View, object? Tag, CommittedLog? Committed = null);
 
-/// <summary>Stores the registry's one view, and the committed position with it. Acknowledged content must be durable.</summary>
+/// <summary>
+/// Stores the registry's one view, and the committed position with it. Acknowledged content must be durable.
+/// </summary>
 public interface IViewStorage
 {
     /// <summary>Reads the stored view. Throws if the storage cannot be read.</summary>

@@ -22,7 +22,8 @@ public interface ITransport
     IPeer PeerThrough(string relay, string node);
 
     /// <summary>
-    /// Calls <see cref="IPeer.ReplicateAsync"/> of the other master. Each write waits for this, so a transport can have a faster way for it.
+    /// Calls <see cref="IPeer.ReplicateAsync"/> of the other master. Each write waits for this, so a transport can have
+    /// a faster way for it.
     /// </summary>
     Task<ReplicateReply> ReplicateAsync(string master, ReplicateRequest request) =>
         Peer(master).ReplicateAsync(request);

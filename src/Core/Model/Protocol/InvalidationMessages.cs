@@ -10,8 +10,12 @@ public readonly record struct ChangedKey([property: Id(0)] string Key, [property
 
 /// <summary>The changes of a node's data after a position. Copies in other processes are dropped accordingly.</summary>
 /// <param name="History">The history of the data.</param>
-/// <param name="Changes">The changes after the requested position. Later ones than <paramref name="Through"/> are hints.</param>
-/// <param name="Through">The position through which the changes are complete. It is never before the requested one.</param>
+/// <param name="Changes">
+/// The changes after the requested position. Later ones than <paramref name="Through"/> are hints.
+/// </param>
+/// <param name="Through">
+/// The position through which the changes are complete. It is never before the requested one.
+/// </param>
 /// <param name="IsComplete">Whether these are all changes. Only then does <paramref name="Age"/> apply.</param>
 /// <param name="RequiresReset">The position is too old or of another history. Drop all copies first.</param>
 /// <param name="Age">How long ago the data was surely the cluster's current state.</param>
@@ -98,7 +102,9 @@ public readonly record struct InvalidationNumber([property: Id(0)] Guid Incarnat
 /// <summary>The reply to a <see cref="GatewayInvalidationRequest"/>.</summary>
 /// <param name="Page">The changes of the node's data, and the keys of relayed datagrams, each sent once.</param>
 /// <param name="LastInvalidation">The gateway sends this back with its next request.</param>
-/// <param name="IsBusy">The node did not wait for a change, because too many polls wait. Pause before the next one.</param>
+/// <param name="IsBusy">
+/// The node did not wait for a change, because too many polls wait. Pause before the next one.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.gatewayinvalidationreply")]
 public sealed record GatewayInvalidationReply(
     [property: Id(0)] InvalidationPage Page,

@@ -85,7 +85,9 @@ public sealed record Batch(
             .Select(static entry => new ChangedKey(entry.Key, entry.Version));
 }
 
-/// <summary>The <see cref="StoreState.Digest"/> of the data at an applied position; zero if it is of no single position.</summary>
+/// <summary>
+/// The <see cref="StoreState.Digest"/> of the data at an applied position; zero if it is of no single position.
+/// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.applieddigest")]
 public readonly record struct AppliedDigest([property: Id(0)] LogPosition Position, [property: Id(1)] long Digest);
 
@@ -105,7 +107,9 @@ public sealed record ReplicateRequest(
 );
 
 /// <summary>The reply to a <see cref="ReplicateRequest"/> or an <see cref="AlignRequest"/>.</summary>
-/// <param name="Persisted">The master holds the log through this position; <see langword="null"/> if it refuses.</param>
+/// <param name="Persisted">
+/// The master holds the log through this position; <see langword="null"/> if it refuses.
+/// </param>
 /// <param name="View">The newest view that it knows, if it refuses.</param>
 [GenerateSerializer, Immutable, Alias("diststore.replicatereply")]
 public sealed record ReplicateReply(
@@ -134,7 +138,9 @@ public sealed record MasterReply([property: Id(0)] bool Granted, [property: Id(1
 [GenerateSerializer, Immutable, Alias("diststore.logrequest")]
 public sealed record LogRequest([property: Id(0)] MasterView View, [property: Id(1)] LogPosition Applied);
 
-/// <summary>The reply to a <see cref="LogRequest"/>, with the newest view that the node knows if it cannot tell.</summary>
+/// <summary>
+/// The reply to a <see cref="LogRequest"/>, with the newest view that the node knows if it cannot tell.
+/// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.logreply")]
 public sealed record LogReply([property: Id(0)] LogPresence Presence, [property: Id(1)] MasterView? View);
 
@@ -177,7 +183,9 @@ public sealed record LearnerReport(
 /// <param name="Voters">The voters that it sees; <see langword="null"/> if it is none.</param>
 /// <param name="Committed">The newest position of its view's history that it knows to be applied on a master.</param>
 /// <param name="Kept">The stores that it has set aside; <see langword="null"/> for none.</param>
-/// <param name="VerifiedThrough">The applied position at which its last scrub found its store whole; zero for none.</param>
+/// <param name="VerifiedThrough">
+/// The applied position at which its last scrub found its store whole; zero for none.
+/// </param>
 /// <param name="IsEligible">Whether its settings allow it to become a master.</param>
 /// <param name="Clock">Its time of day.</param>
 /// <param name="FreeBytes">The free bytes of its disk; <see langword="null"/> if they are unknown.</param>
@@ -224,7 +232,9 @@ public sealed record PingReply(
     /// <summary>The damaged stores that the node has set aside, if they may hold replicated entries.</summary>
     public IEnumerable<QuarantinedStore> DamagedStores => Kept?.Where(static store => store.HasDamagedData) ?? [];
 
-    /// <summary>What its damaged stores lack after a repair; <see langword="null"/> if none was repaired in part.</summary>
+    /// <summary>
+    /// What its damaged stores lack after a repair; <see langword="null"/> if none was repaired in part.
+    /// </summary>
     public string? LostByDamage =>
         DamagedStores
             .Select(static store => store.Repair)

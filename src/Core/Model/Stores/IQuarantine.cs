@@ -9,8 +9,8 @@ public interface IQuarantine
     IReadOnlyList<QuarantinedStore> All { get; }
 
     /// <summary>
-    /// Marks the node's store to be kept. When it is opened the next time, it is set aside and an empty one takes its place. So the node has
-    /// to end now.
+    /// Marks the node's store to be kept. When it is opened the next time, it is set aside and an empty one takes its
+    /// place. So the node has to end now.
     /// </summary>
     /// <param name="reason">The reason, for programs.</param>
     /// <param name="text">The reason as a sentence without a full stop.</param>
@@ -22,7 +22,9 @@ public interface IQuarantine
     /// <summary>Deletes a kept store in the background. If that fails, the store stays in <see cref="All"/>.</summary>
     void Delete(QuarantinedStore store);
 
-    /// <summary>Returns exactly this version from a kept store; <see langword="null"/> if none has it or can read it.</summary>
+    /// <summary>
+    /// Returns exactly this version from a kept store; <see langword="null"/> if none has it or can read it.
+    /// </summary>
     ValueTask<Entry?> ReadVersionAsync(KeyVersion wanted);
 
     /// <summary>
@@ -32,8 +34,9 @@ public interface IQuarantine
     ValueTask<KeyVersion[]> ReadIndexAsync(long after);
 
     /// <summary>
-    /// Builds a store from what can be read of a damaged one, and from what other nodes have. When the node's store is opened again,
-    /// the new one takes its place, unless an earlier repair found more. Otherwise the files do not change.
+    /// Builds a store from what can be read of a damaged one, and from what other nodes have. When the node's store is
+    /// opened again, the new one takes its place, unless an earlier repair found more. Otherwise the files do not
+    /// change.
     /// </summary>
     /// <param name="damaged">The kept store.</param>
     /// <param name="source">Has what the damaged store lacks.</param>
@@ -53,13 +56,14 @@ public interface IRepairSource
     IReadOnlyList<string> Nodes { get; }
 
     /// <summary>
-    /// Returns exactly these versions, in their order; <see langword="null"/> for those that no node has. It may return fewer, but at least one.
+    /// Returns exactly these versions, in their order; <see langword="null"/> for those that no node has. It may return
+    /// fewer, but at least one.
     /// </summary>
     Task<IReadOnlyList<Entry?>> ReadVersionsAsync(IReadOnlyList<KeyVersion> wanted);
 
     /// <summary>
-    /// Does at a node what <see cref="IQuarantine.ReadIndexAsync"/> describes. This is needed if a hole in the log hides which versions are
-    /// missing.
+    /// Does at a node what <see cref="IQuarantine.ReadIndexAsync"/> describes. This is needed if a hole in the log
+    /// hides which versions are missing.
     /// </summary>
     Task<KeyVersion[]> ReadIndexAsync(string node, long after);
 }

@@ -59,8 +59,8 @@ public interface IStore : IAsyncDisposable
     ValueTask<AppendResult> AppendAsync(long epoch, Batch batch);
 
     /// <summary>
-    /// Drops the pending batches that are not in the log with those epochs and that end. Returns <see langword="false"/> if
-    /// a higher epoch than <paramref name="epoch"/> was seen.
+    /// Drops the pending batches that are not in the log with those epochs and that end. Returns
+    /// <see langword="false"/> if a higher epoch than <paramref name="epoch"/> was seen.
     /// </summary>
     ValueTask<bool> AlignAsync(long epoch, EpochHistory epochs, LogPosition end);
 
@@ -104,8 +104,8 @@ public interface IStore : IAsyncDisposable
     ValueTask<Entry?> ReadAsync(string key);
 
     /// <summary>
-    /// Reads an applied entry, which may be a tombstone, if it is in memory. Returns <see langword="false"/> if this would need the
-    /// disk, or if the store is closed.
+    /// Reads an applied entry, which may be a tombstone, if it is in memory. Returns <see langword="false"/> if this
+    /// would need the disk, or if the store is closed.
     /// </summary>
     bool TryRead(string key, out Entry? entry);
 
@@ -299,7 +299,9 @@ public sealed record KeyPage(
 /// <param name="Applied">The applied position at the time of the read.</param>
 /// <param name="Epochs">The epoch history up to <paramref name="Applied"/>.</param>
 /// <param name="CompactedThrough">The same value of <see cref="StoreState"/> at that time.</param>
-/// <param name="IdempotencyExpiredThrough">The sequence up to which <see cref="StoreState.Idempotency"/> is expired.</param>
+/// <param name="IdempotencyExpiredThrough">
+/// The sequence up to which <see cref="StoreState.Idempotency"/> is expired.
+/// </param>
 /// <param name="ShortIdempotencyExpiredThrough">The same of <see cref="StoreState.ShortIdempotency"/>.</param>
 [GenerateSerializer, Immutable, Alias("diststore.changepage")]
 public sealed record ChangePage(

@@ -12,7 +12,9 @@ public enum QuarantineReason
     /// <summary>It has acknowledged writes that the primary lacks.</summary>
     LostWrites = 1,
 
-    /// <summary>A repaired or restored store takes its place. It is deleted at once, except for its local-only entries.</summary>
+    /// <summary>
+    /// A repaired or restored store takes its place. It is deleted at once, except for its local-only entries.
+    /// </summary>
     Replaced = 2,
 }
 
@@ -43,7 +45,9 @@ public sealed record QuarantinedStore(
     [property: Id(10)] RepairAttempt? Repair = null
 )
 {
-    /// <summary>Whether the store is damaged and may hold replicated entries, so that a repair can bring them back.</summary>
+    /// <summary>
+    /// Whether the store is damaged and may hold replicated entries, so that a repair can bring them back.
+    /// </summary>
     public bool HasDamagedData =>
         Reason == QuarantineReason.Damaged && (StoreId == Guid.Empty || Last != LogPosition.Zero || Keys > 0);
 

@@ -25,10 +25,14 @@ namespace Diststore.Core.Model.Stores;
 /// <param name="LocalBytes">The size of the local-only entries, counted alike.</param>
 /// <param name="SyncedThrough">The position up to which an unfinished sync has pulled changes.</param>
 /// <param name="CandidateEpoch">The epoch of that request.</param>
-/// <param name="Idempotency">The idempotency records that are kept for <c>NodeSettings.IdempotencyRetention</c>.</param>
+/// <param name="Idempotency">
+/// The idempotency records that are kept for <c>NodeSettings.IdempotencyRetention</c>.
+/// </param>
 /// <param name="ShortIdempotency">The short-lived idempotency records.</param>
 /// <param name="ShortIdempotencyBytes">The size of their keys and values in bytes.</param>
-/// <param name="ClusterIdentity">The <see cref="Views.ClusterIdentity"/>; empty before the store belongs to a cluster.</param>
+/// <param name="ClusterIdentity">
+/// The <see cref="Views.ClusterIdentity"/>; empty before the store belongs to a cluster.
+/// </param>
 /// <param name="Digest">
 /// The sum modulo 2^64 of the <c>EntryHash</c> of each entry that <paramref name="Entries"/> counts. Each write
 /// changes it. So a store that lost or changed a row has another digest than its rows.
@@ -140,8 +144,8 @@ public sealed record StoreState(
     }
 
     /// <summary>
-    /// Returns the state after a batch was appended that <see cref="EvaluateAppend"/> accepted. If the batch is in the log
-    /// already, this is the same instance.
+    /// Returns the state after a batch was appended that <see cref="EvaluateAppend"/> accepted. If the batch is in the
+    /// log already, this is the same instance.
     /// </summary>
     public StoreState WithAppended(Batch batch)
     {
@@ -149,7 +153,9 @@ public sealed record StoreState(
         return batch.Before == Last ? this with { Pending = Pending.Add(batch) } : this;
     }
 
-    /// <summary>Drops pending batches that the primary's log lacks; <see langword="null"/> if the epoch is too low.</summary>
+    /// <summary>
+    /// Drops pending batches that the primary's log lacks; <see langword="null"/> if the epoch is too low.
+    /// </summary>
     /// <param name="epoch">The request's epoch.</param>
     /// <param name="epochs">The epoch history of the primary's log.</param>
     /// <param name="end">The end of the primary's log.</param>
@@ -361,10 +367,10 @@ public sealed record StoreState(
 
     /// <summary>
     /// Returns the state in which the data is the start of another history. After an unfinished sync, the store may
-    /// hold entries beyond its applied position, and lack earlier ones. The applied position then becomes a new one after
-    /// the highest entry, in the epoch of the view. So no sequence is used twice, no node can sync from below it, and no
-    /// watcher continues: it may have seen what is missing. All idempotency records expire, because some of the writes
-    /// that they stand for may be missing.
+    /// hold entries beyond its applied position, and lack earlier ones. The applied position then becomes a new one
+    /// after the highest entry, in the epoch of the view. So no sequence is used twice, no node can sync from below it,
+    /// and no watcher continues: it may have seen what is missing. All idempotency records expire, because some of the
+    /// writes that they stand for may be missing.
     /// </summary>
     /// <param name="view">The first view of the new history.</param>
     /// <param name="highest">The highest version in the store.</param>
@@ -380,7 +386,8 @@ public sealed record StoreState(
         };
         ImmutableList<Batch> pending = PendingAfter(highest);
 
-        // Batches that follow the highest entry keep their positions, so a watcher that has seen one of them can continue.
+        // Batches that follow the highest entry keep their positions, so a watcher that has seen one of them can
+        // continue.
         LogPosition start = pending.Count > 0 ? highest : new LogPosition(view.Epoch, highest.Sequence + 1);
         bool isIncomplete = !IsFullySynced || highest.Sequence > Applied.Sequence;
         started =
@@ -430,15 +437,16 @@ public sealed record StoreState(
     }
 
     /// <summary>
-    /// Describes the store that was built from what can be read of this one, and from other nodes. If it is complete, it is this store.
-    /// Otherwise it gets a new id and counts as not fully synced, so that it becomes the primary only in a forced election.
+    /// Describes the store that was built from what can be read of this one, and from other nodes. If it is complete,
+    /// it is this store. Otherwise it gets a new id and counts as not fully synced, so that it becomes the primary only
+    /// in a forced election.
     /// </summary>
     /// <param name="id">The id of this store.</param>
     /// <param name="newId">A random id.</param>
     /// <param name="built">The counts and the digest of the new store.</param>
     /// <param name="isLogIntact">Whether this state and its pending batches include the end of the log.</param>
-    /// <param name="isIndexIntact">Whether the current version of each key was found. If only tombstones are missing, the store is complete,
-    /// but no node can sync only changes from it.</param>
+    /// <param name="isIndexIntact">Whether the current version of each key was found. If only tombstones are missing,
+    /// the store is complete, but no node can sync only changes from it.</param>
     public RepairedStore Repaired(Guid id, Guid newId, StoreState built, bool isLogIntact, bool isIndexIntact)
     {
         ArgumentNullException.ThrowIfNull(built);

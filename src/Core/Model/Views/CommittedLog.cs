@@ -4,9 +4,9 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Core.Model.Views;
 
 /// <summary>
-/// The committed position that the registry knows and stores. Writes up to it may have been acknowledged, so every store
-/// in sync has them. If the log of such a store ends earlier, its disk has lost writes, and it must not become the
-/// primary. Positions count only if they were read before the log that is compared with them.
+/// The committed position that the registry knows and stores. Writes up to it may have been acknowledged, so every
+/// store in sync has them. If the log of such a store ends earlier, its disk has lost writes, and it must not become
+/// the primary. Positions count only if they were read before the log that is compared with them.
 /// </summary>
 /// <param name="History">The history that the position belongs to.</param>
 /// <param name="Position">The newest position that a node has reported as applied.</param>
@@ -18,7 +18,9 @@ public sealed record CommittedLog(
     [property: Id(2)] DateTimeOffset At
 )
 {
-    /// <summary>Returns the known position if it is newer in that history than the stored one; otherwise the stored one.</summary>
+    /// <summary>
+    /// Returns the known position if it is newer in that history than the stored one; otherwise the stored one.
+    /// </summary>
     internal static CommittedLog? Newest(Guid history, CommittedLog? stored, CommittedLog? known) =>
         known?.History == history && !(stored?.History == history && stored.Position >= known.Position)
             ? known

@@ -53,7 +53,10 @@ public sealed record EpochHistory([property: Id(0)] ImmutableArray<EpochStart> S
         position == LogPosition.Zero
         || (position.Sequence <= last.Sequence && PositionAt(position.Sequence) == position);
 
-    /// <summary>Decides whether the log up to <paramref name="last"/> has a position. Epochs that are not kept any more prove nothing.</summary>
+    /// <summary>
+    /// Decides whether the log up to <paramref name="last"/> has a position. Epochs that are not kept any more prove
+    /// nothing.
+    /// </summary>
     public LogPresence Find(LogPosition position, LogPosition last) =>
         Contains(position, last) ? LogPresence.Contained
         : Starts.Length == MaxEpochs && position.Sequence < Starts[0].FirstSequence && position.Epoch < Starts[0].Epoch

@@ -97,7 +97,9 @@ public sealed record MasterView(
         + $"{(IsContested ? ", contested" : "")}{(Reservation is null ? "" : $", reserved for {Reservation.Name}")}";
 }
 
-/// <summary>The reserved place of a stopped master. No learner is chosen until it is back, or the time is over.</summary>
+/// <summary>
+/// The reserved place of a stopped master. No learner is chosen until it is back, or the time is over.
+/// </summary>
 /// <param name="Name">The master's name, for messages.</param>
 /// <param name="StoreId">The master's store.</param>
 /// <param name="AppliedThrough">The position up to which it had applied the log.</param>

@@ -7,7 +7,9 @@ namespace Diststore.Core.Model.Views;
 /// <param name="Last">The end of its log.</param>
 /// <param name="Committed">The newest committed position.</param>
 /// <param name="Missing">The other master in sync, which may have the missing writes, if any.</param>
-/// <param name="IsBeingRepaired">Whether the store of that master is damaged, so that the nodes try to repair it.</param>
+/// <param name="IsBeingRepaired">
+/// Whether the store of that master is damaged, so that the nodes try to repair it.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.olderstore")]
 public sealed record OlderStore(
     [property: Id(0)] string Name,

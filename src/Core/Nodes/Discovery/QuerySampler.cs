@@ -9,7 +9,10 @@ namespace Diststore.Core.Nodes.Discovery;
 /// <param name="HoldsLocalOnly">Whether the node handles all queries that include local-only entries.</param>
 internal readonly record struct QuerySampler(ulong Self, uint MaxHash, bool HoldsLocalOnly)
 {
-    /// <summary>The average number of nodes in a sample, without the masters. Masters handle every query, so a sample may lack a holder.</summary>
+    /// <summary>
+    /// The average number of nodes in a sample, without the masters. Masters handle every query, so a sample may lack a
+    /// holder.
+    /// </summary>
     public const int SampleSize = 4;
 
     /// <summary>Returns whether queries are sampled in a cluster of this size.</summary>

@@ -176,7 +176,8 @@ internal sealed class ClusterObserver(
                 )
             );
 
-        // Only after an orderly stop. A master that is cut off or killed is a failure, even while its maintenance is announced.
+        // Only after an orderly stop. A master that is cut off or killed is a failure, even while its maintenance is
+        // announced.
         bool IsInMaintenance(Guid store) =>
             view!.Reservation?.StoreId == store && Maintenance.All(view.Maintenance).Any(one => one.StoreId == store);
     }

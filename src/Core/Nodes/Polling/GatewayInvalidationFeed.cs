@@ -7,8 +7,8 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Polling;
 
 /// <summary>
-/// Answers the polls of gateways and of <c>CLIENT TRACKING</c>: lists the latest changes of this node's data, and reports
-/// how fresh the data is. A poll can wait for the next change. Node scheduler only.
+/// Answers the polls of gateways and of <c>CLIENT TRACKING</c>: lists the latest changes of this node's data, and
+/// reports how fresh the data is. A poll can wait for the next change. Node scheduler only.
 /// </summary>
 internal sealed class GatewayInvalidationFeed(NodeContext context, RoleManager roleManager, InvalidationPoller poller)
 {

@@ -41,7 +41,9 @@ internal sealed class LocalLookup(NodeContext context, RoleManager roleManager, 
         return context.Store.TryRead(key, out Entry? entry) ? ToResult(entry, source, applied) : default;
     }
 
-    /// <summary>Returns the age of this node's entry without reading its value; <see langword="null"/> if it has none.</summary>
+    /// <summary>
+    /// Returns the age of this node's entry without reading its value; <see langword="null"/> if it has none.
+    /// </summary>
     public async ValueTask<TimeSpan?> FindAgeAsync(string key)
     {
         ReadSource source = roleManager.ReadSource;

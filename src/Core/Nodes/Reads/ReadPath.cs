@@ -14,7 +14,8 @@ namespace Diststore.Core.Nodes.Reads;
 /// <remarks>
 /// One read takes these steps:
 /// <list type="number">
-/// <item><see cref="Node.GetAsync"/> tries this node's own data first, unless the read is strong. What is missing or too old comes here.</item>
+/// <item><see cref="Node.GetAsync"/> tries this node's own data first, unless the read is strong. What is missing or
+/// too old comes here.</item>
 /// <item>Concurrent reads of a key share one search.</item>
 /// <item>A node that is no in-sync master sends a who-has query, and fetches from the first holder that answers.</item>
 /// <item>Without a fresh value it asks the primary, which alone can say that a key does not exist.</item>
@@ -213,7 +214,8 @@ internal sealed class ReadPath(
         }
     }
 
-    // No entry was fetched: nobody answered, or the masters do not have the key. A node that the primary names may hold it local-only.
+    // No entry was fetched: nobody answered, or the masters do not have the key. A node that the primary names may hold
+    // it local-only.
     private async Task<ReadResult> NotFoundAsync(
         PeerReply? fetched,
         string key,
@@ -305,7 +307,8 @@ internal sealed class ReadPath(
                     return null;
                 }
 
-                // No master answered: they are unreachable, or their data is too old. Copies can still be read for a short time.
+                // No master answered: they are unreachable, or their data is too old. Copies can still be read for a
+                // short time.
                 queries.SendToAll(query);
             }
         }

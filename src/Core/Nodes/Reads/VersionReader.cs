@@ -8,8 +8,8 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Reads;
 
 /// <summary>
-/// Searches exact versions in all that this node has: its store, pending batches included, its copies, and the stores that it keeps.
-/// Node scheduler only.
+/// Searches exact versions in all that this node has: its store, pending batches included, its copies, and the stores
+/// that it keeps. Node scheduler only.
 /// </summary>
 internal sealed class VersionReader(NodeContext context, LocalCache copies)
 {

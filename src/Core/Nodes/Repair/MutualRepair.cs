@@ -9,8 +9,8 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Repair;
 
 /// <summary>
-/// Repairs a damaged store that this node keeps, if no whole master is left. So masters whose disks are damaged at different places repair
-/// each other. The node then starts again with the repaired store. Node scheduler only.
+/// Repairs a damaged store that this node keeps, if no whole master is left. So masters whose disks are damaged at
+/// different places repair each other. The node then starts again with the repaired store. Node scheduler only.
 /// </summary>
 internal sealed class MutualRepair(
     NodeContext context,
@@ -48,7 +48,8 @@ internal sealed class MutualRepair(
         }
     }
 
-    // A store whose id cannot be read is that of this node. Without a view, as after the restart of a lone node, the store remembers it.
+    // A store whose id cannot be read is that of this node. Without a view, as after the restart of a lone node, the
+    // store remembers it.
     private QuarantinedStore? FindDamaged() =>
         context.Quarantine.All.LastOrDefault(store =>
             store is { HasDamagedData: true, Repair: not { IsComplete: true } }
@@ -66,8 +67,8 @@ internal sealed class MutualRepair(
             : [context.Self.Name, .. replies.Select(static reply => reply!.Id.Name).Order(StringComparer.Ordinal)];
     }
 
-    // A master in sync is whole, unless its disk was rolled back: it then lacks writes that the damaged store had applied. If the position of
-    // the damaged store cannot be read, only the registry may know that.
+    // A master in sync is whole, unless its disk was rolled back: it then lacks writes that the damaged store had
+    // applied. If the position of the damaged store cannot be read, only the registry may know that.
     private bool HasIntactMaster(QuarantinedStore damaged, PingReply?[] replies)
     {
         bool IsInSync(MasterId node) => views.Newest?.InSyncSet.Any(master => master.StoreId == node.StoreId) == true;

@@ -7,7 +7,8 @@ using Diststore.Core.Replication;
 namespace Diststore.Core.Nodes.Repair;
 
 /// <summary>
-/// Asks this node and the others for what a damaged store lacks. Create it on the node's scheduler. Then it is thread-safe.
+/// Asks this node and the others for what a damaged store lacks. Create it on the node's scheduler. Then it is
+/// thread-safe.
 /// </summary>
 /// <param name="context">The node.</param>
 /// <param name="versions">Searches this node.</param>
@@ -43,7 +44,8 @@ internal sealed class RepairSource(
             )
             .Unwrap();
 
-    // Asks one node after the other for what is still missing. Each answer may be shorter than the question, and so is the result.
+    // Asks one node after the other for what is still missing. Each answer may be shorter than the question, and so is
+    // the result.
     private async Task<IReadOnlyList<Entry?>> SearchAsync(IReadOnlyList<KeyVersion> wanted)
     {
         var found = new List<Entry?>(new Entry?[wanted.Count]);

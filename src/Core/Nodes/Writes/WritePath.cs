@@ -16,7 +16,8 @@ namespace Diststore.Core.Nodes.Writes;
 /// <list type="number">
 /// <item>This class finds the primary and sends the transaction to it.</item>
 /// <item>The primary adds it to its <see cref="WriteQueue"/>.</item>
-/// <item><see cref="WriteLoop"/> takes a batch from the queue, and <see cref="BatchPlanner"/> reads the state of its keys.</item>
+/// <item><see cref="WriteLoop"/> takes a batch from the queue, and <see cref="BatchPlanner"/> reads the state of its
+/// keys.</item>
 /// <item><see cref="BatchBuilder"/> evaluates each write against that state and assigns versions.</item>
 /// <item>The loop persists the batch, while <see cref="PeerLink"/> sends it to the other master.</item>
 /// <item>When all required masters have persisted it, the loop applies the batch and acknowledges the write.</item>
@@ -37,12 +38,13 @@ internal sealed class WritePath(
     private string Name => context.Settings.Name;
 
     /// <summary>
-    /// Writes all of the transaction or nothing. Retries if nothing was done. After an unknown outcome it retries only under an
-    /// idempotency token, and only at another primary: that one knows whether the write was done.
+    /// Writes all of the transaction or nothing. Retries if nothing was done. After an unknown outcome it retries only
+    /// under an idempotency token, and only at another primary: that one knows whether the write was done.
     /// </summary>
     /// <param name="transaction">The transaction.</param>
     /// <param name="clientGone">
-    /// Stops further attempts, and lets the primary drop the write. Otherwise it could replace a later one of that client.
+    /// Stops further attempts, and lets the primary drop the write. Otherwise it could replace a later one of that
+    /// client.
     /// </param>
     public async Task<WriteResult> WriteAsync(Transaction transaction, CancellationToken clientGone = default)
     {
@@ -181,8 +183,9 @@ internal sealed class WritePath(
             : new WriteReply(WriteOutcome.NotPrimary, default, roleManager.Views.Newest);
     }
 
-    // The next read of this client must see the write, also on this node. Whatever happens to this node's store meanwhile, the write is
-    // done: a failure ends the node elsewhere, and a disk that stands still keeps the client only for a limited time.
+    // The next read of this client must see the write, also on this node. Whatever happens to this node's store
+    // meanwhile, the write is done: a failure ends the node elsewhere, and a disk that stands still keeps the client
+    // only for a limited time.
     private async Task<WriteResult> OnReplyAsync(Transaction transaction, WriteReply reply, long sentAt)
     {
         WriteResult result = ToResult(reply, Name);

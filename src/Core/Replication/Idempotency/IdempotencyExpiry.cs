@@ -28,7 +28,9 @@ internal sealed class IdempotencyExpiry(NodeContext context, PrimaryRole primary
         _shortRecords.OnApplied(batch);
     }
 
-    /// <summary>Notes the applied position, and expires the records that were applied for their retention time.</summary>
+    /// <summary>
+    /// Notes the applied position, and expires the records that were applied for their retention time.
+    /// </summary>
     public async Task ExpireAsync()
     {
         await _records.ExpireAsync();

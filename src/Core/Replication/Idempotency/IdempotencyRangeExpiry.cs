@@ -10,8 +10,8 @@ namespace Diststore.Core.Replication.Idempotency;
 /// <summary>
 /// Expires one range of idempotency records at the primary. It writes an internal row with the sequence up to which
 /// records are expired; each master then purges them by itself. A record's age counts from when this primary first saw
-/// it applied, on the monotonic clock. Therefore no clock change expires records too early, and a new primary keeps them
-/// for longer. Node scheduler only.
+/// it applied, on the monotonic clock. Therefore no clock change expires records too early, and a new primary keeps
+/// them for longer. Node scheduler only.
 /// </summary>
 /// <param name="context">The node's services.</param>
 /// <param name="primary">The role, which writes the internal row.</param>
@@ -22,7 +22,9 @@ internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryRole pr
     private const int MaxNotes = 1000;
 
     private readonly Queue<(long Sequence, long Timestamp)> _applied = new(); // ascending
-    private readonly NodeInstruments _noMetrics = new(context.Settings.Name, meters: null); // these writes are not counted as users' writes
+
+    // These writes are not counted as users' writes.
+    private readonly NodeInstruments _noMetrics = new(context.Settings.Name, meters: null);
     private long? _notedAt; // timestamp of the last note
     private bool _hasNewRecords = true; // since the last note; at first, the records of a former primary
     private long _expiredThrough; // by age; the row may not be written yet

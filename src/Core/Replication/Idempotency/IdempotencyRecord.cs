@@ -104,8 +104,9 @@ internal static class IdempotencyRecord
     }
 
     /// <summary>
-    /// Encodes the record of a run of commands: the number of its replies, then each after its length. Has only the number if they
-    /// are longer than 4 KiB together, or if <paramref name="keepsReplies"/> is false. The token of a run is random, so it needs no fingerprint.
+    /// Encodes the record of a run of commands: the number of its replies, then each after its length. Has only the
+    /// number if they are longer than 4 KiB together, or if <paramref name="keepsReplies"/> is false. The token of a
+    /// run is random, so it needs no fingerprint.
     /// </summary>
     public static byte[] OfRun(byte[]?[] replies, bool keepsReplies)
     {
@@ -125,7 +126,10 @@ internal static class IdempotencyRecord
         return record;
     }
 
-    /// <summary>Returns the replies in the record of a run, null for each that was not kept; <see langword="null"/> for another record.</summary>
+    /// <summary>
+    /// Returns the replies in the record of a run, null for each that was not kept; <see langword="null"/> for another
+    /// record.
+    /// </summary>
     public static byte[]?[]? RepliesOf(byte[] record)
     {
         if (record is not [RunFormatVersion, ..])

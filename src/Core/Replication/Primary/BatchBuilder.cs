@@ -30,7 +30,9 @@ internal sealed class BatchBuilder(
 
     private long _commandBytes; // of loaded values, new entries and replies
 
-    /// <summary>Whether commands have filled the batch. The size of their results is not known before they are evaluated.</summary>
+    /// <summary>
+    /// Whether commands have filled the batch. The size of their results is not known before they are evaluated.
+    /// </summary>
     public bool IsFull => _commandBytes >= Command.MaxBytes;
 
     /// <summary>The history of the log.</summary>
@@ -113,7 +115,8 @@ internal sealed class BatchBuilder(
         return evaluation with { Wrote = true };
     }
 
-    // Evaluates the first command, and further ones until the batch is full. Each key gets one entry, however often it has changed.
+    // Evaluates the first command, and further ones until the batch is full. Each key gets one entry, however often it
+    // has changed.
     private WriteEvaluation Run(Transaction request, string? recordKey)
     {
         var keys = new KeySpace(states, now, request.MaxBytes, limits.IsNearlyFull);

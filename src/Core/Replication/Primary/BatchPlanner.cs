@@ -12,7 +12,9 @@ internal static class BatchPlanner
     /// <summary>Entries of one batch, tombstones included. Only its first request may exceed this.</summary>
     public const int MaxEntries = 1024;
 
-    /// <summary>Reads what the evaluation needs. Returns the state of the keys, and how many requests fit into the batch.</summary>
+    /// <summary>
+    /// Reads what the evaluation needs. Returns the state of the keys, and how many requests fit into the batch.
+    /// </summary>
     /// <exception cref="StoreFailedException">The store cannot be read.</exception>
     public static async ValueTask<(Dictionary<string, KeyState> States, int Fitting)> ReadAsync(
         IStore store,
@@ -119,8 +121,8 @@ internal static class BatchPlanner
     }
 
     /// <summary>
-    /// Returns the bytes of the values that a request writes, including those that it carries over, and of the values in
-    /// its conditions.
+    /// Returns the bytes of the values that a request writes, including those that it carries over, and of the values
+    /// in its conditions.
     /// </summary>
     public static long ValueBytes(Transaction request, Dictionary<string, KeyState> states)
     {
@@ -138,7 +140,9 @@ internal static class BatchPlanner
         return bytes;
     }
 
-    /// <summary>Returns the keys whose values are needed: compared or touched ones, numbers and idempotency records.</summary>
+    /// <summary>
+    /// Returns the keys whose values are needed: compared or touched ones, numbers and idempotency records.
+    /// </summary>
     public static IEnumerable<string> KeysOfValues(
         IReadOnlyCollection<WaitingWrite> writes,
         Dictionary<string, KeyState> states
@@ -185,7 +189,8 @@ internal static class BatchPlanner
         }
     }
 
-    // The values for the first commands of a run, as many as a batch may load. One value of the largest size always fits.
+    // The values for the first commands of a run, as many as a batch may load. One value of the largest size always
+    // fits.
     private static IEnumerable<string> KeysOfValues(Transaction run, Dictionary<string, KeyState> states)
     {
         HashSet<string>? loaded = null;

@@ -13,7 +13,8 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
     // Bytes of older changes that are read from the store. A node that needs more must drop all copies.
     private const int MaxReadBytes = 64 << 10;
 
-    private LocalEntriesDirectory _localHolders = CreateDirectory(context); // of this view; another primary may have received newer reports since
+    // Of this view; another primary may have received newer reports since.
+    private LocalEntriesDirectory _localHolders = CreateDirectory(context);
 
     /// <summary>Enters a new view of this primary.</summary>
     public void Enter() => _localHolders = CreateDirectory(context);

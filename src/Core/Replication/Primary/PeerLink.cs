@@ -6,8 +6,9 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Replication.Primary;
 
 /// <summary>
-/// Sends the log to the other master in one view, and tracks what it has persisted. One message is under way at a time. With
-/// more, most would arrive out of order, because the thread pool runs the newest message first. Node scheduler only.
+/// Sends the log to the other master in one view, and tracks what it has persisted. One message is under way at a time.
+/// With more, most would arrive out of order, because the thread pool runs the newest message first. Node scheduler
+/// only.
 /// </summary>
 internal sealed class PeerLink(NodeContext context, MasterView view, MasterId peer, LogTail log, ReplicaProgress owner)
 {
@@ -79,7 +80,8 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
             return;
         }
 
-        // The link goes on until a new view ends it. Without the registry, writes then continue as soon as the master answers again.
+        // The link goes on until a new view ends it. Without the registry, writes then continue as soon as the master
+        // answers again.
         owner.OnRefused(this, reply?.View, reply is null ? "it did not answer a batch in time" : "it refused a batch");
         await context.Delay(NodeContext.RetryPause);
     }

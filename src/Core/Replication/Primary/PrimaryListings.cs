@@ -69,7 +69,8 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
         return Page(page, [.. page.Heads.Select(static head => ToListedKey(head))]);
     }
 
-    // Cursors begin at a random number, so that those of a former primary are unknown. They stay below 2^53, for clients in JavaScript.
+    // Cursors begin at a random number, so that those of a former primary are unknown. They stay below 2^53, for
+    // clients in JavaScript.
     private async Task<ListResult> ContinueAsync(ListQuery query, long cursor)
     {
         ListResult page = await ListKeysAsync(query with { After = _cursors.GetValueOrDefault(cursor) });

@@ -145,7 +145,8 @@ internal sealed class PrimaryRole
     }
 
     /// <summary>
-    /// Returns whether this log has a position. Uncommitted batches count, because another master may have applied them already.
+    /// Returns whether this log has a position. Uncommitted batches count, because another master may have applied them
+    /// already.
     /// </summary>
     public LogReply FindInLog(LogRequest request) =>
         IsReady && request.View.Epoch == View.Epoch && !View.IsContested

@@ -204,7 +204,10 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         AdmitIfCaughtUp();
     }
 
-    /// <summary>Handles a missing answer or a refusal. Adopts the other master's view if it is higher; otherwise that master is lost.</summary>
+    /// <summary>
+    /// Handles a missing answer or a refusal. Adopts the other master's view if it is higher; otherwise that master is
+    /// lost.
+    /// </summary>
     public void OnRefused(PeerLink? link, MasterView? theirs, string reason)
     {
         if (theirs?.Epoch > View.Epoch)
@@ -217,7 +220,9 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         }
     }
 
-    /// <summary>Stops waiting for the other master: a learner syncs again, and the registry removes a secondary.</summary>
+    /// <summary>
+    /// Stops waiting for the other master: a learner syncs again, and the registry removes a secondary.
+    /// </summary>
     public void OnLost(PeerLink link, string reason)
     {
         // After a store failure this node could not persist a new view.
@@ -250,8 +255,10 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         {
             (_, ReplicaState.None) => true,
             (ReplicaState.None, ReplicaState.InSync) => true, // by a new view
-            (ReplicaState.None or ReplicaState.Syncing or ReplicaState.Streaming, ReplicaState.Syncing) => true, // (re)starts, or loses its stream
-            (ReplicaState.Syncing or ReplicaState.Streaming, ReplicaState.Streaming) => true, // requests the stream, perhaps again
+            // (re)starts, or loses its stream.
+            (ReplicaState.None or ReplicaState.Syncing or ReplicaState.Streaming, ReplicaState.Syncing) => true,
+            // Requests the stream, perhaps again.
+            (ReplicaState.Syncing or ReplicaState.Streaming, ReplicaState.Streaming) => true,
             (ReplicaState.Streaming, ReplicaState.Admitting) => true, // has all batches
             (ReplicaState.InSync or ReplicaState.Admitting, ReplicaState.Dropping) => true, // is lost
             _ => false,

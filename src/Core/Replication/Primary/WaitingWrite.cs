@@ -95,7 +95,8 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
     }
 
     /// <summary>
-    /// Replies that the write is not acknowledged, unless a reply was sent. If it is in the log, the outcome is unknown.
+    /// Replies that the write is not acknowledged, unless a reply was sent. If it is in the log, the outcome is
+    /// unknown.
     /// </summary>
     public Task<WriteReply> Refuse(WriteOutcome outcome, MasterView? view, string? detail = null)
     {

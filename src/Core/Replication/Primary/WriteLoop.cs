@@ -9,9 +9,9 @@ using Diststore.Core.Model.Stores;
 namespace Diststore.Core.Replication.Primary;
 
 /// <summary>
-/// Takes each batch of writes through all its steps: evaluate, persist on both masters, apply, answer. Writes that arrive
-/// meanwhile form the next batch. With several under way, each would be smaller and would cost both masters an fsync.
-/// Node scheduler only.
+/// Takes each batch of writes through all its steps: evaluate, persist on both masters, apply, answer. Writes that
+/// arrive meanwhile form the next batch. With several under way, each would be smaller and would cost both masters an
+/// fsync. Node scheduler only.
 /// </summary>
 /// <param name="context">The node's services.</param>
 /// <param name="primary">The role, which says whether the loop may order.</param>
@@ -30,7 +30,9 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
     private UnderWay? _current;
     private TimeSpan _evaluationTime; // since the loop last waited
 
-    /// <summary>Why the loop acknowledges no writes now: a limit of the store, or a batch that takes too long.</summary>
+    /// <summary>
+    /// Why the loop acknowledges no writes now: a limit of the store, or a batch that takes too long.
+    /// </summary>
     public PrimaryProblems Problems =>
         (Limits.IsFull ? PrimaryProblems.QuotaReached : PrimaryProblems.None)
         | (Limits.IsNearlyFull ? PrimaryProblems.RedisQuotaReached : PrimaryProblems.None)
@@ -108,7 +110,10 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         return write.Reply;
     }
 
-    /// <summary>Makes the loop check again: the other master has persisted more or is no longer required, or the view has changed.</summary>
+    /// <summary>
+    /// Makes the loop check again: the other master has persisted more or is no longer required, or the view has
+    /// changed.
+    /// </summary>
     public void Wake()
     {
         if (_current?.Trace is { } trace && IsPersistedByOther(primary.Log.Last))
@@ -119,7 +124,9 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         _changed.NotifyAll();
     }
 
-    /// <summary>Runs until the role ends. First commits the batches that this store holds from earlier primaries.</summary>
+    /// <summary>
+    /// Runs until the role ends. First commits the batches that this store holds from earlier primaries.
+    /// </summary>
     public async Task RunAsync()
     {
         foreach (Batch batch in context.Store.State.Pending)
@@ -160,7 +167,8 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         Wake();
     }
 
-    // Refuses the writes whose sender no longer waits. Otherwise clients that have left could occupy the primary for minutes.
+    // Refuses the writes whose sender no longer waits. Otherwise clients that have left could occupy the primary for
+    // minutes.
     private List<WaitingWrite> TakeAwaitedWrites()
     {
         List<WaitingWrite> writes = _queue.TakeBatch();
@@ -194,7 +202,8 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
             throw;
         }
 
-        // The reads may wait for the disk, so this check comes after them. Nothing is awaited between it and the append.
+        // The reads may wait for the disk, so this check comes after them. Nothing is awaited between it and the
+        // append.
         if (!primary.CanAcknowledgeWrites)
         {
             Refuse(

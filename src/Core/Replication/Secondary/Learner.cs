@@ -29,7 +29,9 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     /// <summary>The progress under this view, across all attempts.</summary>
     public LearnerReport Report => new(_pagesTaken, _wasFullySynced, _isFullSync, IsStreaming);
 
-    /// <summary>The same progress in numbers, for operators. Thread-safe: a number may be a moment older than another one.</summary>
+    /// <summary>
+    /// The same progress in numbers, for operators. Thread-safe: a number may be a moment older than another one.
+    /// </summary>
     public SyncProgress Progress => new(_isFullSync, EntriesTaken, _changesThrough, Age, _wasFullySynced);
 
     /// <summary>Whether the learner is fully synced and accepts new batches.</summary>

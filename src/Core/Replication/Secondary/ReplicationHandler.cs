@@ -49,8 +49,8 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     }
 
     /// <summary>
-    /// Applies the log through an acknowledged write of this node's own client, which may read it next. The commit position arrives only
-    /// with the next batch.
+    /// Applies the log through an acknowledged write of this node's own client, which may read it next. The commit
+    /// position arrives only with the next batch.
     /// </summary>
     public Task OnAcknowledgedAsync(LogPosition write) =>
         roleManager.Views.Active is { } view

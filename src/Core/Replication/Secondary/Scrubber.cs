@@ -7,21 +7,24 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Replication.Secondary;
 
 /// <summary>
-/// Scrubs this node's store in the background, and compares its digest with the primary's. If another master is whole, gives up a store that
-/// is not, and deletes damaged stores that the node has kept. Node scheduler only, except for members that are marked as thread-safe.
+/// Scrubs this node's store in the background, and compares its digest with the primary's. If another master is whole,
+/// gives up a store that is not, and deletes damaged stores that the node has kept. Node scheduler only, except for
+/// members that are marked as thread-safe.
 /// </summary>
 internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
 {
     // The part of one core's time that a pass takes. Ten million short entries then take about a quarter of an hour.
     private const double Share = 0.01;
 
-    // Steps take a few milliseconds, and less in a small store. Without this pause, that would wake up the process often.
+    // Steps take a few milliseconds, and less in a small store. Without this pause, that would wake up the process
+    // often.
     private static readonly TimeSpan MinPause = TimeSpan.FromMilliseconds(100);
 
     // From the end of a pass to the next one. A fault is then found before the second master is likely to have one too.
     private static readonly TimeSpan Period = TimeSpan.FromDays(1);
 
-    // Between two looks at what is due. The first pass begins after it, because a new process needs the disk for other work.
+    // Between two looks at what is due. The first pass begins after it, because a new process needs the disk for other
+    // work.
     private static readonly TimeSpan CheckPause = TimeSpan.FromMinutes(1);
 
     private bool _isRequested;
@@ -30,8 +33,8 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
     private volatile bool _differs; // from the primary, at an equal position
 
     /// <summary>
-    /// The applied position at which the last complete pass found the store whole; zero if it did not, or for data that no pass has read.
-    /// Thread-safe.
+    /// The applied position at which the last complete pass found the store whole; zero if it did not, or for data that
+    /// no pass has read. Thread-safe.
     /// </summary>
     public LogPosition VerifiedThrough =>
         _last is { Result: { Difference: null } whole } pass
@@ -86,7 +89,8 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
     public void Request() => _isRequested = true;
 
     /// <summary>
-    /// Compares the primary's digest with this store's, if both are of the same position. After a difference, both masters scrub their stores.
+    /// Compares the primary's digest with this store's, if both are of the same position. After a difference, both
+    /// masters scrub their stores.
     /// </summary>
     public void Compare(AppliedDigest primary, StoreState own)
     {
@@ -140,8 +144,8 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
         }
     }
 
-    // A damaged store is needed until this node is in sync again, and a later pass of another master has found all data whole. If an operator
-    // has forced an election since then, the data may be incomplete everywhere.
+    // A damaged store is needed until this node is in sync again, and a later pass of another master has found all data
+    // whole. If an operator has forced an election since then, the data may be incomplete everywhere.
     private async Task DeleteDamagedStoresAsync()
     {
         Guid history = context.Store.State.History;

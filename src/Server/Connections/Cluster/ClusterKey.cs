@@ -21,8 +21,8 @@ public enum PeerRole
 public sealed record PeerIdentity(PeerRole Role, string Name, ReadOnlyMemory<byte> Key);
 
 /// <summary>
-/// Derives the keys of nodes and gateways from the cluster key, with HKDF-SHA256 (RFC 5869). A gateway's key opens only the
-/// gateway port, and only for that gateway.
+/// Derives the keys of nodes and gateways from the cluster key, with HKDF-SHA256 (RFC 5869). A gateway's key opens only
+/// the gateway port, and only for that gateway.
 /// </summary>
 public static class ClusterKey
 {
@@ -43,7 +43,9 @@ public static class ClusterKey
     /// <summary>The format of the setting for gateways, for messages.</summary>
     public const string GatewayFormat = "what 'diststored --gateway-key NAME' prints";
 
-    /// <summary>Parses the setting of a node: one or two keys, separated by a comma. Returns false if it is invalid.</summary>
+    /// <summary>
+    /// Parses the setting of a node: one or two keys, separated by a comma. Returns false if it is invalid.
+    /// </summary>
     public static bool TryParse(string value, out IReadOnlyList<string> keys)
     {
         ArgumentNullException.ThrowIfNull(value);
@@ -52,8 +54,8 @@ public static class ClusterKey
     }
 
     /// <summary>
-    /// Parses the setting of a gateway: one or two keys of a gateway, or cluster keys, from which the gateway's keys are
-    /// derived. Returns the identity for the first one, or <see langword="null"/> if the value is invalid.
+    /// Parses the setting of a gateway: one or two keys of a gateway, or cluster keys, from which the gateway's keys
+    /// are derived. Returns the identity for the first one, or <see langword="null"/> if the value is invalid.
     /// </summary>
     /// <param name="value">The setting.</param>
     /// <param name="name">The gateway's name, for cluster keys.</param>

@@ -10,9 +10,9 @@ using Orleans.Connections.Security;
 namespace Diststore.Server.Connections.Cluster;
 
 /// <summary>
-/// Encrypts connections inside the cluster. The server shows a self-signed certificate that its process has made. The client checks
-/// neither dates, names nor issuer: the <see cref="Handshake"/> proves the cluster key over the certificate's hash. This is the channel
-/// binding <c>tls-server-end-point</c> of RFC 5929.
+/// Encrypts connections inside the cluster. The server shows a self-signed certificate that its process has made. The
+/// client checks neither dates, names nor issuer: the <see cref="Handshake"/> proves the cluster key over the
+/// certificate's hash. This is the channel binding <c>tls-server-end-point</c> of RFC 5929.
 /// </summary>
 internal static class ClusterTls
 {

@@ -7,8 +7,8 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Server.Connections.Cluster;
 
 /// <summary>
-/// Requires <see cref="ClusterTls"/> and then the <see cref="Handshake"/> on connections inside the cluster, before any other byte
-/// is read. Logs each problem of an address once a minute, and five of them at most. Thread-safe.
+/// Requires <see cref="ClusterTls"/> and then the <see cref="Handshake"/> on connections inside the cluster, before any
+/// other byte is read. Logs each problem of an address once a minute, and five of them at most. Thread-safe.
 /// </summary>
 public sealed partial class ConnectionGuard
 {
@@ -16,7 +16,8 @@ public sealed partial class ConnectionGuard
     public const string MeterName = "Diststore.Connections";
 
     /// <summary>
-    /// The maximum number of unfinished handshakes of clients. Beyond it, the oldest one of the busiest address is aborted.
+    /// The maximum number of unfinished handshakes of clients. Beyond it, the oldest one of the busiest address is
+    /// aborted.
     /// </summary>
     public const int MaxPending = 1000;
 
@@ -34,7 +35,9 @@ public sealed partial class ConnectionGuard
     private readonly EventRecorder? _events;
     private readonly Lock _lock = new();
     private readonly List<OpeningConnection> _pending = []; // of clients, oldest first; guarded by _lock
-    private readonly Dictionary<(IPAddress, string Problem), long> _logged = []; // when it was last logged; guarded by _lock
+
+    // When it was last logged; guarded by _lock.
+    private readonly Dictionary<(IPAddress, string Problem), long> _logged = [];
 
     /// <summary>Creates a guard for one process or node.</summary>
     /// <param name="clusterId">The name of the cluster.</param>

@@ -25,15 +25,15 @@ public enum ClusterPort
 public sealed class HandshakeException(string message, Exception? inner = null) : IOException(message, inner);
 
 /// <summary>
-/// The handshake at the start of each connection inside the cluster. Both ends prove that they have the key of the opening
-/// process. It runs inside <see cref="ClusterTls"/>, which protects the bytes that follow.
+/// The handshake at the start of each connection inside the cluster. Both ends prove that they have the key of the
+/// opening process. It runs inside <see cref="ClusterTls"/>, which protects the bytes that follow.
 /// <code>
 /// client: "DSC1" length port role name nonce HMAC(K, "hello" + all of these)
 /// server: nonce HMAC(K, "server" + T)
 /// client: HMAC(K, "client" + T)
 /// </code>
-/// T is the hello, the server's nonce, the cluster's name, and the hash of the server's certificate. So a process in the middle fails,
-/// because it has another certificate. A client without the key gets no reply.
+/// T is the hello, the server's nonce, the cluster's name, and the hash of the server's certificate. So a process in
+/// the middle fails, because it has another certificate. A client without the key gets no reply.
 /// </summary>
 internal static class Handshake
 {

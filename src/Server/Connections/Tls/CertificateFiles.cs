@@ -8,7 +8,9 @@ using Diststore.Server.Access;
 
 namespace Diststore.Server.Connections.Tls;
 
-/// <summary>This process's certificate with its key and, optionally, the CAs of its peers, from PEM files. Thread-safe.</summary>
+/// <summary>
+/// This process's certificate with its key and, optionally, the CAs of its peers, from PEM files. Thread-safe.
+/// </summary>
 /// <remarks>
 /// Use <see cref="Current"/> anew for each handshake, and check the peer in the validation callback with
 /// <see cref="FindPeerProblem"/>. Open connections keep the certificate that they began with. Nothing is downloaded:

@@ -30,7 +30,9 @@ public static class TlsHandshakes
         };
     }
 
-    /// <summary>Returns a policy without downloads. The framework builds a chain from a peer's certificate before any callback.</summary>
+    /// <summary>
+    /// Returns a policy without downloads. The framework builds a chain from a peer's certificate before any callback.
+    /// </summary>
     public static X509ChainPolicy OfflinePolicy() =>
         new()
         {

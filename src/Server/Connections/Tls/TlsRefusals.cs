@@ -4,7 +4,10 @@ using Microsoft.Extensions.Logging;
 
 namespace Diststore.Server.Connections.Tls;
 
-/// <summary>Logs why the certificate of a client was refused, at most once a minute. Otherwise such clients could fill the log. Thread-safe.</summary>
+/// <summary>
+/// Logs why the certificate of a client was refused, at most once a minute. Otherwise such clients could fill the log.
+/// Thread-safe.
+/// </summary>
 internal sealed partial class TlsRefusals(TimeProvider time, ILogger<TlsRefusals> logger)
 {
     private readonly RefusalLimit _refusals = new(time, TimeSpan.FromMinutes(1));

@@ -25,7 +25,9 @@ internal sealed class RequestAccess(string? prefix)
     /// <summary>Returns the access of a request; null if it can use all keys and is not audited.</summary>
     public static RequestAccess? Of(HttpContext context) => context.Features.Get<RequestAccess>();
 
-    /// <summary>Returns the key in the path of a request; null if its route has none, or if the key is invalid.</summary>
+    /// <summary>
+    /// Returns the key in the path of a request; null if its route has none, or if the key is invalid.
+    /// </summary>
     public static string? KeyInPath(HttpContext context)
     {
         if (context.GetEndpoint()?.GetKeySource() != KeySource.Path)

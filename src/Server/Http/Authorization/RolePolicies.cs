@@ -4,7 +4,9 @@ using Microsoft.AspNetCore.Http;
 
 namespace Diststore.Server.Http.Authorization;
 
-/// <summary>The authorization policies, one for each <see cref="TokenRole"/>. A policy has the name of its role.</summary>
+/// <summary>
+/// The authorization policies, one for each <see cref="TokenRole"/>. A policy has the name of its role.
+/// </summary>
 internal static class RolePolicies
 {
     /// <summary>Adds the policies. A route without a policy refuses every request.</summary>

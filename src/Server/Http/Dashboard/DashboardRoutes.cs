@@ -8,7 +8,9 @@ using Microsoft.Extensions.FileProviders;
 
 namespace Diststore.Server.Http.Dashboard;
 
-/// <summary>The page at <c>/ui/</c>. Its files are in this assembly and hold nothing secret, so they need no token.</summary>
+/// <summary>
+/// The page at <c>/ui/</c>. Its files are in this assembly and hold nothing secret, so they need no token.
+/// </summary>
 internal static class DashboardRoutes
 {
     private const string Root = "/ui";
@@ -30,8 +32,8 @@ internal static class DashboardRoutes
         files.Use(
             static (context, next) =>
             {
-                // The links of the page need the final slash. The file server would redirect to an absolute URL, which is
-                // wrong behind a proxy.
+                // The links of the page need the final slash. The file server would redirect to an absolute URL, which
+                // is wrong behind a proxy.
                 if (context.Request.Path == Root)
                 {
                     return RedirectAsync(context);

@@ -7,7 +7,9 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace Diststore.Server.Http.Endpoints;
 
-/// <summary>Maps all routes of the API. A new route is one line here and one operation in <c>openapi.json</c>.</summary>
+/// <summary>
+/// Maps all routes of the API. A new route is one line here and one operation in <c>openapi.json</c>.
+/// </summary>
 internal static class Routes
 {
     /// <summary>The methods of a route that reads.</summary>

@@ -25,7 +25,9 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
     public static Task OpenApiAsync(HttpContext context) =>
         ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, OpenApi, isFree: true);
 
-    /// <summary>Returns the masters' view and all live nodes. <c>Cache-Control: max-age=1</c> accepts a recent status.</summary>
+    /// <summary>
+    /// Returns the masters' view and all live nodes. <c>Cache-Control: max-age=1</c> accepts a recent status.
+    /// </summary>
     public Task ClusterAsync(HttpContext context, RequestTarget target) =>
         RejectParameters(context, target)
         ?? (

@@ -28,7 +28,9 @@ internal static class IdempotencyKeys
         "!#$%&'*+-.^_`|~:/0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
     );
 
-    /// <summary>Parses the key, and checks the headers that go with it. The key is null if the request has none.</summary>
+    /// <summary>
+    /// Parses the key, and checks the headers that go with it. The key is null if the request has none.
+    /// </summary>
     public static bool TryRead(IHeaderDictionary headers, out string? key, [NotNullWhen(false)] out string? problem)
     {
         key = null;

@@ -84,7 +84,8 @@ internal static class RequestBody
             {
                 if (!reader.TryRead(out ReadResult read))
                 {
-                    // A client that has sent nothing holds no memory. It can take its time unless connections are scarce.
+                    // A client that has sent nothing holds no memory. It can take its time unless connections are
+                    // scarce.
                     client?.WaitForBody();
                     read = await (buffer.Length == 0 ? reader.ReadAsync() : ReadAtMinimumRateAsync(reader, lease));
                 }

@@ -1,7 +1,8 @@
 namespace Diststore.Server.Http.Responses;
 
 /// <summary>
-/// Keeps the body of the last value. Many open pages request a shared value at the same time, and get it written once. Thread-safe.
+/// Keeps the body of the last value. Many open pages request a shared value at the same time, and get it written once.
+/// Thread-safe.
 /// </summary>
 /// <param name="write">Writes the body of a value.</param>
 internal sealed class SharedBody<T>(Func<T, byte[]> write)

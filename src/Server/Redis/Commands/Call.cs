@@ -14,7 +14,9 @@ internal enum TimeUnit
     UnixMilliseconds,
 }
 
-/// <summary>A command while it is evaluated. The methods that write a reply return null, so that a command can end with them.</summary>
+/// <summary>
+/// A command while it is evaluated. The methods that write a reply return null, so that a command can end with them.
+/// </summary>
 internal readonly record struct Call(CommandInfo Info, Command Command, KeySpace Keys, RespWriter Reply)
 {
     /// <summary>The work to decode an item, in the bytes of <see cref="KeySpace.UsedBytes"/>.</summary>
@@ -63,7 +65,10 @@ internal readonly record struct Call(CommandInfo Info, Command Command, KeySpace
             : null;
     }
 
-    /// <summary>Reads the first and the last rank, which follow the key. Negative ones count from the end. Returns the error, or null.</summary>
+    /// <summary>
+    /// Reads the first and the last rank, which follow the key. Negative ones count from the end. Returns the error, or
+    /// null.
+    /// </summary>
     public string? ReadRanks(int count, out Range range)
     {
         bool isValid = Numbers.TryParse(this[2], out long first) & Numbers.TryParse(this[3], out long last);
@@ -75,7 +80,9 @@ internal readonly record struct Call(CommandInfo Info, Command Command, KeySpace
         return isValid ? null : Errors.NoInteger;
     }
 
-    /// <summary>Stores a value that expires at Unix milliseconds, or never. If that time has passed, deletes the key.</summary>
+    /// <summary>
+    /// Stores a value that expires at Unix milliseconds, or never. If that time has passed, deletes the key.
+    /// </summary>
     public void Put(string key, byte[] value, string? contentType, long? expiresAt)
     {
         if (expiresAt <= Now)
@@ -103,7 +110,9 @@ internal readonly record struct Call(CommandInfo Info, Command Command, KeySpace
     /// <summary>Returns the type of a key; a missing one is a string.</summary>
     public ValueKind KindOf(string key) => CollectionValues.KindOf(Keys.Find(key)?.ContentType);
 
-    /// <summary>Returns the items of the first key; none if it does not exist, and null if its value is malformed.</summary>
+    /// <summary>
+    /// Returns the items of the first key; none if it does not exist, and null if its value is malformed.
+    /// </summary>
     public List<string>? Items()
     {
         byte[]? value = Keys.ValueOf(Key);
@@ -112,7 +121,9 @@ internal readonly record struct Call(CommandInfo Info, Command Command, KeySpace
         return items;
     }
 
-    /// <summary>Replaces the items of the first key, and deletes it if there are none. Returns the error, or null.</summary>
+    /// <summary>
+    /// Replaces the items of the first key, and deletes it if there are none. Returns the error, or null.
+    /// </summary>
     public string? Store(IReadOnlyCollection<string> items)
     {
         ValueKind kind = Info.Type!.Value;
@@ -136,7 +147,9 @@ internal readonly record struct Call(CommandInfo Info, Command Command, KeySpace
         return null;
     }
 
-    /// <summary>Writes items, or returns the error if they are too long: a client can ask for the same one many times.</summary>
+    /// <summary>
+    /// Writes items, or returns the error if they are too long: a client can ask for the same one many times.
+    /// </summary>
     public string? Array(IReadOnlyCollection<string?> items, bool inPairs = false)
     {
         if (items.Sum(static item => (long)(item?.Length ?? 0)) > Command.MaxBytes)

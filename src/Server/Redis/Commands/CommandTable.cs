@@ -37,13 +37,18 @@ internal enum CommandKind
 /// <param name="Name">The name in lower case.</param>
 /// <param name="Arity">The number of arguments with the name; if negative, the minimum.</param>
 /// <param name="Kind">Where it runs.</param>
-/// <param name="Evaluate">Evaluates a command with keys. It returns an error before it changes or writes anything, or null.</param>
+/// <param name="Evaluate">
+/// Evaluates a command with keys. It returns an error before it changes or writes anything, or null.
+/// </param>
 internal sealed record CommandInfo(string Name, int Arity, CommandKind Kind, Func<Call, string?>? Evaluate = null)
 {
     /// <summary>The type that the first key must have if it exists; null for any.</summary>
     public ValueKind? Type { get; init; }
 
-    /// <summary>The position of the last key; -1 for the last argument, 0 without keys and for scripts. The first key follows the name.</summary>
+    /// <summary>
+    /// The position of the last key; -1 for the last argument, 0 without keys and for scripts. The first key follows
+    /// the name.
+    /// </summary>
     public int LastKey { get; init; } = Evaluate is null ? 0 : 1;
 
     /// <summary>The distance between two keys.</summary>

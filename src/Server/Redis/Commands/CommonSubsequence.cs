@@ -3,7 +3,9 @@ using Diststore.Server.Redis.Protocol;
 
 namespace Diststore.Server.Redis.Commands;
 
-/// <summary>The command LCS: the longest common subsequence of two strings, by dynamic programming (Wagner and Fischer, 1974).</summary>
+/// <summary>
+/// The command LCS: the longest common subsequence of two strings, by dynamic programming (Wagner and Fischer, 1974).
+/// </summary>
 internal static class CommonSubsequence
 {
     // The product of both lengths. It takes about a millisecond.

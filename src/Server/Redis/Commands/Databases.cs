@@ -7,10 +7,10 @@ using Diststore.Server.Redis.Protocol;
 namespace Diststore.Server.Redis.Commands;
 
 /// <summary>
-/// Maps the keys of the databases 0 to 15 to stored keys, and back. A key of database 0 is stored as it is, so that HTTP clients share
-/// it; one of database N as <c>redis/N/KEY</c>. Other keys are percent-encoded below <c>redis/N/%/</c>: those that are
-/// no valid keys of the store, and those with a reserved beginning. So no database can name a key of another one, and
-/// a token for <c>redis/N/</c> owns all of database N.
+/// Maps the keys of the databases 0 to 15 to stored keys, and back. A key of database 0 is stored as it is, so that
+/// HTTP clients share it; one of database N as <c>redis/N/KEY</c>. Other keys are percent-encoded below
+/// <c>redis/N/%/</c>: those that are no valid keys of the store, and those with a reserved beginning. So no database
+/// can name a key of another one, and a token for <c>redis/N/</c> owns all of database N.
 /// </summary>
 internal static class Databases
 {
@@ -48,7 +48,9 @@ internal static class Databases
             : null;
     }
 
-    /// <summary>Returns the stored key; <see langword="null"/> if it would be longer than <see cref="KeyRules.MaxBytes"/>.</summary>
+    /// <summary>
+    /// Returns the stored key; <see langword="null"/> if it would be longer than <see cref="KeyRules.MaxBytes"/>.
+    /// </summary>
     public static string? ToStored(int database, ReadOnlySpan<byte> key)
     {
         if (key.Length + PrefixOf(database).Length > KeyRules.MaxBytes)
@@ -76,7 +78,10 @@ internal static class Databases
         return stored.Length > KeyRules.MaxBytes ? null : stored.ToString();
     }
 
-    /// <summary>Returns the key that clients of a database know; <see langword="null"/> if the stored key is none of that database.</summary>
+    /// <summary>
+    /// Returns the key that clients of a database know; <see langword="null"/> if the stored key is none of that
+    /// database.
+    /// </summary>
     public static byte[]? FromStored(int database, string stored)
     {
         (string plain, string binary) = (PrefixOf(database), BinaryPrefixOf(database));
@@ -89,7 +94,9 @@ internal static class Databases
         return key is not null && ToStored(database, key) == stored ? key : null;
     }
 
-    /// <summary>Returns the key that the clients of its database know; <see langword="null"/> if no database has the stored key.</summary>
+    /// <summary>
+    /// Returns the key that the clients of its database know; <see langword="null"/> if no database has the stored key.
+    /// </summary>
     public static byte[]? FromStored(string stored) =>
         stored.StartsWith(Reserved, StringComparison.Ordinal)
             ? Enumerable

@@ -1,9 +1,13 @@
 namespace Diststore.Server.Redis.Commands;
 
-/// <summary>The patterns of Redis: <c>*</c>, <c>?</c>, <c>[a-c]</c>, <c>[^a]</c>, and <c>\</c> before a special character.</summary>
+/// <summary>
+/// The patterns of Redis: <c>*</c>, <c>?</c>, <c>[a-c]</c>, <c>[^a]</c>, and <c>\</c> before a special character.
+/// </summary>
 internal static class Glob
 {
-    /// <summary>The maximum length of a pattern, in bytes. A match takes at most so many steps for each byte of the text.</summary>
+    /// <summary>
+    /// The maximum length of a pattern, in bytes. A match takes at most so many steps for each byte of the text.
+    /// </summary>
     public const int MaxBytes = 256;
 
     /// <summary>Returns the error for a pattern that is too long, or null.</summary>
@@ -14,7 +18,10 @@ internal static class Glob
     public static ReadOnlySpan<byte> PrefixOf(ReadOnlySpan<byte> pattern) =>
         pattern.IndexOfAny("*?[\\"u8) is >= 0 and int end ? pattern[..end] : pattern;
 
-    /// <summary>Returns whether the whole text matches. Only the last <c>*</c> is tried again, so no pattern takes exponential time.</summary>
+    /// <summary>
+    /// Returns whether the whole text matches. Only the last <c>*</c> is tried again, so no pattern takes exponential
+    /// time.
+    /// </summary>
     public static bool Matches(ReadOnlySpan<byte> pattern, ReadOnlySpan<byte> text)
     {
         int at = 0,

@@ -7,8 +7,8 @@ using Diststore.Server.Redis.Protocol;
 namespace Diststore.Server.Redis.Commands;
 
 /// <summary>
-/// The commands for hashes. Each gets the fields of its key in the order in which they were added; none if it does not exist.
-/// A set is a hash without values, and a sorted set one whose values are scores. So they use these commands too.
+/// The commands for hashes. Each gets the fields of its key in the order in which they were added; none if it does not
+/// exist. A set is a hash without values, and a sorted set one whose values are scores. So they use these commands too.
 /// </summary>
 internal static class HashCommands
 {

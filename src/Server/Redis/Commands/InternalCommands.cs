@@ -3,7 +3,10 @@ using Diststore.Server.Redis.Protocol;
 
 namespace Diststore.Server.Redis.Commands;
 
-/// <summary>The commands that a process sends to the primary for its own work. Each has a name of one byte that no client can use.</summary>
+/// <summary>
+/// The commands that a process sends to the primary for its own work. Each has a name of one byte that no client can
+/// use.
+/// </summary>
 internal static class InternalCommands
 {
     private const byte LiteralName = 0;
@@ -30,7 +33,9 @@ internal static class InternalCommands
             keys
         );
 
-    /// <summary>Returns a command whose reply has all that is needed to evaluate commands with these keys in another process.</summary>
+    /// <summary>
+    /// Returns a command whose reply has all that is needed to evaluate commands with these keys in another process.
+    /// </summary>
     public static Command Load(string[] keys) =>
         new(
             [
@@ -53,7 +58,10 @@ internal static class InternalCommands
         return new KeySpace(states, now, maxValueBytes, isNearlyFull);
     }
 
-    /// <summary>Returns a command that stores the changes of loaded keys. Its reply is 0, and it stores nothing, if one of them has changed since.</summary>
+    /// <summary>
+    /// Returns a command that stores the changes of loaded keys. Its reply is 0, and it stores nothing, if one of them
+    /// has changed since.
+    /// </summary>
     /// <param name="loaded">The keys.</param>
     /// <param name="watched">The keys of WATCH. They have also changed if they were set and deleted.</param>
     public static Command Commit(KeySpace loaded, string[] watched)

@@ -4,7 +4,10 @@ using Diststore.Server.Redis.Protocol;
 
 namespace Diststore.Server.Redis.Commands;
 
-/// <summary>The commands for sorted sets that need their order or their scores. Each gets the members by score, and then by their bytes.</summary>
+/// <summary>
+/// The commands for sorted sets that need their order or their scores. Each gets the members by score, and then by
+/// their bytes.
+/// </summary>
 internal static class SortedSetCommands
 {
     /// <summary>Returns a command that decodes its sorted set first.</summary>

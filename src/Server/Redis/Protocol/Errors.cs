@@ -2,7 +2,9 @@ using System.Text;
 
 namespace Diststore.Server.Redis.Protocol;
 
-/// <summary>The texts of errors. Clients decide by the first word, and some by the rest, so those of Redis are kept.</summary>
+/// <summary>
+/// The texts of errors. Clients decide by the first word, and some by the rest, so those of Redis are kept.
+/// </summary>
 internal static class Errors
 {
     public const string Syntax = "ERR syntax error";

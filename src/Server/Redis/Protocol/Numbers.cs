@@ -40,7 +40,8 @@ internal static class Numbers
             return "ERR increment would produce NaN or Infinity";
         }
 
-        // Redis has 80-bit numbers and prints 17 decimals, so that 0.1 + 0.2 is 0.3. Decimal numbers give the same for usual values.
+        // Redis has 80-bit numbers and prints 17 decimals, so that 0.1 + 0.2 is 0.3. Decimal numbers give the same for
+        // usual values.
         sum = Encoding.ASCII.GetBytes(
             Math.Abs(a) + Math.Abs(b) < 1e28
             && decimal.TryParse(left, Float, CultureInfo.InvariantCulture, out decimal x)

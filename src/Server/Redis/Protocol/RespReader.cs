@@ -9,7 +9,9 @@ namespace Diststore.Server.Redis.Protocol;
 /// <param name="Arguments">The name and the arguments; empty if there is an error.</param>
 /// <param name="SizeBytes">The approximate memory of the arguments.</param>
 /// <param name="Error">Why it was not read, as the text of the reply.</param>
-/// <param name="ErrorCloses">Whether an error ends the connection: the command is inline, or the rest cannot be read.</param>
+/// <param name="ErrorCloses">
+/// Whether an error ends the connection: the command is inline, or the rest cannot be read.
+/// </param>
 /// <param name="SkippedName">The name of a command that was skipped, in upper case, if it was read.</param>
 internal readonly record struct RespRequest(
     byte[][] Arguments,
@@ -20,14 +22,17 @@ internal readonly record struct RespRequest(
 );
 
 /// <summary>
-/// Reads commands from pieces of any size: arrays of bulk strings, and inline commands. It reads each byte once, and its memory
-/// grows with the bytes that have arrived, not with the announced ones. A command that is too large is skipped. Not thread-safe.
+/// Reads commands from pieces of any size: arrays of bulk strings, and inline commands. It reads each byte once, and
+/// its memory grows with the bytes that have arrived, not with the announced ones. A command that is too large is
+/// skipped. Not thread-safe.
 /// </summary>
 /// <param name="maxValueBytes">The maximum length of a value.</param>
 /// <param name="tryHold">Returns whether the current command may have so many bytes.</param>
 internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
 {
-    /// <summary>The maximum length of an inline command, and of any command before the client has authenticated, in bytes.</summary>
+    /// <summary>
+    /// The maximum length of an inline command, and of any command before the client has authenticated, in bytes.
+    /// </summary>
     public const int MaxLineBytes = 16 * 1024;
 
     private const int FirstValueBytes = 16 * 1024;
@@ -167,7 +172,8 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
         input = input[taken..];
         _left -= taken;
 
-        // A command that was skipped for lack of memory may be WATCH or MULTI, without which the next ones must not run.
+        // A command that was skipped for lack of memory may be WATCH or MULTI, without which the next ones must not
+        // run.
         return _left == 0 && ++_count == _announced
             ? new RespRequest(_arguments, HeldBytes, _error, ErrorCloses: _error == Errors.NoMemory, _skippedName)
             : null;
@@ -195,7 +201,8 @@ internal sealed class RespReader(int maxValueBytes, Func<int, bool> tryHold)
         }
     }
 
-    // Words with spaces between them. In double quotes, a backslash escapes as in C; in single quotes, it escapes only the quote.
+    // Words with spaces between them. In double quotes, a backslash escapes as in C; in single quotes, it escapes only
+    // the quote.
     private static RespRequest? ReadInline(ReadOnlySpan<byte> line)
     {
         var words = new List<byte[]>();

@@ -7,7 +7,9 @@ namespace Diststore.Server.Redis.Protocol;
 /// <summary>Writes replies in RESP2 or RESP3 (the Redis serialization protocol) to memory. Not thread-safe.</summary>
 internal sealed class RespWriter(int protocol = 2)
 {
-    /// <summary>A longer buffer is not kept for the next replies. Otherwise each idle connection could hold one.</summary>
+    /// <summary>
+    /// A longer buffer is not kept for the next replies. Otherwise each idle connection could hold one.
+    /// </summary>
     public const int MaxKeptBytes = 16 * 1024;
 
     private const int MaxHeaderBytes = 1 + 20 + 2;
@@ -55,7 +57,9 @@ internal sealed class RespWriter(int protocol = 2)
 
     public void Status(string text) => Raw(Encoding.UTF8.GetBytes($"+{text}\r\n"));
 
-    /// <summary>Writes an error. Its first word is the code. The text may quote the client, so line ends are replaced.</summary>
+    /// <summary>
+    /// Writes an error. Its first word is the code. The text may quote the client, so line ends are replaced.
+    /// </summary>
     public void Error(string text) => Raw(Encoding.UTF8.GetBytes($"-{text.Replace('\r', ' ').Replace('\n', ' ')}\r\n"));
 
     public void Integer(long number) => Header(':', number);

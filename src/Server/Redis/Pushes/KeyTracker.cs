@@ -23,8 +23,9 @@ internal sealed class Tracking(Mailbox mailbox, bool isBroadcast)
 }
 
 /// <summary>
-/// Tells the clients of a process which of their cached keys have changed. While some want that, it polls the invalidations of the node.
-/// If it cannot confirm that they are current, it tells the clients to drop all keys. Thread-safe.
+/// Tells the clients of a process which of their cached keys have changed. While some want that, it polls the
+/// invalidations of the node. If it cannot confirm that they are current, it tells the clients to drop all keys.
+/// Thread-safe.
 /// </summary>
 internal sealed partial class KeyTracker(Backend backend)
 {
@@ -39,8 +40,12 @@ internal sealed partial class KeyTracker(Backend backend)
     private readonly Lock _lock = new(); // guards the next three fields
     private readonly HashSet<Tracking> _all = [];
     private readonly Listeners<Tracking> _keys = new(64 << 20); // as they are stored
-    private readonly Listeners<Tracking> _prefixes = new(1 << 18); // as clients know them; each change is compared with each
-    private volatile Task? _started; // completes with the first poll; null while there is no loop; written under the lock
+
+    // As clients know them; each change is compared with each.
+    private readonly Listeners<Tracking> _prefixes = new(1 << 18);
+
+    // Completes with the first poll; null while there is no loop; written under the lock.
+    private volatile Task? _started;
 
     /// <summary>Begins to track for a connection. Returns null, or the error if nothing has changed.</summary>
     public async Task<string?> AddAsync(Tracking tracking, string[] prefixes, int redirect)
@@ -74,7 +79,10 @@ internal sealed partial class KeyTracker(Backend backend)
         }
     }
 
-    /// <summary>Remembers keys. Call it before they are read, and read the newest values. At the limit, the clients with the most keys drop all.</summary>
+    /// <summary>
+    /// Remembers keys. Call it before they are read, and read the newest values. At the limit, the clients with the
+    /// most keys drop all.
+    /// </summary>
     public void Track(Tracking tracking, IEnumerable<string> keys)
     {
         lock (_lock)
@@ -89,7 +97,10 @@ internal sealed partial class KeyTracker(Backend backend)
         }
     }
 
-    /// <summary>Invalidates keys that a client of this process has written, so that it does not read its former value until the next poll.</summary>
+    /// <summary>
+    /// Invalidates keys that a client of this process has written, so that it does not read its former value until the
+    /// next poll.
+    /// </summary>
     public void OnWritten(Command command)
     {
         if (_started is not null)

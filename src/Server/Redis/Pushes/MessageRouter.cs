@@ -9,8 +9,9 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Server.Redis.Pushes;
 
 /// <summary>
-/// The channels of a process. It publishes through the primary. While it has subscribers, it has a link there, and gets the messages of all
-/// channels. If the link is lost, it disconnects its subscribers, so that they know of the gap. Thread-safe.
+/// The channels of a process. It publishes through the primary. While it has subscribers, it has a link there, and gets
+/// the messages of all channels. If the link is lost, it disconnects its subscribers, so that they know of the gap.
+/// Thread-safe.
 /// </summary>
 [SuppressMessage(
     "Reliability",
@@ -44,7 +45,10 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
     private long _unknowns; // see MessageRequest.Number; interlocked
     private long _settled; // the highest of these that a primary has seen; interlocked
 
-    /// <summary>Returns the number of subscribers of each channel, or the error. One call at a time, because clients need no right to write for it.</summary>
+    /// <summary>
+    /// Returns the number of subscribers of each channel, or the error. One call at a time, because clients need no
+    /// right to write for it.
+    /// </summary>
     public async Task<(int[]? Receivers, string? Error)> CountAsync(byte[][] channels)
     {
         long began = backend.Time.GetTimestamp();
@@ -63,12 +67,15 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
         }
     }
 
-    /// <summary>Publishes the messages of a command that began at a timestamp. Returns the receivers of each, or the error.</summary>
+    /// <summary>
+    /// Publishes the messages of a command that began at a timestamp. Returns the receivers of each, or the error.
+    /// </summary>
     public async Task<(int[]? Receivers, string? Error)> PublishAsync(Message[] messages, long began)
     {
         while (backend.Time.GetElapsedTime(began) < Backend.MaxWait / 2)
         {
-            // After an unknown outcome, a request without messages waits for a primary. Otherwise all would be unknown until the failover.
+            // After an unknown outcome, a request without messages waits for a primary. Otherwise all would be unknown
+            // until the failover.
             long number = Interlocked.Read(ref _unknowns);
             bool isSettled = number <= Interlocked.Read(ref _settled);
             MessageReply reply = await ExchangeAsync(
@@ -130,7 +137,10 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
         return Errors.NothingDone(NoPrimary);
     }
 
-    /// <summary>Removes channels or patterns, without names all of that kind. Returns each with the remaining number of subscriptions.</summary>
+    /// <summary>
+    /// Removes channels or patterns, without names all of that kind. Returns each with the remaining number of
+    /// subscriptions.
+    /// </summary>
     public List<(string? Name, int Count)> Unsubscribe(Mailbox mailbox, string[] names, bool arePatterns)
     {
         lock (_lock)
@@ -156,7 +166,9 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
         }
     }
 
-    /// <summary>Returns the subscriber of a channel that has this id, or null. Adds a push for it while it is certain to be one.</summary>
+    /// <summary>
+    /// Returns the subscriber of a channel that has this id, or null. Adds a push for it while it is certain to be one.
+    /// </summary>
     public Mailbox? Find(string channel, int subscriber, Push? push = null)
     {
         lock (_lock)
@@ -264,7 +276,8 @@ internal sealed partial class MessageRouter(Backend backend, IMessageBus bus, Gu
         return true;
     }
 
-    // If matching takes long, the subscribers with the most patterns are disconnected. Otherwise the link would be lost, with all others.
+    // If matching takes long, the subscribers with the most patterns are disconnected. Otherwise the link would be
+    // lost, with all others.
     private bool Matches(string pattern, byte[] channel)
     {
         if (_patterns.Names.Count > FreePatterns && backend.Time.GetElapsedTime(_matchingSince) > MaxMatching)

@@ -6,7 +6,9 @@ using Diststore.Server.Redis.Sessions;
 
 namespace Diststore.Server.Redis.Pushes;
 
-/// <summary>The commands of one client that concern pushes: its subscriptions and CLIENT TRACKING. Not thread-safe.</summary>
+/// <summary>
+/// The commands of one client that concern pushes: its subscriptions and CLIENT TRACKING. Not thread-safe.
+/// </summary>
 /// <param name="backend">The cluster.</param>
 /// <param name="mailbox">The client's mailbox.</param>
 /// <param name="replies">Receives the replies.</param>
@@ -59,7 +61,8 @@ internal sealed class PushCommands(Backend backend, Mailbox mailbox, RespWriter 
                 return error;
             case ("unsubscribe" or "punsubscribe", _, _):
                 List<(string? Name, int Count)> removed = backend.Messages.Unsubscribe(mailbox, names, arePatterns);
-                mailbox.MoveTo(replies, int.MaxValue); // after the last confirmation, a client of RESP2 would take a message for a reply
+                // After the last confirmation, a client of RESP2 would take a message for a reply.
+                mailbox.MoveTo(replies, int.MaxValue);
                 removed.ForEach(one => Confirm(name, one.Name, one.Count));
                 HoldConfirmations();
                 return null;

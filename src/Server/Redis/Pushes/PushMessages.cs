@@ -4,8 +4,8 @@ using Diststore.Server.Redis.Protocol;
 namespace Diststore.Server.Redis.Pushes;
 
 /// <summary>
-/// Creates the pushes of a process, and limits their memory. Mailboxes share them, so all together hold at most <see cref="MaxLagBytes"/>.
-/// A client that lags behind further is disconnected. Thread-safe.
+/// Creates the pushes of a process, and limits their memory. Mailboxes share them, so all together hold at most
+/// <see cref="MaxLagBytes"/>. A client that lags behind further is disconnected. Thread-safe.
 /// </summary>
 internal sealed class PushMessages
 {

@@ -11,9 +11,9 @@ using KeraLua;
 namespace Diststore.Server.Redis.Scripts;
 
 /// <summary>
-/// An interpreter that runs one script after the other, within limits. <c>sandbox.lua</c> has the part that scripts see.
-/// Lua raises errors by <c>longjmp</c>, which must not pass a frame of .NET. So the functions that it calls never throw, and get all the
-/// memory that they ask for. Not thread-safe.
+/// An interpreter that runs one script after the other, within limits. <c>sandbox.lua</c> has the part that scripts
+/// see. Lua raises errors by <c>longjmp</c>, which must not pass a frame of .NET. So the functions that it calls never
+/// throw, and get all the memory that they ask for. Not thread-safe.
 /// </summary>
 [SuppressMessage("Reliability", "CA1001", Justification = "It lives as long as the process.")]
 internal sealed class LuaSandbox
@@ -24,7 +24,10 @@ internal sealed class LuaSandbox
     /// <summary>The memory of the interpreter with a script's data and garbage, in bytes.</summary>
     public const int MaxBytes = 16 << 20;
 
-    /// <summary>The time of a script, or of all in a transaction. The longest pause does not count, because that may be one of the whole process.</summary>
+    /// <summary>
+    /// The time of a script, or of all in a transaction. The longest pause does not count, because that may be one of
+    /// the whole process.
+    /// </summary>
     public static readonly TimeSpan MaxTime = TimeSpan.FromMilliseconds(200);
 
     /// <summary>The beginning of the error of a script that has reached a limit.</summary>
@@ -75,7 +78,10 @@ internal sealed class LuaSandbox
         return Enter(source, default, out byte[] reply) ?? Errors.In(reply);
     }
 
-    /// <summary>Evaluates EVAL. As in Redis, the changes of a script stay if it fails. If this returns an error, the caller must take them back.</summary>
+    /// <summary>
+    /// Evaluates EVAL. As in Redis, the changes of a script stay if it fails. If this returns an error, the caller must
+    /// take them back.
+    /// </summary>
     public string? Evaluate(Call call)
     {
         byte[] reply = [];
@@ -232,7 +238,8 @@ internal sealed class LuaSandbox
         {
             _lua.RawGetInteger(1, i + 1);
             arguments[i] = _lua.ToBuffer(-1, false);
-            bytes += arguments[i].Length + Command.ArgumentOverheadBytes; // a table can have the same long string many times
+            // A table can have the same long string many times.
+            bytes += arguments[i].Length + Command.ArgumentOverheadBytes;
             _lua.Pop(1);
         }
 

@@ -3,8 +3,8 @@ using System.Collections.Concurrent;
 namespace Diststore.Server.Redis.Scripts;
 
 /// <summary>
-/// The threads of a process that run scripts, each with its interpreter. They begin with the first script. On the thread pool, a few slow
-/// scripts would hold up all requests. Thread-safe.
+/// The threads of a process that run scripts, each with its interpreter. They begin with the first script. On the
+/// thread pool, a few slow scripts would hold up all requests. Thread-safe.
 /// </summary>
 internal static class LuaThreads
 {
@@ -44,7 +44,8 @@ internal static class LuaThreads
 
     private static void Serve(BlockingCollection<Action<Lazy<LuaSandbox>>> queue)
     {
-        var lua = new Lazy<LuaSandbox>(static () => new()); // if Lua's library is missing, each call fails with that error
+        // If Lua's library is missing, each call fails with that error.
+        var lua = new Lazy<LuaSandbox>(static () => new());
         foreach (Action<Lazy<LuaSandbox>> work in queue.GetConsumingEnumerable())
         {
             work(lua);

@@ -7,9 +7,9 @@ using Diststore.Server.Redis.Sessions;
 namespace Diststore.Server.Redis.Scripts;
 
 /// <summary>
-/// Runs the scripts of a process in rounds. A round loads keys from the primary, evaluates scripts here, and commits their changes unless a
-/// key has changed meanwhile; then it is repeated. Scripts with the same first key share a round. Otherwise only one of the clients of a
-/// hot key would win each round. Thread-safe.
+/// Runs the scripts of a process in rounds. A round loads keys from the primary, evaluates scripts here, and commits
+/// their changes unless a key has changed meanwhile; then it is repeated. Scripts with the same first key share a
+/// round. Otherwise only one of the clients of a hot key would win each round. Thread-safe.
 /// </summary>
 [SuppressMessage(
     "Reliability",
@@ -28,13 +28,17 @@ internal sealed class ScriptRunner(Backend backend)
     private static readonly TimeSpan LastStart = Backend.MaxWait - TimeSpan.FromMilliseconds(500);
 
     private readonly SemaphoreSlim _rounds = new(MaxRounds);
-    private readonly Dictionary<string, List<Job>> _waiting = new(StringComparer.Ordinal); // by first key; locks itself and its lists
+
+    // By first key; locks itself and its lists.
+    private readonly Dictionary<string, List<Job>> _waiting = new(StringComparer.Ordinal);
     private long _repeats; // interlocked
 
     /// <summary>The number of times that a script was evaluated in vain, because one of its keys had changed.</summary>
     public long Repeats => Interlocked.Read(ref _repeats);
 
-    /// <summary>Runs the first commands of a client, at least one. They are scripts, or transactions with scripts.</summary>
+    /// <summary>
+    /// Runs the first commands of a client, at least one. They are scripts, or transactions with scripts.
+    /// </summary>
     /// <param name="commands">The commands, with EVAL in the place of EVALSHA.</param>
     /// <param name="began">The timestamp at which they began.</param>
     /// <param name="clientGone">Shortens their wait to <see cref="Backend.MaxWaitWithoutClient"/>.</param>
@@ -67,8 +71,8 @@ internal sealed class ScriptRunner(Backend backend)
         string? Compile(LuaSandbox lua) => lua.Compile(source);
     }
 
-    // Returns the first commands of the first jobs, within the bounds of a run. After a failed round, only those that need no other keys
-    // than the very first: they can succeed whatever happens to the other keys.
+    // Returns the first commands of the first jobs, within the bounds of a run. After a failed round, only those that
+    // need no other keys than the very first: they can succeed whatever happens to the other keys.
     private static List<(Job Job, Command Command)> Take(List<Job> jobs, bool hasFailed, out string[] keys)
     {
         var round = new List<(Job, Command)>();

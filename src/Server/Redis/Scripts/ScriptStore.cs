@@ -7,7 +7,10 @@ using Diststore.Server.Redis.Sessions;
 
 namespace Diststore.Server.Redis.Scripts;
 
-/// <summary>The scripts of the cluster. Each is a key that is named by its digest, so every node knows it, and reads its copy. Thread-safe.</summary>
+/// <summary>
+/// The scripts of the cluster. Each is a key that is named by its digest, so every node knows it, and reads its copy.
+/// Thread-safe.
+/// </summary>
 internal sealed class ScriptStore(Backend backend)
 {
     /// <summary>The prefix of the keys. No database has them.</summary>
@@ -94,7 +97,9 @@ internal sealed class ScriptStore(Backend backend)
         }
     }
 
-    /// <summary>Returns a command or a transaction with EVAL in the place of EVALSHA, and stores the scripts of EVAL.</summary>
+    /// <summary>
+    /// Returns a command or a transaction with EVAL in the place of EVALSHA, and stores the scripts of EVAL.
+    /// </summary>
     public ValueTask<Command> ResolveAsync(Command command, long began) => ResolveAsync(command, began, found: []);
 
     private static string NameOf(byte[] digest) => Errors.Quote(digest).ToLowerInvariant();
@@ -123,7 +128,8 @@ internal sealed class ScriptStore(Backend backend)
         switch (CommandTable.Find(command.Arguments[0])?.Name)
         {
             case "eval":
-                // The script runs even if it cannot be stored: a full store must not keep a lock. EVALSHA then tells the client.
+                // The script runs even if it cannot be stored: a full store must not keep a lock. EVALSHA then tells
+                // the client.
                 _ = await AddAsync(command.Arguments[1], expires: true, began);
                 found.Remove(DigestOf(command.Arguments[1])); // it may have been missing
                 return command;

@@ -9,14 +9,18 @@ using Microsoft.Extensions.Logging;
 
 namespace Diststore.Server.Redis.Sessions;
 
-/// <summary>The cluster as all sessions of a process use it. No call takes longer than <see cref="MaxWait"/>. Thread-safe.</summary>
+/// <summary>
+/// The cluster as all sessions of a process use it. No call takes longer than <see cref="MaxWait"/>. Thread-safe.
+/// </summary>
 /// <param name="store">The node or the gateway. For messages it must also be an <see cref="IMessageBus"/>.</param>
 /// <param name="time">The clock.</param>
 /// <param name="random">Creates tokens. Thread-safe if sessions run on several threads.</param>
 /// <param name="logger">The log.</param>
 internal sealed class Backend(IDiststore store, TimeProvider time, Random random, ILogger logger)
 {
-    /// <summary>The longest wait for a reply. After some 5 s, clients repeat a command themselves, and it could be done twice.</summary>
+    /// <summary>
+    /// The longest wait for a reply. After some 5 s, clients repeat a command themselves, and it could be done twice.
+    /// </summary>
     public static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(3);
 
     /// <summary>
@@ -167,7 +171,10 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
     public ValueTask<ListResult> ListAsync(ListQuery query, long began) =>
         WithinAsync(store.ListAsync(query), began, new ListResult(false, [], null, default, "", TooSlow));
 
-    /// <summary>Returns the result of a call, or <paramref name="late"/> if the wait of a command that began at that timestamp ends first.</summary>
+    /// <summary>
+    /// Returns the result of a call, or <paramref name="late"/> if the wait of a command that began at that timestamp
+    /// ends first.
+    /// </summary>
     public async ValueTask<T> WithinAsync<T>(ValueTask<T> call, long began, T late)
     {
         if (call.IsCompleted)
@@ -277,6 +284,8 @@ internal sealed class Backend(IDiststore store, TimeProvider time, Random random
 
 /// <summary>How a run has ended.</summary>
 /// <param name="Result">Its result, if the primary has answered.</param>
-/// <param name="Error">Otherwise the error. It begins with UNKNOWN if the run may take effect, and else with LOADING.</param>
+/// <param name="Error">
+/// Otherwise the error. It begins with UNKNOWN if the run may take effect, and else with LOADING.
+/// </param>
 /// <param name="Unsettled">The token of a run that may still take effect. Pass it with the client's next run.</param>
 internal readonly record struct RunOutcome(RunResult? Result, string? Error = null, IdempotencyToken? Unsettled = null);

@@ -30,7 +30,9 @@ internal interface IClient
     /// <summary>Cancelled when the client has closed the connection.</summary>
     CancellationToken Gone { get; }
 
-    /// <summary>Uses a token from now on. Returns false, and changes nothing, if it is not valid or has another name.</summary>
+    /// <summary>
+    /// Uses a token from now on. Returns false, and changes nothing, if it is not valid or has another name.
+    /// </summary>
     bool TryAuthenticate(string name, string token);
 
     /// <summary>Forgets the token.</summary>

@@ -37,7 +37,8 @@ internal sealed class KeyScans(Backend backend, IClient client, int database, Re
         return other.StartsWith(prefix, StringComparison.Ordinal) ? other : null;
     }
 
-    // Pages are in the order of the keys, so the scan ends even if its keys are rewritten. The primary keeps the cursors, so they work at every node.
+    // Pages are in the order of the keys, so the scan ends even if its keys are rewritten. The primary keeps the
+    // cursors, so they work at every node.
     private async Task<string?> ScanAsync(byte[][] arguments)
     {
         if (ScanOptions.Read(arguments, cursorAt: 1, out ScanOptions options) is { } error)

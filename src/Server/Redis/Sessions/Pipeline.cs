@@ -35,8 +35,9 @@ internal readonly record struct Step(
 }
 
 /// <summary>
-/// Executes the commands of one client in their order. Reads use the entries that the port returns. A write goes to the primary in one run with
-/// all commands behind it, up to a script or a message. The next run waits for the answer; otherwise it could overtake the first. Not thread-safe.
+/// Executes the commands of one client in their order. Reads use the entries that the port returns. A write goes to the
+/// primary in one run with all commands behind it, up to a script or a message. The next run waits for the answer;
+/// otherwise it could overtake the first. Not thread-safe.
 /// </summary>
 internal sealed class Pipeline(Backend backend, IClient client, RespWriter replies)
 {
@@ -56,8 +57,8 @@ internal sealed class Pipeline(Backend backend, IClient client, RespWriter repli
     private IdempotencyToken? _unsettled;
 
     /// <summary>
-    /// Whether the cluster has failed a command. All waiting ones then fail at once. Otherwise their waits would add up, and a write could
-    /// take effect long after its client has repeated it.
+    /// Whether the cluster has failed a command. All waiting ones then fail at once. Otherwise their waits would add
+    /// up, and a write could take effect long after its client has repeated it.
     /// </summary>
     public bool HasFailed { get; private set; }
 

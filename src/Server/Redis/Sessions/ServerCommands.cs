@@ -5,7 +5,9 @@ using Diststore.Server.Redis.Protocol;
 
 namespace Diststore.Server.Redis.Sessions;
 
-/// <summary>The commands that concern the connection or describe the server, with what they set. Not thread-safe.</summary>
+/// <summary>
+/// The commands that concern the connection or describe the server, with what they set. Not thread-safe.
+/// </summary>
 /// <param name="backend">The cluster.</param>
 /// <param name="client">The connection.</param>
 /// <param name="reply">Receives the replies. Its protocol is that of the session.</param>

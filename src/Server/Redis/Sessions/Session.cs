@@ -7,8 +7,8 @@ using Diststore.Server.Redis.Pushes;
 namespace Diststore.Server.Redis.Sessions;
 
 /// <summary>
-/// The state of one client: its database, its transaction and its watched keys. It checks each command and passes it to the
-/// <see cref="Pipeline"/>. Knows no sockets. Not thread-safe.
+/// The state of one client: its database, its transaction and its watched keys. It checks each command and passes it to
+/// the <see cref="Pipeline"/>. Knows no sockets. Not thread-safe.
 /// </summary>
 internal sealed class Session
 {
@@ -27,7 +27,9 @@ internal sealed class Session
     private readonly Dictionary<string, LogPosition> _watched = new(StringComparer.Ordinal);
     private int _requestBytes;
     private int _watchedBytes;
-    private bool _waitsForPipeline; // its last command, such as WATCH or SUBSCRIBE, changes the meaning of the next ones
+
+    // Its last command, such as WATCH or SUBSCRIBE, changes the meaning of the next ones.
+    private bool _waitsForPipeline;
     private PushCommands? _pushes;
     private bool _hasWatchFailed;
     private int? _selectedByExec; // the database after the pipeline's last command, if that transaction runs
@@ -74,8 +76,8 @@ internal sealed class Session
     private bool IsOnlySubscriber => _pushes is { IsSubscribed: true } && _known.Protocol == 2;
 
     /// <summary>
-    /// Moves about so many bytes of pushes to the replies, unless a command is under way. Otherwise the invalidation of a key could overtake
-    /// the reply with its former value.
+    /// Moves about so many bytes of pushes to the replies, unless a command is under way. Otherwise the invalidation of
+    /// a key could overtake the reply with its former value.
     /// </summary>
     public void TakePushes(int bytes)
     {
@@ -111,7 +113,9 @@ internal sealed class Session
         Replies.Error(error);
     }
 
-    /// <summary>Executes at least one waiting command. Returns after a hundred, or when there are many replies.</summary>
+    /// <summary>
+    /// Executes at least one waiting command. Returns after a hundred, or when there are many replies.
+    /// </summary>
     public async ValueTask ExecuteAsync()
     {
         for (int i = 0; i < Pipeline.MaxCommandsAtOnce && HasCommands && (i == 0 || _pipeline.HasRoomForReplies); i++)

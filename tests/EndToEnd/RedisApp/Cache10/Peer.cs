@@ -26,7 +26,10 @@ internal static class Peer
             .WithRedisDistributedLocker(options => options.ConfigurationOptions = redis);
     }
 
-    /// <summary>Serves a SignalR hub with one client, and a FusionCache. Prints the URL and the client's id, and runs until it is killed.</summary>
+    /// <summary>
+    /// Serves a SignalR hub with one client, and a FusionCache. Prints the URL and the client's id, and runs until it
+    /// is killed.
+    /// </summary>
     public static async Task ServeAsync(WebApplication app, ConfigurationOptions redis)
     {
         redis.ReconnectRetryPolicy = new LinearRetry(500); // otherwise a restarted node would be noticed late
@@ -66,7 +69,10 @@ internal static class Peer
         await app.WaitForShutdownAsync();
     }
 
-    /// <summary>Adds a data protection key, and writes a payload to the working directory. Prints all payloads there when there are so many.</summary>
+    /// <summary>
+    /// Adds a data protection key, and writes a payload to the working directory. Prints all payloads there when there
+    /// are so many.
+    /// </summary>
     public static async Task ProtectAsync(ConfigurationOptions redis, string text, int payloads)
     {
         var services = new ServiceCollection();
