@@ -11,13 +11,13 @@ namespace Diststore.Contracts;
 
 /// <summary>
 /// Serializes an entry as one block of bytes. Codecs that Orleans generates track each object, to write it only once.
-/// In a sync with thousands of entries a page, this tracking would dominate the cost.
+/// In a sync with thousands of entries per page, this tracking would dominate the cost.
 /// <para>
 /// Format: version, flags (1: tombstone, 2: expires, 4: has a media type), UTC ticks of the expiry, media type, key,
-/// value. Numbers are little-endian. Texts are UTF-8 after their length.
+/// value. Numbers are little-endian. A string is written as its length, followed by its UTF-8 bytes.
 /// </para>
 /// <para>
-/// The methods are generic, so the published native code lacks them. <c>AggressiveOptimization</c> skips the slow first
+/// The methods are generic, so they are not compiled ahead of time. <c>AggressiveOptimization</c> skips the slow first
 /// tier of the JIT compiler, which would last for most of a sync.
 /// </para>
 /// </summary>
@@ -27,7 +27,7 @@ public sealed class EntryCodec : IFieldCodec<Entry>
     private const byte TombstoneFlag = 1;
     private const byte ExpiresFlag = 2;
     private const byte ContentTypeFlag = 4;
-    private const int MaxBytesOnStack = 256; // of one text
+    private const int MaxBytesOnStack = 256; // for one string
     private const int FixedBytes = (2 * sizeof(long)) + 1 + sizeof(int); // version, flags, length of the key
 
     /// <inheritdoc/>
@@ -50,23 +50,17 @@ public sealed class EntryCodec : IFieldCodec<Entry>
         writer.WriteFieldHeader(fieldIdDelta, expectedType, typeof(Entry), WireType.LengthPrefixed);
         int keyBytes = Encoding.UTF8.GetByteCount(value.Key);
         int contentTypeBytes = value.ContentType is null ? 0 : Encoding.UTF8.GetByteCount(value.ContentType);
-        int extra =
-            (value.ExpiresAt is null ? 0 : sizeof(long))
-            + (value.ContentType is null ? 0 : sizeof(int) + contentTypeBytes);
-        writer.WriteVarUInt32((uint)(FixedBytes + extra + keyBytes + (value.Value?.Length ?? 0)));
+        int expiryFieldBytes = value.ExpiresAt is null ? 0 : sizeof(long);
+        int contentTypeFieldBytes = value.ContentType is null ? 0 : sizeof(int) + contentTypeBytes;
+        int valueBytes = value.Value?.Length ?? 0;
+        writer.WriteVarUInt32((uint)(FixedBytes + expiryFieldBytes + contentTypeFieldBytes + keyBytes + valueBytes));
 
         writer.WriteInt64(value.Version.Epoch);
         writer.WriteInt64(value.Version.Sequence);
-        writer.WriteByte(
-            (byte)(
-                (value.IsTombstone ? TombstoneFlag : 0)
-                | (value.ExpiresAt is null ? 0 : ExpiresFlag)
-                | (value.ContentType is null ? 0 : ContentTypeFlag)
-            )
-        );
-        if (value.ExpiresAt is { } at)
+        writer.WriteByte(FlagsOf(value));
+        if (value.ExpiresAt is { } expiresAt)
         {
-            writer.WriteInt64(at.UtcTicks);
+            writer.WriteInt64(expiresAt.UtcTicks);
         }
 
         if (value.ContentType is not null)
@@ -80,22 +74,33 @@ public sealed class EntryCodec : IFieldCodec<Entry>
         writer.Write(value.Value);
     }
 
-    // Orleans' own method for texts throws if a text of 512 bytes or more begins with a character that does not fit
-    // into the rest of the buffer's segment.
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static byte FlagsOf(Entry entry)
+    {
+        int tombstone = entry.IsTombstone ? TombstoneFlag : 0;
+        int expires = entry.ExpiresAt is null ? 0 : ExpiresFlag;
+        int contentType = entry.ContentType is null ? 0 : ContentTypeFlag;
+        return (byte)(tombstone | expires | contentType);
+    }
+
+    // Replaces Orleans' method for strings, which has a bug. It throws if a string has 512 bytes or more, and its first
+    // character does not fit into the rest of the buffer's segment.
     private static void WriteText<TBufferWriter>(ref Writer<TBufferWriter> writer, string text, int bytes)
         where TBufferWriter : IBufferWriter<byte>
     {
         if (bytes <= MaxBytesOnStack)
         {
             Span<byte> buffer = stackalloc byte[MaxBytesOnStack];
-            writer.Write(buffer[..Encoding.UTF8.GetBytes(text, buffer)]);
+            Encoding.UTF8.GetBytes(text, buffer);
+            writer.Write(buffer[..bytes]);
             return;
         }
 
         byte[] rented = ArrayPool<byte>.Shared.Rent(bytes);
         try
         {
-            writer.Write(rented.AsSpan(0, Encoding.UTF8.GetBytes(text, rented)));
+            Encoding.UTF8.GetBytes(text, rented);
+            writer.Write(rented.AsSpan(0, bytes));
         }
         finally
         {
@@ -117,15 +122,25 @@ public sealed class EntryCodec : IFieldCodec<Entry>
         uint length = reader.ReadVarUInt32();
         long end = reader.Position + length;
 
-        var version = new LogPosition(reader.ReadInt64(), reader.ReadInt64());
+        long epoch = reader.ReadInt64();
+        long sequence = reader.ReadInt64();
         byte flags = reader.ReadByte();
-        DateTimeOffset? expiresAt =
-            (flags & ExpiresFlag) != 0 ? new DateTimeOffset(reader.ReadInt64(), TimeSpan.Zero) : null;
-        string? contentType =
-            (flags & ContentTypeFlag) != 0
-                ? Entry.SharedContentType(StringCodec.ReadRaw(ref reader, reader.ReadUInt32()))
-                : null;
-        string key = StringCodec.ReadRaw(ref reader, reader.ReadUInt32());
+
+        DateTimeOffset? expiresAt = null;
+        if ((flags & ExpiresFlag) != 0)
+        {
+            expiresAt = new DateTimeOffset(reader.ReadInt64(), TimeSpan.Zero);
+        }
+
+        string? contentType = null;
+        if ((flags & ContentTypeFlag) != 0)
+        {
+            uint contentTypeBytes = reader.ReadUInt32();
+            contentType = Entry.SharedContentType(StringCodec.ReadRaw(ref reader, contentTypeBytes));
+        }
+
+        uint keyBytes = reader.ReadUInt32();
+        string key = StringCodec.ReadRaw(ref reader, keyBytes);
         long valueBytes = end - reader.Position;
         if (valueBytes < 0)
         {
@@ -135,7 +150,8 @@ public sealed class EntryCodec : IFieldCodec<Entry>
         }
 
         byte[] value = reader.ReadBytes((uint)valueBytes);
-        return new Entry(key, (flags & TombstoneFlag) != 0 ? null : value, contentType, version, expiresAt);
+        bool isTombstone = (flags & TombstoneFlag) != 0;
+        return new Entry(key, isTombstone ? null : value, contentType, new LogPosition(epoch, sequence), expiresAt);
     }
 }
 

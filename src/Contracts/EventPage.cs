@@ -13,6 +13,6 @@ public sealed record EventPage(
     [property: Id(2)] ClusterEvent[] Events
 )
 {
-    /// <summary>The page before the first one.</summary>
-    public static EventPage None { get; } = new(Guid.Empty, 0, []);
+    /// <summary>The starting point of a caller that has not read a page yet.</summary>
+    public static EventPage None { get; } = new(Log: Guid.Empty, Through: 0, Events: []);
 }

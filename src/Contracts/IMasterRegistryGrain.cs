@@ -2,11 +2,11 @@ using Diststore.Core.Model.Protocol;
 
 namespace Diststore.Contracts;
 
-/// <summary>The registry, a singleton, for nodes. The key is always 0.</summary>
+/// <summary>The registry grain, as nodes call it. It is a singleton, whose key is always 0.</summary>
 [Alias("diststore.IMasterRegistryGrain")]
 public interface IMasterRegistryGrain : IGrainWithIntegerKey, IRegistry;
 
-/// <summary>The same grain, for gateways.</summary>
+/// <summary>The registry grain, as gateways call it.</summary>
 [Alias("diststore.IMembersGrain")]
 public interface IMembersGrain : IGrainWithIntegerKey
 {

@@ -7,9 +7,9 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Contracts;
 
 /// <summary>
-/// A node, for gateways. The key is the node's name, and the grain runs only in the silo of that name. While the node
-/// shuts down, the methods of this interface throw <see cref="NodeNotFoundException"/> without any effect, and the
-/// gateway can call another node.
+/// The grain of a node, as gateways call it. The key is the node's name, and the grain runs only in the silo of that
+/// name. While the node shuts down, the methods of this interface throw <see cref="NodeNotFoundException"/> without any
+/// effect, and the gateway can call another node.
 /// </summary>
 [Alias("diststore.INodeGrain")]
 public interface INodeGrain : IGrainWithStringKey, INamedNode
@@ -44,11 +44,13 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     [Alias("GetMany")]
     Task<ReadResult[]> GetManyAsync(MultiGetRequest query);
 
-    /// <summary>Reads keys in one snapshot of the primary. Returns a first part, and which node has the rest.</summary>
+    /// <summary>
+    /// Reads keys in one snapshot of the primary. Returns the first entries, and the node that has the rest.
+    /// </summary>
     [Alias("BeginSnapshot")]
     Task<SnapshotReply> BeginSnapshotAsync(MultiGetRequest query);
 
-    /// <summary>Runs a transaction on the masters. A cancellation goes on to the primary.</summary>
+    /// <summary>Runs a transaction on the masters. The node forwards a cancellation to the primary.</summary>
     [Alias("Write")]
     Task<WriteResult> WriteAsync(Transaction transaction, CancellationToken cancellationToken = default);
 
@@ -68,11 +70,11 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     [Alias("StartBackupOfAMaster"), OperatorCall]
     Task<BackupStart> StartBackupOfAMasterAsync();
 
-    /// <summary>Returns the cluster's status in the view of this node.</summary>
+    /// <summary>Returns the cluster's status, as this node sees it.</summary>
     [Alias("GetStatus")]
     Task<ClusterStatus> GetStatusAsync();
 
-    /// <summary>Returns the activity of the cluster.</summary>
+    /// <summary>Returns the statistics of the cluster.</summary>
     [Alias("GetActivity")]
     Task<ClusterStats> GetStatsAsync();
 
@@ -80,13 +82,13 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     [Alias("GetHotKeys")]
     Task<HotKeys> GetHotKeysAsync();
 
-    /// <summary>Reports the activity of a gateway. The node shows it for a while.</summary>
+    /// <summary>Reports the statistics of a gateway. The node includes them in its own replies for a while.</summary>
     /// <param name="gateway">Identifies the process of the gateway.</param>
-    /// <param name="report">Its activity, with all lists.</param>
+    /// <param name="report">Its statistics, including the keys with the most reads.</param>
     [Alias("ReportActivity")]
     Task ReportStatsAsync(Guid gateway, ProcessStats report);
 
-    /// <summary>Keeps the role of a master that restarts within <paramref name="time"/>.</summary>
+    /// <summary>Reserves the role of a master that restarts within <paramref name="time"/>.</summary>
     [Alias("Maintain"), OperatorCall]
     Task<RoleResult> MaintainAsync(string node, TimeSpan time);
 
@@ -98,7 +100,7 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     [Alias("GetEvents")]
     Task<EventList> GetEventsAsync(int limit);
 
-    /// <summary>Records a request of an operator that the gateway has done.</summary>
+    /// <summary>Records an event for an operator's request that the gateway has completed.</summary>
     [Alias("Report"), OperatorCall]
     Task ReportAsync(OperatorRequest request);
 
@@ -113,7 +115,7 @@ public interface INodeGrain : IGrainWithStringKey, INamedNode
     static readonly TimeSpan MaxMembersWait = TimeSpan.FromSeconds(2);
 }
 
-/// <summary>The same grain, for other nodes and the registry. Gateways may not call it.</summary>
+/// <summary>The grain of a node, as other nodes and the registry call it. Gateways may not call it.</summary>
 [Alias("diststore.IPeerGrain")]
 public interface IPeerGrain : IGrainWithStringKey, IPeer
 {
@@ -121,11 +123,13 @@ public interface IPeerGrain : IGrainWithStringKey, IPeer
     [Alias("AddEvents"), ResponseTimeout(CallTimeouts.Limit)]
     Task AddEventsAsync(ClusterEvent[] events);
 
-    /// <summary>Returns the events after a revision of this node's log; all if it is another log.</summary>
+    /// <summary>
+    /// Returns the events after a revision of this node's event log. If the log's id differs, returns all events.
+    /// </summary>
     [Alias("ReadEvents"), ResponseTimeout(CallTimeouts.Limit)]
     Task<EventPage> ReadEventsAsync(Guid log, long after);
 }
 
-/// <summary>A node as its relay reaches it. The key has the names of both.</summary>
+/// <summary>Forwards calls to a node through a relay. The grain's key contains the names of both nodes.</summary>
 [Alias("diststore.IRelayGrain")]
 public interface IRelayGrain : IGrainWithStringKey, IPeer;

@@ -5,12 +5,13 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Contracts;
 
 /// <summary>
-/// The activity of a node, for other nodes. It is the same grain as <see cref="INodeGrain"/>. Gateways may not call it.
+/// Provides the statistics of a node to other nodes. It is the same grain as <see cref="INodeGrain"/>. Gateways may not
+/// call it.
 /// </summary>
 [Alias("diststore.IActivityGrain")]
 public interface IStatsGrain : IGrainWithStringKey
 {
-    /// <summary>Returns the activity of this node, and what gateways have reported to it.</summary>
+    /// <summary>Returns the statistics of this node, and those that gateways have reported to it.</summary>
     [Alias("Read"), ResponseTimeout(CallTimeouts.Limit)]
     Task<NodeStats> ReadStatsAsync(bool withKeys);
 

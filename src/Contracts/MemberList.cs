@@ -5,7 +5,7 @@ namespace Diststore.Contracts;
 /// <summary>The members of the cluster in one version of the membership.</summary>
 /// <param name="Version">Increases with each change. Restarts only with a new membership table.</param>
 /// <param name="Members">All nodes that are not declared dead. Names are unique.</param>
-/// <param name="Availability">Whether writes can be acknowledged, in the view of the node that responds.</param>
+/// <param name="Availability">Tells whether writes can be acknowledged, as the responding node sees it.</param>
 [GenerateSerializer, Immutable, Alias("diststore.memberlist")]
 public sealed record MemberList(
     [property: Id(0)] long Version,

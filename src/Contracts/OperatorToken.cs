@@ -3,34 +3,35 @@ using Orleans.Runtime;
 namespace Diststore.Contracts;
 
 /// <summary>
-/// The token with which an operator has called a gateway. It goes along with the gateway's calls to nodes, which check
-/// it themselves.
+/// The token with which an operator has called a gateway. The gateway sends it with its calls to nodes, and the nodes
+/// check it again.
 /// </summary>
 public static class OperatorToken
 {
-    private const string Name = "diststore.operator";
+    private const string ContextKey = "diststore.operator";
 
     /// <summary>
-    /// Adds the <c>Authorization</c> header of an operator's request to all calls that begin in this flow.
+    /// Adds the <c>Authorization</c> header of an operator's request to all calls that begin in the current async
+    /// context.
     /// </summary>
     public static void Attach(string? authorization)
     {
         if (authorization is not null)
         {
-            RequestContext.Set(Name, authorization);
+            RequestContext.Set(ContextKey, authorization);
         }
     }
 
     /// <summary>
-    /// Returns the header that came with a call, and removes it from the flow. Otherwise everything that the call
-    /// starts would pass it on, background work included.
+    /// Returns the header that came with a call, and removes it from the request context. Otherwise everything that the
+    /// call starts would pass it on, background work included.
     /// </summary>
     public static string? Take()
     {
-        var authorization = RequestContext.Get(Name) as string;
+        var authorization = RequestContext.Get(ContextKey) as string;
         if (authorization is not null)
         {
-            RequestContext.Remove(Name);
+            RequestContext.Remove(ContextKey);
         }
 
         return authorization;

@@ -252,7 +252,7 @@ public sealed class DiskTests
                 Answer write = await silo.Http.PutAsync("after", "1"),
                     read = await silo.Http.FetchAsync("/v1/kv/b");
                 Assert.True(write.Status == 503 && read.Status == 503, $"{write}, {read}");
-                return write.Text.Contains("the data of alone is damaged and was set aside", StringComparison.Ordinal)
+                return write.Text.Contains("the data of alone is damaged and was quarantined", StringComparison.Ordinal)
                     ? null
                     : $"{write}";
             },

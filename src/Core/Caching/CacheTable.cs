@@ -4,8 +4,8 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Core.Caching;
 
 /// <summary>
-/// The copies that a node holds in memory: bounded in bytes, each for a limited time. Reads are thread-safe, take no
-/// lock and allocate nothing. Callers must serialize writes.
+/// Holds copies in memory. Their total size is limited, and each copy expires after a limited time. Reads are
+/// thread-safe, take no lock and allocate nothing. Callers must serialize writes.
 /// </summary>
 internal sealed class CacheTable
 {
@@ -27,7 +27,7 @@ internal sealed class CacheTable
         _copies = new SieveTable<Copy>(maxBytes);
         _maxBytes = maxBytes;
         _time = time;
-        _timeToLive = Timestamps(timeToLive);
+        _timeToLive = ToTimestampUnits(timeToLive);
     }
 
     /// <summary>The number of copies, including expired ones that still take memory. Thread-safe.</summary>
@@ -57,26 +57,32 @@ internal sealed class CacheTable
     /// </summary>
     public bool TryGet(string key, [MaybeNullWhen(false)] out Entry entry, out TimeSpan? timeToLive)
     {
+        entry = null;
         timeToLive = null;
-        if (_copies.TryGet(key, out Copy? copy) && _time.GetTimestamp() is var now && now < copy.ExpiresAt)
+        if (!_copies.TryGet(key, out Copy? copy))
         {
-            if (copy.EntryExpiresAt != Never)
-            {
-                timeToLive = TimeSpan.FromSeconds((double)(copy.EntryExpiresAt - now) / _time.TimestampFrequency);
-            }
-
-            copy.MarkRead();
-            entry = copy.Entry;
-            return true;
+            return false;
         }
 
-        entry = null;
-        return false;
+        long now = _time.GetTimestamp();
+        if (now >= copy.ExpiresAt)
+        {
+            return false;
+        }
+
+        if (copy.EntryExpiresAt != Never)
+        {
+            timeToLive = TimeSpan.FromSeconds((double)(copy.EntryExpiresAt - now) / _time.TimestampFrequency);
+        }
+
+        copy.MarkRead();
+        entry = copy.Entry;
+        return true;
     }
 
     /// <summary>
-    /// Adds or renews a copy. Returns false for an entry that is older than the copy, for a tombstone, and for an entry
-    /// that has expired or exceeds the limit. The last three remove an older copy.
+    /// Adds or renews a copy. Returns false if the entry is older than the copy. If the entry is a tombstone, has
+    /// expired or is too large, removes the older copy and returns false.
     /// </summary>
     /// <param name="entry">The entry.</param>
     /// <param name="timeToLive">The entry's remaining time to live, if it is known.</param>
@@ -94,23 +100,27 @@ internal sealed class CacheTable
             return false;
         }
 
-        // If an entry expires at an unknown time, report the copy's own time to live.
         long now = _time.GetTimestamp();
-        long entryExpiresAt =
-            timeToLive is { } known ? now + Timestamps(known)
-            : entry.ExpiresAt is null ? Never
-            : now + _timeToLive;
-        _copies.Set(new Copy(entry, Math.Min(now + _timeToLive, entryExpiresAt), entryExpiresAt));
+        long entryExpiresAt = ExpiryOf(entry, timeToLive, now);
+        long copyExpiresAt = Math.Min(now + _timeToLive, entryExpiresAt);
+        _copies.Set(new Copy(entry, copyExpiresAt, entryExpiresAt));
         return true;
     }
 
     /// <summary>Removes the copy of a key if it is older than <paramref name="version"/>.</summary>
-    public bool DropOlderThan(string key, LogPosition version) =>
-        _copies.TryGet(key, out Copy? copy) && copy.Entry.Version < version && _copies.Remove(key);
+    public bool DropOlderThan(string key, LogPosition version)
+    {
+        if (!_copies.TryGet(key, out Copy? copy) || copy.Entry.Version >= version)
+        {
+            return false;
+        }
+
+        return _copies.Remove(key);
+    }
 
     /// <summary>
-    /// Removes expired copies, beginning with the oldest. Stops at the first other one, so a copy of an entry with a
-    /// short time to live can stay longer.
+    /// Removes expired copies, beginning with the oldest. Stops at the first copy that has not expired. So a newer copy
+    /// with a short time to live can stay in memory after it has expired.
     /// </summary>
     public void DropExpired()
     {
@@ -124,15 +134,32 @@ internal sealed class CacheTable
     /// <summary>Removes all copies.</summary>
     public void Clear() => _copies.Clear();
 
-    // At most half of the range, so that adding it to a timestamp never overflows.
-    private long Timestamps(TimeSpan span) =>
+    // Returns the timestamp at which the entry itself expires.
+    private long ExpiryOf(Entry entry, TimeSpan? timeToLive, long now)
+    {
+        if (timeToLive is { } remaining)
+        {
+            return now + ToTimestampUnits(remaining);
+        }
+
+        if (entry.ExpiresAt is null)
+        {
+            return Never;
+        }
+
+        // The entry expires at an unknown time, so readers get the time to live of the copy.
+        return now + _timeToLive;
+    }
+
+    // Returns at most half of long.MaxValue, so that adding it to a timestamp never overflows.
+    private long ToTimestampUnits(TimeSpan span) =>
         (long)Math.Min(span.TotalSeconds * _time.TimestampFrequency, long.MaxValue / 2.0);
 
     private sealed class Copy(Entry entry, long expiresAt, long entryExpiresAt) : SieveSlot(entry)
     {
         public readonly long ExpiresAt = expiresAt;
 
-        // Entry.ExpiresAt is not comparable: it is a time of the primary's clock.
+        // A timestamp of this process. Entry.ExpiresAt cannot be used here, because it refers to the primary's clock.
         public readonly long EntryExpiresAt = entryExpiresAt;
     }
 }

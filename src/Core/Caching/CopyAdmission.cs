@@ -18,12 +18,12 @@ internal sealed class CopyAdmission(CacheTable copies)
     /// <summary>The number of remembered deletes by prefix.</summary>
     internal const int MaxDeletes = 64;
 
-    // The latest version of each key in _changes. Invalidation datagrams count too: an older value that arrives after
-    // one would otherwise be served until the next poll.
-    private readonly Dictionary<string, LogPosition> _latest = new(StringComparer.Ordinal);
+    // The latest version of each key in _changes, including the changes from invalidation datagrams. Otherwise an older
+    // value that arrives after such a datagram would be served until the next poll.
+    private readonly Dictionary<string, LogPosition> _latestVersions = new(StringComparer.Ordinal);
     private readonly Queue<ChangedKey> _changes = new();
     private readonly Queue<DeletedKeys> _deletes = new();
-    private long _changesSince; // all later changes are in _changes
+    private long _changesSince; // _changes has all changes after this sequence
 
     /// <summary>All changes through this position are known; <see langword="null"/> if none are.</summary>
     public LogPosition? CompleteThrough { get; private set; }
@@ -44,22 +44,30 @@ internal sealed class CopyAdmission(CacheTable copies)
             return false;
         }
 
-        bool isCovered =
-            CompleteThrough is { } through
-            && (currentAt.Sequence >= through.Sequence || currentAt.Sequence >= _changesSince);
-        return isCovered && !IsOutdated(entry) && copies.TryAdd(entry, timeToLive);
+        if (!KnowsChangesAfter(currentAt) || IsOutdated(entry))
+        {
+            return false;
+        }
+
+        return copies.TryAdd(entry, timeToLive);
     }
 
     /// <summary>Returns whether a newer change of the key is known.</summary>
-    public bool IsOutdated(Entry entry) =>
-        (_latest.TryGetValue(entry.Key, out LogPosition latest) && latest > entry.Version)
-        || _deletes.Any(deleted => entry.Version <= deleted.DeletedThrough && deleted.Holds(entry.Key));
+    public bool IsOutdated(Entry entry)
+    {
+        if (_latestVersions.TryGetValue(entry.Key, out LogPosition latest) && latest > entry.Version)
+        {
+            return true;
+        }
+
+        return _deletes.Any(deleted => entry.Version <= deleted.DeletedThrough && deleted.Holds(entry.Key));
+    }
 
     /// <summary>Records a change. Removes an older copy, and rejects older entries that arrive later.</summary>
     public void OnChanged(ChangedKey change)
     {
         copies.DropOlderThan(change.Key, change.Version);
-        if (_latest.TryGetValue(change.Key, out LogPosition latest) && latest >= change.Version)
+        if (_latestVersions.TryGetValue(change.Key, out LogPosition latest) && latest >= change.Version)
         {
             return;
         }
@@ -69,7 +77,7 @@ internal sealed class CopyAdmission(CacheTable copies)
             RemoveOldestChange();
         }
 
-        _latest[change.Key] = change.Version;
+        _latestVersions[change.Key] = change.Version;
         _changes.Enqueue(change);
     }
 
@@ -90,7 +98,9 @@ internal sealed class CopyAdmission(CacheTable copies)
         if (page.RequiresReset || page.History != History || CompleteThrough is null)
         {
             Clear();
-            (History, CompleteThrough, _changesSince) = (page.History, page.Through, page.Through.Sequence);
+            History = page.History;
+            CompleteThrough = page.Through;
+            _changesSince = page.Through.Sequence;
             return true;
         }
 
@@ -107,19 +117,30 @@ internal sealed class CopyAdmission(CacheTable copies)
     public void Clear()
     {
         copies.Clear();
-        _latest.Clear();
+        _latestVersions.Clear();
         _changes.Clear();
         _deletes.Clear();
         CompleteThrough = null;
+    }
+
+    // Returns true if every change between the position and CompleteThrough is still remembered.
+    private bool KnowsChangesAfter(LogPosition position)
+    {
+        if (CompleteThrough is not { } through)
+        {
+            return false;
+        }
+
+        return position.Sequence >= through.Sequence || position.Sequence >= _changesSince;
     }
 
     private void RemoveOldestChange()
     {
         ChangedKey oldest = _changes.Dequeue();
         _changesSince = Math.Max(_changesSince, oldest.Version.Sequence);
-        if (_latest.GetValueOrDefault(oldest.Key) == oldest.Version)
+        if (_latestVersions.GetValueOrDefault(oldest.Key) == oldest.Version)
         {
-            _latest.Remove(oldest.Key);
+            _latestVersions.Remove(oldest.Key);
         }
     }
 }

@@ -5,16 +5,17 @@ using Diststore.Core.Model.Protocol;
 namespace Diststore.Core.Caching;
 
 /// <summary>
-/// Serves reads with bounded staleness from copies: at a node that is no master, and at a gateway. A poller feeds it
-/// the changes of an upstream: the primary, or for a gateway any node. Thread-safe; reads take no lock.
+/// Serves reads with bounded staleness from copies. Gateways use it, and so do nodes that are not masters. A poller
+/// fetches the changes from an upstream: a node polls the primary, and a gateway polls any node. Thread-safe; reads
+/// take no lock.
 /// <para>
-/// A reader takes the freshness first and the value after it. A writer removes changed copies before it raises the
+/// A reader reads the freshness before it reads the value. A writer removes changed copies before it raises the
 /// freshness. Therefore a value is never older than reported.
 /// </para>
 /// </summary>
 internal sealed class LocalCache
 {
-    private const int MaxKeysPerSlice = 10_000; // keys that OnDeletedAsync checks before it yields
+    private const int MaxKeysPerYield = 10_000; // keys that OnDeletedAsync checks before it yields
 
     private readonly Lock _lock = new();
     private readonly TimeProvider _time;
@@ -48,7 +49,7 @@ internal sealed class LocalCache
     /// <summary>Finds a copy. The result reports its freshness.</summary>
     public LookupResult Find(string key)
     {
-        // The state is from before the look-up, so the copy is at least that fresh.
+        // The state is read before the copy, so the copy is at least as fresh as the state says.
         CopyState state = _state;
         _table.TryGet(key, out Entry? copy, out TimeSpan? timeToLive);
         return new LookupResult(
@@ -70,7 +71,7 @@ internal sealed class LocalCache
     /// <param name="requested">The value of <see cref="CurrentState"/> when the request was sent.</param>
     /// <param name="page">The changes.</param>
     /// <param name="sent">
-    /// When the request was sent. The copies are then current as of that time, less the page's age.
+    /// When the request was sent. The copies are then current as of that time, minus the page's age.
     /// </param>
     public AdvanceResult Advance(CopyState requested, InvalidationPage page, FreshnessTimestamp sent)
     {
@@ -82,11 +83,13 @@ internal sealed class LocalCache
             }
 
             bool wasReset = _admission.Advance(page);
-            FreshnessTimestamp before = wasReset ? FreshnessTimestamp.Never : _state.CurrentAsOf;
-            FreshnessTimestamp after = page.IsComplete
-                ? FreshnessTimestamp.Later(before, sent.Minus(page.Age, _time))
-                : before;
-            _state = new CopyState(page.History, _admission.CompleteThrough, after);
+            FreshnessTimestamp currentAsOf = wasReset ? FreshnessTimestamp.Never : _state.CurrentAsOf;
+            if (page.IsComplete)
+            {
+                currentAsOf = FreshnessTimestamp.Later(currentAsOf, sent.Minus(page.Age, _time));
+            }
+
+            _state = new CopyState(page.History, _admission.CompleteThrough, currentAsOf);
             return wasReset ? AdvanceResult.Reset : AdvanceResult.Advanced;
         }
     }
@@ -101,8 +104,8 @@ internal sealed class LocalCache
     }
 
     /// <summary>
-    /// Removes older copies after this process has deleted keys by prefix. The keys are scanned only if the copies are
-    /// not current through <paramref name="last"/>: otherwise the poller has removed them.
+    /// Removes older copies after this process has deleted keys by prefix. If the copies are already current through
+    /// <paramref name="last"/>, the poller has removed them, and no scan is needed.
     /// </summary>
     public async Task OnDeletedAsync(DeletedKeys deleted, LogPosition last)
     {
@@ -115,7 +118,7 @@ internal sealed class LocalCache
             }
         }
 
-        var next = new LogPosition(deleted.DeletedThrough.Epoch, deleted.DeletedThrough.Sequence + 1);
+        var afterDelete = new LogPosition(deleted.DeletedThrough.Epoch, deleted.DeletedThrough.Sequence + 1);
         int checkedKeys = 0;
         foreach (string key in _table.Keys)
         {
@@ -123,11 +126,12 @@ internal sealed class LocalCache
             {
                 lock (_lock)
                 {
-                    _table.DropOlderThan(key, next);
+                    _table.DropOlderThan(key, afterDelete);
                 }
             }
 
-            if (++checkedKeys % MaxKeysPerSlice == 0)
+            checkedKeys++;
+            if (checkedKeys % MaxKeysPerYield == 0)
             {
                 await Task.Yield();
             }
@@ -171,24 +175,14 @@ internal sealed class LocalCache
         for (int i = 0; i < transaction.Operations.Length; i++)
         {
             LogPosition version = result.Results is { } results ? results[i].Version : result.Version;
-            Write write = transaction.Operations[i];
+            if (version == LogPosition.Zero)
+            {
+                continue; // the operation has changed nothing
+            }
 
-            // Only the masters know the result of a touch or an addition. Only the primary's clock is compared with
-            // ExpiresAt. A replayed write may be old, and its time to live has begun then.
-            bool isKnown =
-                !result.IsReplay && write is { Kind: WriteKind.PutOrDelete, Value: not null, ExpiresAt: null };
-            if (
-                version != LogPosition.Zero
-                && !(
-                    isKnown
-                    && TryAdd(
-                        new Entry(write.Key, write.Value, write.ContentType, version),
-                        result.History,
-                        version,
-                        write.TimeToLive - elapsed
-                    )
-                )
-            )
+            Write write = transaction.Operations[i];
+            bool wasCached = TryAddWritten(write, version, result, elapsed);
+            if (!wasCached)
             {
                 OnChanged(new ChangedKey(write.Key, version));
             }
@@ -196,15 +190,24 @@ internal sealed class LocalCache
     }
 
     /// <summary>
-    /// Returns the maximum age to request if a fetched entry cannot be served, else <see langword="null"/>. The node's
-    /// own bound can be wider than <paramref name="bound"/>. A node that lags behind can return a key that was deleted
-    /// from here.
+    /// Checks an entry that a gateway has fetched from a node. Returns <see langword="null"/> if the gateway can serve
+    /// it, otherwise the maximum age for a second fetch. The entry can be too old, because the node's staleness bound
+    /// can be longer than <paramref name="bound"/>. It can also be outdated by a change that this cache already knows.
     /// </summary>
-    public TimeSpan? NeedsFresher(in ReadResult result, TimeSpan bound) =>
-        result is not { Outcome: ReadOutcome.Found, Entry: { } entry } ? null
-        : IsOutdated(entry) ? TimeSpan.Zero
-        : result.Age > bound ? bound
-        : null;
+    public TimeSpan? NeedsFresher(in ReadResult result, TimeSpan bound)
+    {
+        if (result.Outcome != ReadOutcome.Found || result.Entry is null)
+        {
+            return null;
+        }
+
+        if (IsOutdated(result.Entry))
+        {
+            return TimeSpan.Zero;
+        }
+
+        return result.Age > bound ? bound : null;
+    }
 
     /// <inheritdoc cref="CacheTable.DropExpired"/>
     public void DropExpired()
@@ -215,7 +218,7 @@ internal sealed class LocalCache
         }
     }
 
-    /// <summary>Removes all copies. None is kept or served until the next response of the upstream.</summary>
+    /// <summary>Removes all copies. The cache accepts no new ones until the next response of the upstream.</summary>
     public void Clear()
     {
         lock (_lock)
@@ -223,6 +226,31 @@ internal sealed class LocalCache
             _admission.Clear();
             _state = CopyState.Empty with { History = _admission.History };
         }
+    }
+
+    // Caches the value of an acknowledged write, if this process knows the resulting entry.
+    private bool TryAddWritten(Write write, LogPosition version, in WriteResult result, TimeSpan elapsed)
+    {
+        // A replayed write may be old, so its remaining time to live is unknown.
+        if (result.IsReplay)
+        {
+            return false;
+        }
+
+        // A delete leaves no value, and only the masters know the result of a touch or an addition.
+        if (write.Kind != WriteKind.PutOrDelete || write.Value is null)
+        {
+            return false;
+        }
+
+        // ExpiresAt refers to the primary's clock, which this process does not have.
+        if (write.ExpiresAt is not null)
+        {
+            return false;
+        }
+
+        var entry = new Entry(write.Key, write.Value, write.ContentType, version);
+        return TryAdd(entry, result.History, currentAt: version, write.TimeToLive - elapsed);
     }
 
     /// <summary>The effect of a response of the upstream.</summary>
@@ -243,7 +271,7 @@ internal sealed class LocalCache
     /// <param name="CompleteThrough">
     /// All changes through this position are known; <see langword="null"/> if none are.
     /// </param>
-    /// <param name="CurrentAsOf">When the copies were surely current.</param>
+    /// <param name="CurrentAsOf">The time at which the copies were last known to be current.</param>
     internal sealed record CopyState(Guid History, LogPosition? CompleteThrough, FreshnessTimestamp CurrentAsOf)
     {
         public static CopyState Empty { get; } = new(Guid.Empty, null, FreshnessTimestamp.Never);

@@ -11,7 +11,7 @@ internal enum ReadSourceKind
     /// <summary>Its copies.</summary>
     Copies = 1,
 
-    /// <summary>Its store, as a secondary. It has at best an upper bound of the primary's clock.</summary>
+    /// <summary>Its store, as a secondary. Entries expire by an estimate of the primary's clock.</summary>
     Store = 2,
 
     /// <summary>Its store, as the primary. Entries expire by its own clock.</summary>
@@ -19,15 +19,15 @@ internal enum ReadSourceKind
 }
 
 /// <summary>
-/// Where reads are served from, and how fresh that source is. Thread-safe: a reader takes this snapshot first and the
-/// value after it. The node scheduler removes outdated data before it publishes the next snapshot. Therefore a value is
-/// never older than reported.
+/// A snapshot of the source of local reads, and of its freshness. Thread-safe. A reader reads this snapshot before it
+/// reads the value. The node scheduler removes outdated data before it publishes the next snapshot. Therefore a value
+/// is never older than reported.
 /// </summary>
 /// <param name="Kind">The source.</param>
 /// <param name="History">The history id of a master's store.</param>
 /// <param name="CurrentAsOf">
-/// When a master's store was surely current; always if no other node can be promoted. <see cref="LocalCache"/> has the
-/// freshness of copies.
+/// The time at which a master's store was last known to be current. It is <see cref="FreshnessTimestamp.Always"/> if no
+/// other node can be promoted. <see cref="LocalCache"/> has the freshness of copies.
 /// </param>
 /// <param name="Clock">An estimate of the primary's clock, for a secondary.</param>
 internal sealed record ReadSource(
@@ -42,12 +42,14 @@ internal sealed record ReadSource(
 
     public bool IsFromStore => Kind is ReadSourceKind.Store or ReadSourceKind.StoreAsPrimary;
 
-    /// <summary>How old the data of a master can be; <see cref="TimeSpan.MaxValue"/> if that is unknown.</summary>
+    /// <summary>
+    /// Returns the maximum age of a master's data; <see cref="TimeSpan.MaxValue"/> if that is unknown.
+    /// </summary>
     public TimeSpan Age(TimeProvider time) => CurrentAsOf.Age(time);
 
     /// <summary>
-    /// The primary's clock or an upper bound of it; <see langword="null"/> if it is unknown. Entries that expire cannot
-    /// be served without it.
+    /// Returns the primary's clock or an upper bound of it; <see langword="null"/> if it is unknown. Entries that
+    /// expire cannot be served without it.
     /// </summary>
     public DateTimeOffset? PrimaryNow(TimeProvider time) =>
         Kind == ReadSourceKind.StoreAsPrimary ? time.GetUtcNow() : Clock?.UpperBound(time);
@@ -61,8 +63,10 @@ internal sealed record ReadSource(
 /// <param name="Sent">When the request was sent.</param>
 internal sealed record PrimaryClockEstimate(DateTimeOffset PrimaryClock, FreshnessTimestamp Sent)
 {
-    public DateTimeOffset UpperBound(TimeProvider time) =>
-        Sent.Age(time) is var since && since < DateTimeOffset.MaxValue - PrimaryClock
-            ? PrimaryClock + since
-            : DateTimeOffset.MaxValue;
+    public DateTimeOffset UpperBound(TimeProvider time)
+    {
+        TimeSpan elapsed = Sent.Age(time);
+        bool wouldOverflow = elapsed >= DateTimeOffset.MaxValue - PrimaryClock;
+        return wouldOverflow ? DateTimeOffset.MaxValue : PrimaryClock + elapsed;
+    }
 }

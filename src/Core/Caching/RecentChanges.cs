@@ -10,7 +10,7 @@ namespace Diststore.Core.Caching;
 /// </summary>
 internal sealed class RecentChanges
 {
-    /// <summary>The number of changes. Older ones must be read from the change index.</summary>
+    /// <summary>The maximum number of changes in memory. Older ones must be read from the change index.</summary>
     public const int MaxChanges = 1 << 15;
 
     private const int MaxPageChanges = 4096;
@@ -20,9 +20,9 @@ internal sealed class RecentChanges
 
     // Change number n is at _ring[n % MaxChanges].
     private ChangedKey[] _ring = []; // allocated for the first change
-    private long _end; // the number of the next change
-    private long _oldest; // the number of the oldest change
-    private long _since; // all changes after this sequence are here
+    private long _nextNumber; // the number of the next change
+    private long _oldestNumber; // the number of the oldest change
+    private long _completeAfter; // all changes after this sequence are here
 
     /// <summary>The history id of the changes.</summary>
     public Guid History { get; private set; }
@@ -33,12 +33,15 @@ internal sealed class RecentChanges
     /// <summary>Removes all changes and continues from a position.</summary>
     public void Reset(Guid history, LogPosition position)
     {
-        (History, End, _since, _oldest) = (history, position, position.Sequence, _end);
+        History = history;
+        End = position;
+        _completeAfter = position.Sequence;
+        _oldestNumber = _nextNumber;
     }
 
     /// <summary>
-    /// Adds a batch of the log. A batch that is already included is ignored. After a gap, all changes are removed, and
-    /// the next batch continues after this one.
+    /// Adds a batch of the log. A batch that is already included is ignored. If earlier batches are missing, removes
+    /// all changes and continues after this batch.
     /// </summary>
     public void Add(Batch batch)
     {
@@ -78,31 +81,38 @@ internal sealed class RecentChanges
     /// </summary>
     public InvalidationPage PageAfter(LogPosition? since, TimeSpan age)
     {
-        if (since is not { } position || position.Sequence < _since)
+        if (since is not { } position || position.Sequence < _completeAfter)
         {
             return new InvalidationPage(History, [], End, IsComplete: true, RequiresReset: true, age);
         }
 
-        long first = FirstAfter(position.Sequence);
+        long number = FirstAfter(position.Sequence);
         ImmutableArray<ChangedKey>.Builder page = ImmutableArray.CreateBuilder<ChangedKey>();
         int characters = 0;
-        for (
-            long number = first;
-            number < _end && page.Count < MaxPageChanges && characters < MaxPageCharacters;
-            number++
-        )
+        while (number < _nextNumber && page.Count < MaxPageChanges && characters < MaxPageCharacters)
         {
-            page.Add(At(number));
-            characters += At(number).Key.Length;
+            ChangedKey change = At(number);
+            page.Add(change);
+            characters += change.Key.Length;
+            number++;
         }
 
         ImmutableArray<ChangedKey> changes = page.DrainToImmutable();
-        bool isComplete = first + changes.Length == _end;
-        LogPosition through =
-            !isComplete ? changes[^1].Version
-            : position.Sequence > End.Sequence ? position
-            : End;
-        return new InvalidationPage(History, changes, through, isComplete, RequiresReset: false, age);
+        if (number < _nextNumber)
+        {
+            return new InvalidationPage(
+                History,
+                changes,
+                changes[^1].Version,
+                IsComplete: false,
+                RequiresReset: false,
+                age
+            );
+        }
+
+        // The caller may be ahead of this node, and its position must not move back.
+        LogPosition through = position.Sequence > End.Sequence ? position : End;
+        return new InvalidationPage(History, changes, through, IsComplete: true, RequiresReset: false, age);
     }
 
     private void Add(ChangedKey change)
@@ -112,23 +122,34 @@ internal sealed class RecentChanges
             _ring = new ChangedKey[MaxChanges];
         }
 
-        if (_end - _oldest == MaxChanges)
+        if (_nextNumber - _oldestNumber == MaxChanges)
         {
-            _since = At(_oldest++).Version.Sequence;
+            _completeAfter = At(_oldestNumber).Version.Sequence;
+            _oldestNumber++;
         }
 
-        _ring[_end++ % MaxChanges] = change;
+        _ring[_nextNumber % MaxChanges] = change;
+        _nextNumber++;
     }
 
     private ChangedKey At(long number) => _ring[number % MaxChanges];
 
-    private long FirstAfter(long since)
+    // Returns the number of the first change after a sequence, by binary search.
+    private long FirstAfter(long sequence)
     {
-        (long low, long high) = (_oldest, _end);
+        long low = _oldestNumber;
+        long high = _nextNumber;
         while (low < high)
         {
             long middle = low + ((high - low) / 2);
-            (low, high) = At(middle).Version.Sequence > since ? (low, middle) : (middle + 1, high);
+            if (At(middle).Version.Sequence > sequence)
+            {
+                high = middle;
+            }
+            else
+            {
+                low = middle + 1;
+            }
         }
 
         return low;

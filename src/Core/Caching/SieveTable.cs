@@ -15,14 +15,18 @@ internal sealed class SieveTable<TSlot>
     private readonly ConcurrentDictionary<string, TSlot> _slots = new(StringComparer.Ordinal);
     private readonly long _maxBytes;
 
-    // Joins the two ends of the queue: the oldest slot is _end.Newer, the newest slot is _end.Older.
-    private readonly SieveSlot _end = new(null!);
+    // The slots form a circular linked list. The oldest slot is _sentinel.Newer, the newest slot is _sentinel.Older.
+    private readonly SieveSlot _sentinel = new(entry: null!);
     private SieveSlot _hand;
     private long _bytes;
     private int _count;
 
     /// <param name="maxBytes">The limit for the sum of <see cref="Entry.SizeBytes"/>.</param>
-    public SieveTable(long maxBytes) => (_maxBytes, _hand) = (maxBytes, _end);
+    public SieveTable(long maxBytes)
+    {
+        _maxBytes = maxBytes;
+        _hand = _sentinel;
+    }
 
     /// <summary>The number of entries. Thread-safe.</summary>
     public int Count => Volatile.Read(ref _count);
@@ -34,9 +38,11 @@ internal sealed class SieveTable<TSlot>
     public IEnumerable<TSlot> Slots => _slots.Select(static pair => pair.Value);
 
     /// <summary>The slot that was added first. Writers only.</summary>
-    public TSlot? Oldest => _count == 0 ? null : (TSlot)_end.Newer;
+    public TSlot? Oldest => _count == 0 ? null : (TSlot)_sentinel.Newer;
 
-    /// <summary>Finds a slot. Callers that use it call <see cref="SieveSlot.MarkRead"/>. Thread-safe.</summary>
+    /// <summary>
+    /// Finds a slot. A caller that serves the entry must also call <see cref="SieveSlot.MarkRead"/>. Thread-safe.
+    /// </summary>
     public bool TryGet(string key, [MaybeNullWhen(false)] out TSlot slot) => _slots.TryGetValue(key, out slot);
 
     /// <summary>Adds the newest slot, replaces the one with the same key, and evicts others until all fit.</summary>
@@ -54,9 +60,12 @@ internal sealed class SieveTable<TSlot>
             EvictOne();
         }
 
-        (slot.Older, slot.Newer) = (_end.Older, _end);
-        slot.Older.Newer = _end.Older = slot;
-        Resize(_bytes + slot.Entry.SizeBytes, _count + 1);
+        SieveSlot newest = _sentinel.Older;
+        slot.Older = newest;
+        slot.Newer = _sentinel;
+        newest.Newer = slot;
+        _sentinel.Older = slot;
+        SetTotals(_bytes + slot.Entry.SizeBytes, _count + 1);
         _slots[slot.Entry.Key] = slot;
     }
 
@@ -76,32 +85,52 @@ internal sealed class SieveTable<TSlot>
     public void Clear()
     {
         _slots.Clear();
-        _hand = _end.Newer = _end.Older = _end;
-        Resize(0, 0);
+        _sentinel.Older = _sentinel;
+        _sentinel.Newer = _sentinel;
+        _hand = _sentinel;
+        SetTotals(bytes: 0, count: 0);
     }
 
     // The first round clears all flags, but readers can set them again. After two rounds the hand evicts any entry.
     private void EvictOne()
     {
-        for (int left = 2 * _count; _hand == _end || (_hand.WasRead && left-- > 0); _hand = _hand.Newer)
+        int maxSteps = 2 * _count;
+        SkipSentinel();
+        for (int step = 0; step < maxSteps && _hand.WasRead; step++)
         {
             _hand.WasRead = false;
+            _hand = _hand.Newer;
+            SkipSentinel();
         }
 
         Remove(_hand.Entry.Key);
     }
 
-    private void Unlink(SieveSlot slot)
+    private void SkipSentinel()
     {
-        _hand = _hand == slot ? slot.Newer : _hand;
-        (slot.Older.Newer, slot.Newer.Older) = (slot.Newer, slot.Older);
-
-        // A dead slot in an old generation would otherwise keep the slots after it alive.
-        slot.Newer = slot.Older = slot;
-        Resize(_bytes - slot.Entry.SizeBytes, _count - 1);
+        if (_hand == _sentinel)
+        {
+            _hand = _sentinel.Newer;
+        }
     }
 
-    private void Resize(long bytes, int count)
+    private void Unlink(SieveSlot slot)
+    {
+        if (_hand == slot)
+        {
+            _hand = slot.Newer;
+        }
+
+        slot.Older.Newer = slot.Newer;
+        slot.Newer.Older = slot.Older;
+
+        // A removed slot can stay in an old GC generation for long. Its links would keep other removed slots in memory.
+        slot.Older = slot;
+        slot.Newer = slot;
+        SetTotals(_bytes - slot.Entry.SizeBytes, _count - 1);
+    }
+
+    private void SetTotals(long bytes, int count)
     {
         Volatile.Write(ref _bytes, bytes);
         Volatile.Write(ref _count, count);
@@ -116,12 +145,17 @@ internal class SieveSlot
     internal SieveSlot Newer; // writers only
     internal SieveSlot Older; // writers only
 
-    public SieveSlot(Entry entry) => (Entry, Newer, Older) = (entry, this, this);
+    public SieveSlot(Entry entry)
+    {
+        Entry = entry;
+        Newer = this;
+        Older = this;
+    }
 
-    /// <summary>Spares the entry at the next visit of the hand. Thread-safe.</summary>
+    /// <summary>Protects the entry from eviction at the next visit of the hand. Thread-safe.</summary>
     public void MarkRead()
     {
-        // A write invalidates the cache line on all other cores, so a hot key is written only once.
+        // A write invalidates the cache line on all other cores, so the flag is written only if it changes.
         if (!WasRead)
         {
             WasRead = true;

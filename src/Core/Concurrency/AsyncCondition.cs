@@ -1,20 +1,24 @@
 namespace Diststore.Core.Concurrency;
 
-/// <summary>Wakes all waiting callers. Not thread-safe: all callers must run on one scheduler.</summary>
+/// <summary>A condition variable for async code. Not thread-safe: all callers must run on one scheduler.</summary>
 internal sealed class AsyncCondition
 {
-    private TaskCompletionSource? _next;
+    private TaskCompletionSource? _signal;
 
     /// <summary>Wakes all callers that are waiting now.</summary>
     public void NotifyAll()
     {
-        TaskCompletionSource? next = _next;
-        _next = null;
-        next?.SetResult();
+        TaskCompletionSource? signal = _signal;
+        _signal = null;
+        signal?.SetResult();
     }
 
     /// <summary>Waits for the next <see cref="NotifyAll"/>.</summary>
-    public Task WaitAsync() => (_next ??= new TaskCompletionSource()).Task;
+    public Task WaitAsync()
+    {
+        _signal ??= new TaskCompletionSource();
+        return _signal.Task;
+    }
 
     /// <summary>Waits for the next <see cref="NotifyAll"/>. Returns false after <paramref name="timeout"/>.</summary>
     public async Task<bool> WaitAsync(TimeSpan timeout, TimeProvider time, CancellationToken stopping)

@@ -2,16 +2,17 @@ namespace Diststore.Core.Concurrency;
 
 /// <summary>
 /// Limits concurrency. Excess callers wait in order until a timeout; if the queue is full, they are rejected. Callers
-/// can have a weight, such as bytes: then the sum of the weights is limited, and a caller above the limit runs alone.
-/// Thread-safe.
+/// can have a weight, such as bytes. The limit then applies to the sum of the weights. A caller whose weight exceeds
+/// the limit runs alone. Thread-safe.
 /// </summary>
 /// <param name="limit">The maximum number of concurrent callers, or the maximum sum of their weights.</param>
 /// <param name="maxWaiting">The maximum number of waiting callers.</param>
 /// <param name="timeout">The maximum wait.</param>
 /// <param name="time">The clock.</param>
 /// <param name="options">
-/// Where waiting callers continue: with <see cref="TaskCreationOptions.None"/> on their own scheduler, as a node needs.
-/// Callers without one need <see cref="TaskCreationOptions.RunContinuationsAsynchronously"/>, or they would run inside
+/// Decides where waiting callers continue. With <see cref="TaskCreationOptions.None"/>, they continue on their own
+/// scheduler, as a node needs. Callers without a scheduler need
+/// <see cref="TaskCreationOptions.RunContinuationsAsynchronously"/>. Otherwise they would run inside
 /// <see cref="Release"/>.
 /// </param>
 public sealed class ConcurrencyLimiter(
@@ -50,7 +51,10 @@ public sealed class ConcurrencyLimiter(
         }
     }
 
-    /// <summary>Waits until the caller may run, which must end with <see cref="Release"/>. False if rejected.</summary>
+    /// <summary>
+    /// Waits until the caller may run. Returns false if the caller is rejected. Otherwise the caller must call
+    /// <see cref="Release"/> when it is done.
+    /// </summary>
     public ValueTask<bool> AcquireAsync(long weight = 1)
     {
         LinkedListNode<Waiter> waiter;
@@ -93,7 +97,7 @@ public sealed class ConcurrencyLimiter(
         }
     }
 
-    /// <summary>Ends a caller and admits the next ones.</summary>
+    /// <summary>Releases the weight of a finished caller, and admits the waiting callers that fit now.</summary>
     public void Release(long weight = 1)
     {
         lock (_lock)
@@ -101,7 +105,7 @@ public sealed class ConcurrencyLimiter(
             _inUse -= weight;
         }
 
-        Admit();
+        AdmitWaiters();
     }
 
     private async ValueTask<bool> WaitAsync(LinkedListNode<Waiter> waiter)
@@ -115,7 +119,7 @@ public sealed class ConcurrencyLimiter(
         {
             lock (_lock)
             {
-                // The caller may have been admitted just after the timeout.
+                // If the waiter is no longer in the list, it was admitted just after the timeout.
                 if (waiter.List is null)
                 {
                     return true;
@@ -125,20 +129,21 @@ public sealed class ConcurrencyLimiter(
             }
 
             // The next caller may be lighter than this one.
-            Admit();
+            AdmitWaiters();
             return false;
         }
     }
 
     // Completes the tasks outside the lock, because continuations can run inline.
-    private void Admit()
+    private void AdmitWaiters()
     {
         while (true)
         {
             TaskCompletionSource admitted;
             lock (_lock)
             {
-                if (_waiting.First is not { } next || !Fits(next.Value.Weight))
+                LinkedListNode<Waiter>? next = _waiting.First;
+                if (next is null || !Fits(next.Value.Weight))
                 {
                     return;
                 }

@@ -2,12 +2,13 @@ namespace Diststore.Core.Concurrency;
 
 /// <summary>
 /// The scheduler of a node. It runs tasks one at a time, in order, so the node's state needs no locks. A method on the
-/// scheduler runs to its first await without interruption. The tasks run on the thread pool, or on the thread that
-/// brings work to an idle node, if that was lent: to wake another one costs more than most tasks.
+/// scheduler runs to its first await without interruption. Tasks usually run on the thread pool. But waking a pool
+/// thread costs more than most tasks. So a thread that queues a task for an idle node can run it itself, see
+/// <see cref="LendThread"/>.
 /// </summary>
 public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
 {
-    // After these, the scheduler releases its thread, so that other nodes in the process can run.
+    // After this many tasks, the scheduler releases its thread, so that other nodes in the process can run.
     private const int MaxTasksPerRun = 256;
 
     // A lent thread has other work, so it returns sooner.
@@ -23,29 +24,34 @@ public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
     public override int MaximumConcurrencyLevel => 1;
 
     /// <summary>
-    /// From now on, this thread runs some tasks of an idle node when it queues one or completes what the node awaits.
-    /// It must not hold a lock then. Returns what <paramref name="isLent"/> was before.
+    /// Allows or forbids the current thread to run tasks of an idle node. A lent thread runs them when it queues a
+    /// task, or completes a task that the node awaits. It must not hold a lock at that time. Returns the previous
+    /// setting.
     /// </summary>
     public static bool LendThread(bool isLent = true)
     {
-        bool before = _isLent;
+        bool wasLent = _isLent;
         _isLent = isLent;
-        return before;
+        return wasLent;
     }
 
     /// <summary>Runs work of a node. The caller lends its thread, and must not hold a lock.</summary>
     public static Task<T> RunAsync<T>(TaskScheduler scheduler, Func<Task<T>> work)
     {
-        bool before = LendThread(scheduler is NodeScheduler);
+        bool wasLent = LendThread(isLent: scheduler is NodeScheduler);
         try
         {
-            return Task
-                .Factory.StartNew(work, CancellationToken.None, TaskCreationOptions.DenyChildAttach, scheduler)
-                .Unwrap();
+            Task<Task<T>> started = Task.Factory.StartNew(
+                work,
+                CancellationToken.None,
+                TaskCreationOptions.DenyChildAttach,
+                scheduler
+            );
+            return started.Unwrap();
         }
         finally
         {
-            LendThread(before);
+            LendThread(wasLent);
         }
     }
 
@@ -63,7 +69,7 @@ public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
             _isRunning = true;
         }
 
-        if (CanRunHere())
+        if (CanRunOnCurrentThread())
         {
             Run(MaxTasksOnLentThread);
         }
@@ -87,14 +93,27 @@ public sealed class NodeScheduler : TaskScheduler, IThreadPoolWorkItem
 
     void IThreadPoolWorkItem.Execute() => Run(MaxTasksPerRun);
 
-    // A task that was queued without an execution context would take the one of this thread, and with it the caller's
-    // activity.
-    private static bool CanRunHere() =>
-        _isLent
-        && Current == Default
-        && SynchronizationContext.Current is null
-        && !ExecutionContext.IsFlowSuppressed()
-        && ThreadPool.PendingWorkItemCount == 0;
+    private static bool CanRunOnCurrentThread()
+    {
+        if (!_isLent)
+        {
+            return false;
+        }
+
+        bool hasOwnScheduler = Current != Default || SynchronizationContext.Current is not null;
+        if (hasOwnScheduler)
+        {
+            return false;
+        }
+
+        // A task without an execution context would inherit that of this thread, and with it the caller's trace span.
+        if (ExecutionContext.IsFlowSuppressed())
+        {
+            return false;
+        }
+
+        return ThreadPool.PendingWorkItemCount == 0;
+    }
 
     private void Run(int maxTasks)
     {

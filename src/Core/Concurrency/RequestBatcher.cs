@@ -6,7 +6,7 @@ namespace Diststore.Core.Concurrency;
 /// Combines concurrent requests into batch calls. While <see cref="BatchLimits.MaxConcurrentCalls"/> calls are in
 /// progress, new requests wait for the next call. The size of a batch therefore follows the load, and a single request
 /// is sent at once. Equal requests are sent once. A request never joins a batch that was already sent, so its response
-/// is not older than the request. Thread-safe. On a task scheduler, calls and callers stay on it.
+/// is not older than the request. Thread-safe. If the callers run on a task scheduler, the calls run on it too.
 /// </summary>
 /// <typeparam name="TRequest">A request; compared for equality.</typeparam>
 /// <typeparam name="TResponse">A response.</typeparam>
@@ -23,18 +23,18 @@ public sealed class RequestBatcher<TRequest, TResponse>(
     where TRequest : notnull
 {
     private readonly Lock _lock = new();
-    private readonly Queue<Batch> _full = new(); // guarded by _lock
-    private Batch _next = new(time); // guarded by _lock
-    private int _underWay; // guarded by _lock
+    private readonly Queue<Batch> _fullBatches = new(); // guarded by _lock
+    private Batch _openBatch = new(time); // guarded by _lock
+    private int _runningCalls; // guarded by _lock
 
-    /// <summary>Whether no request is in progress or waiting.</summary>
+    /// <summary>True if no request is in progress or waiting.</summary>
     public bool IsIdle
     {
         get
         {
             lock (_lock)
             {
-                return _underWay == 0;
+                return _runningCalls == 0;
             }
         }
     }
@@ -43,7 +43,8 @@ public sealed class RequestBatcher<TRequest, TResponse>(
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<TResponse?> SendAsync(TRequest request)
     {
-        if (Join(request, out int index) is not { } batch)
+        Batch? batch = AddToBatch(request, out int index);
+        if (batch is null)
         {
             return rejection;
         }
@@ -52,32 +53,34 @@ public sealed class RequestBatcher<TRequest, TResponse>(
         return index < responses.Length ? responses[index] : default;
     }
 
-    private Batch? Join(TRequest request, out int index)
+    // Adds the request to the open batch, and sends that batch if another call is allowed. Returns null if too many
+    // batches are waiting.
+    private Batch? AddToBatch(TRequest request, out int index)
     {
         Batch batch;
         lock (_lock)
         {
-            if (_full.Count == BatchLimits.MaxFull)
+            if (_fullBatches.Count == BatchLimits.MaxFull)
             {
                 index = 0;
                 return null;
             }
 
-            batch = _next;
+            batch = _openBatch;
             index = batch.Add(request);
-            if (_underWay == BatchLimits.MaxConcurrentCalls)
+            if (_runningCalls == BatchLimits.MaxConcurrentCalls)
             {
                 if (batch.Count == BatchLimits.MaxRequests)
                 {
-                    _full.Enqueue(batch);
-                    _next = new Batch(time);
+                    _fullBatches.Enqueue(batch);
+                    _openBatch = new Batch(time);
                 }
 
                 return batch;
             }
 
-            _underWay++;
-            _next = new Batch(time);
+            _runningCalls++;
+            _openBatch = new Batch(time);
         }
 
         _ = SendBatchesAsync(batch);
@@ -88,10 +91,9 @@ public sealed class RequestBatcher<TRequest, TResponse>(
     {
         while (batch is not null)
         {
-            Task<TResponse[]> call =
-                batch.Age > timeout
-                    ? Task.FromResult<TResponse[]>([.. Enumerable.Repeat(rejection, batch.Count)])
-                    : StartCall(batch);
+            Task<TResponse[]> call = batch.Age > timeout ? Reject(batch) : StartCall(batch);
+
+            // An exception of the call is not thrown here. Complete passes it to the callers.
             await ((Task)call).ConfigureAwait(
                 ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
             );
@@ -99,8 +101,14 @@ public sealed class RequestBatcher<TRequest, TResponse>(
             // Without a scheduler, the callers continue here, before the next batch is sent. Requests that arrive
             // meanwhile join that batch: fewer and larger calls have a higher throughput.
             batch.Complete(call);
-            batch = Next();
+            batch = TakeNextBatch();
         }
+    }
+
+    private Task<TResponse[]> Reject(Batch batch)
+    {
+        TResponse[] rejections = [.. Enumerable.Repeat(rejection, batch.Count)];
+        return Task.FromResult(rejections);
     }
 
     private Task<TResponse[]> StartCall(Batch batch)
@@ -115,23 +123,24 @@ public sealed class RequestBatcher<TRequest, TResponse>(
         }
     }
 
-    private Batch? Next()
+    // Returns the next batch to send. If no request is waiting, returns null and frees the slot for another call.
+    private Batch? TakeNextBatch()
     {
         lock (_lock)
         {
-            if (_full.TryDequeue(out Batch? full))
+            if (_fullBatches.TryDequeue(out Batch? full))
             {
                 return full;
             }
 
-            if (_next.Count == 0)
+            if (_openBatch.Count == 0)
             {
-                _underWay--;
+                _runningCalls--;
                 return null;
             }
 
-            Batch next = _next;
-            _next = new Batch(time);
+            Batch next = _openBatch;
+            _openBatch = new Batch(time);
             return next;
         }
     }
@@ -140,16 +149,16 @@ public sealed class RequestBatcher<TRequest, TResponse>(
     {
         private readonly Dictionary<TRequest, int> _indexes = [];
 
-        // Without RunContinuationsAsynchronously, so that the callers of a batch continue one after the other on one
+        // RunContinuationsAsynchronously is not set, so that the callers of a batch continue one after the other on one
         // thread.
         private readonly TaskCompletionSource<TResponse[]> _responses = new();
 
-        private long _createdAt;
+        private long _firstAddedAt;
 
         public int Count => _indexes.Count;
 
-        /// <summary>The wait of the first request.</summary>
-        public TimeSpan Age => time.GetElapsedTime(_createdAt);
+        /// <summary>The time since the first request was added.</summary>
+        public TimeSpan Age => time.GetElapsedTime(_firstAddedAt);
 
         public TRequest[] Requests => [.. _indexes.Keys];
 
@@ -159,12 +168,13 @@ public sealed class RequestBatcher<TRequest, TResponse>(
         {
             if (_indexes.Count == 0)
             {
-                _createdAt = time.GetTimestamp();
+                _firstAddedAt = time.GetTimestamp();
             }
 
             if (!_indexes.TryGetValue(request, out int index))
             {
-                _indexes.Add(request, index = _indexes.Count);
+                index = _indexes.Count;
+                _indexes.Add(request, index);
             }
 
             return index;

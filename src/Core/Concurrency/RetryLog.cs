@@ -6,10 +6,14 @@ namespace Diststore.Core.Concurrency;
 /// </summary>
 public sealed class RetryLog
 {
-    /// <summary>The maximum number of logged reasons in an outage. Some reasons contain a counter.</summary>
+    /// <summary>
+    /// The maximum number of logged reasons in an outage. A reason that contains a counter differs each time.
+    /// </summary>
     public const int MaxReasons = 16;
 
-    /// <summary>The length of the prefix by which reasons are compared. Drivers put counters at the end.</summary>
+    /// <summary>
+    /// The length of the prefix by which reasons are compared. It leaves out counters at the end of a long reason.
+    /// </summary>
     public const int ComparedCharacters = 120;
 
     private readonly HashSet<string> _reasons = new(StringComparer.Ordinal);
@@ -18,7 +22,14 @@ public sealed class RetryLog
     public bool OnFailure(string reason)
     {
         ArgumentNullException.ThrowIfNull(reason);
-        return _reasons.Count < MaxReasons && _reasons.Add(reason[..Math.Min(reason.Length, ComparedCharacters)]);
+        if (_reasons.Count >= MaxReasons)
+        {
+            return false;
+        }
+
+        string prefix = reason[..Math.Min(reason.Length, ComparedCharacters)];
+        bool isNew = _reasons.Add(prefix);
+        return isNew;
     }
 
     /// <summary>Records a success. Returns whether it ends an outage.</summary>

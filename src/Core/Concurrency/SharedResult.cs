@@ -1,8 +1,8 @@
 namespace Diststore.Core.Concurrency;
 
 /// <summary>
-/// Shares the result of an operation among all callers of a period. The operation runs at most once in a period, and
-/// never twice at the same time. Thread-safe.
+/// Caches the result of an operation for a period, and returns it to all callers. The operation runs at most once in a
+/// period, and never twice at the same time. Thread-safe.
 /// </summary>
 /// <param name="run">The operation. It must end on its own.</param>
 /// <param name="period">How long a result is returned, from the start of its operation.</param>
@@ -18,7 +18,7 @@ public sealed class SharedResult<T>(Func<Task<T>> run, TimeSpan period, TimeProv
     {
         lock (_lock)
         {
-            if (_result is null || (_result.IsCompleted && time.GetElapsedTime(_startedAt) >= period))
+            if (_result is null || HasExpired(_result))
             {
                 _startedAt = time.GetTimestamp();
                 _result = run();
@@ -27,4 +27,6 @@ public sealed class SharedResult<T>(Func<Task<T>> run, TimeSpan period, TimeProv
             return _result;
         }
     }
+
+    private bool HasExpired(Task<T> result) => result.IsCompleted && time.GetElapsedTime(_startedAt) >= period;
 }

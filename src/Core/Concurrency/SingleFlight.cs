@@ -7,18 +7,25 @@ namespace Diststore.Core.Concurrency;
 internal class SingleFlight<TKey, T>
     where TKey : notnull
 {
-    private readonly Dictionary<TKey, (Task<T> Running, Task<T>? Next)> _calls = []; // guarded by itself
+    private readonly Dictionary<TKey, Calls> _calls = []; // guarded by itself
 
     /// <summary>Joins the running call, or starts one.</summary>
     /// <param name="key">The key.</param>
     /// <param name="call">Starts a call.</param>
-    /// <param name="isJoined">Whether the call began earlier. Its result can then be older than this request.</param>
+    /// <param name="isJoined">True if the call began earlier. Its result can then be older than this request.</param>
     public Task<T> JoinAsync(TKey key, Func<Task<T>> call, out bool isJoined)
     {
         lock (_calls)
         {
-            isJoined = _calls.TryGetValue(key, out (Task<T> Running, Task<T>? Next) calls);
-            return isJoined ? calls.Running : (_calls[key] = (RunAsync(key, call, null), null)).Running;
+            isJoined = _calls.TryGetValue(key, out Calls calls);
+            if (isJoined)
+            {
+                return calls.Running;
+            }
+
+            Task<T> started = RunAsync(key, call, previous: null);
+            _calls[key] = new Calls(started, Next: null);
+            return started;
         }
     }
 
@@ -27,13 +34,18 @@ internal class SingleFlight<TKey, T>
     {
         lock (_calls)
         {
-            if (!_calls.TryGetValue(key, out (Task<T> Running, Task<T>? Next) calls))
+            if (!_calls.TryGetValue(key, out Calls calls))
             {
                 return JoinAsync(key, call, out _);
             }
 
-            Task<T> next = calls.Next ?? RunAsync(key, call, calls.Running);
-            _calls[key] = (calls.Running, next);
+            if (calls.Next is not null)
+            {
+                return calls.Next;
+            }
+
+            Task<T> next = RunAsync(key, call, previous: calls.Running);
+            _calls[key] = new Calls(calls.Running, next);
             return next;
         }
     }
@@ -42,7 +54,8 @@ internal class SingleFlight<TKey, T>
     {
         // Always yields. Otherwise the call could end before it is in the dictionary. A failure of the previous call
         // goes to its own callers.
-        await (previous ?? Task.CompletedTask).ConfigureAwait(
+        previous ??= Task.CompletedTask;
+        await previous.ConfigureAwait(
             ConfigureAwaitOptions.ForceYielding
                 | ConfigureAwaitOptions.SuppressThrowing
                 | ConfigureAwaitOptions.ContinueOnCapturedContext
@@ -55,18 +68,21 @@ internal class SingleFlight<TKey, T>
         {
             lock (_calls)
             {
-                if (_calls.Remove(key, out (Task<T> Running, Task<T>? Next) calls) && calls.Next is { } next)
+                _calls.Remove(key, out Calls calls);
+                if (calls.Next is not null)
                 {
-                    _calls[key] = (next, null);
+                    _calls[key] = new Calls(Running: calls.Next, Next: null);
                 }
             }
         }
     }
+
+    private readonly record struct Calls(Task<T> Running, Task<T>? Next);
 }
 
-/// <summary>Shares the calls of one operation.</summary>
+/// <summary>Shares the calls of one operation. It needs no key, so it uses the empty tuple.</summary>
 internal sealed class SingleFlight<T>(Func<Task<T>> call) : SingleFlight<ValueTuple, T>
 {
     /// <summary>Returns the result of a call that begins now or later.</summary>
-    public Task<T> NextAsync() => NextAsync(default, call);
+    public Task<T> NextAsync() => NextAsync(key: default, call);
 }

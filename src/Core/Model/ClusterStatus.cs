@@ -37,14 +37,14 @@ public static class NodeRoles
 /// <summary>The state of one live node.</summary>
 /// <param name="Name">Its name.</param>
 /// <param name="Role">Its role in the newest view that it, or the answering node, knows.</param>
-/// <param name="Reachable">Whether it answered. If not, the numbers are zero.</param>
+/// <param name="Reachable">True if it answered. If not, the numbers are zero.</param>
 /// <param name="Keys">The number of keys that it holds, as a master, as copies, or local-only.</param>
 /// <param name="Applied">The last position that its reads include.</param>
 /// <param name="Last">The end of its log.</param>
 /// <param name="Epoch">The highest epoch that it has seen.</param>
 /// <param name="Url">The URL of its HTTP API.</param>
 /// <param name="Version">Its release.</param>
-/// <param name="RequiresToken">Whether its HTTP API requires a bearer token.</param>
+/// <param name="RequiresToken">True if its HTTP API requires a bearer token.</param>
 [GenerateSerializer, Immutable, Alias("diststore.nodestatus")]
 public sealed record NodeStatus(
     [property: Id(0)] string Name,
@@ -59,10 +59,10 @@ public sealed record NodeStatus(
     [property: Id(9)] bool RequiresToken = false
 );
 
-/// <summary>A missing master that the cluster waits for: one in sync, or one with a reserved place.</summary>
+/// <summary>A missing master that the cluster waits for: one in sync, or one with a restart reservation.</summary>
 /// <param name="Name">Its name.</param>
 /// <param name="Since">When the answering node first missed it, by that node's clock.</param>
-/// <param name="IsInMaintenance">Whether an operator announced that it stops for a while.</param>
+/// <param name="IsInMaintenance">True if an operator announced that it stops for a while.</param>
 [GenerateSerializer, Immutable, Alias("diststore.missingmaster")]
 public sealed record MissingMaster(
     [property: Id(0)] string Name,
@@ -76,9 +76,9 @@ public sealed record MissingMaster(
 [GenerateSerializer, Immutable, Alias("diststore.mastersstatus")]
 public sealed record MastersStatus([property: Id(0)] MasterView View, [property: Id(1)] MissingMaster[] Missing);
 
-/// <summary>A node that keeps the membership and the masters' view.</summary>
+/// <summary>The state of a voter: a node that keeps the cluster metadata.</summary>
 /// <param name="Address">Its address as a voter, <c>host:port</c>.</param>
-/// <param name="Answers">Whether it answered the last call.</param>
+/// <param name="Answers">True if it answered the last call.</param>
 /// <param name="Name">The name of its node, if it is known.</param>
 [GenerateSerializer, Immutable, Alias("diststore.voterstatus")]
 public sealed record VoterStatus(
@@ -92,8 +92,8 @@ public sealed record VoterStatus(
 }
 
 /// <summary>
-/// A node that has ended without leaving the cluster. It counts for a day, or until it is back or an operator removes
-/// it.
+/// A node that has ended without leaving the cluster. It is listed for a day, or until it is back or an operator
+/// removes it.
 /// </summary>
 /// <param name="Name">Its name.</param>
 /// <param name="Since">When the others declared it dead.</param>
@@ -101,8 +101,10 @@ public sealed record VoterStatus(
 public sealed record DownNode([property: Id(0)] string Name, [property: Id(1)] DateTimeOffset Since);
 
 /// <summary>The voters, as one of them sees them.</summary>
-/// <param name="Number">Counts the changes of the voters. The highest one is current.</param>
-/// <param name="Voters">The voters; none if the node is no voter.</param>
+/// <param name="Number">
+/// The number of changes to the set of voters. The report with the highest number is current.
+/// </param>
+/// <param name="Voters">The voters; empty if the node is not a voter.</param>
 /// <param name="Own">The address of the voter that reports.</param>
 [GenerateSerializer, Immutable, Alias("diststore.voterreport")]
 public sealed record VoterReport(
@@ -111,27 +113,26 @@ public sealed record VoterReport(
     [property: Id(2)] string? Own = null
 )
 {
-    /// <summary>The report of a node that is no voter.</summary>
-    public static VoterReport None { get; } = new(0, []);
+    /// <summary>The report of a node that is not a voter.</summary>
+    public static VoterReport None { get; } = new(Number: 0, Voters: []);
 
-    /// <summary>Merges reports. A voter that one of the others reaches is alive.</summary>
+    /// <summary>Merges the newest reports. A voter counts as answering if any of them says so.</summary>
     public static VoterReport Merge(IReadOnlyCollection<VoterReport> reports)
     {
-        long number = reports.Select(static report => report.Number).DefaultIfEmpty().Max();
-        return new VoterReport(
-            number,
-            [
-                .. reports
-                    .Where(report => report.Number == number)
-                    .SelectMany(static report => report.Voters)
-                    .GroupBy(static voter => voter.Address)
-                    .Select(static seen => new VoterStatus(
-                        seen.Key,
-                        seen.Any(static voter => voter.Answers),
-                        seen.Max(static voter => voter.Name)
-                    )),
-            ]
-        );
+        long newestNumber = reports.Select(static report => report.Number).DefaultIfEmpty().Max();
+        IEnumerable<VoterStatus> voters = reports
+            .Where(report => report.Number == newestNumber)
+            .SelectMany(static report => report.Voters)
+            .GroupBy(static voter => voter.Address)
+            .Select(MergeStatuses);
+        return new VoterReport(newestNumber, [.. voters]);
+    }
+
+    private static VoterStatus MergeStatuses(IGrouping<string, VoterStatus> statuses)
+    {
+        bool answers = statuses.Any(static voter => voter.Answers);
+        string? name = statuses.Max(static voter => voter.Name); // Max skips the reports that lack the name
+        return new VoterStatus(Address: statuses.Key, answers, name);
     }
 }
 
@@ -139,7 +140,7 @@ public sealed record VoterReport(
 /// <param name="Masters">The masters; null before the first election.</param>
 /// <param name="Nodes">All live nodes, by name.</param>
 /// <param name="Node">The node that answered the caller.</param>
-/// <param name="Availability">Whether writes can be acknowledged now.</param>
+/// <param name="Availability">Tells whether writes can be acknowledged now.</param>
 /// <param name="Warnings">The problems that operators should act on. Each begins with the name of a process.</param>
 /// <param name="Voters">The voters, if the cluster has any.</param>
 /// <param name="Down">The nodes that are down.</param>

@@ -1,21 +1,26 @@
 namespace Diststore.Core.Model;
 
 /// <summary>
-/// When data was surely current: a moment of this process' monotonic clock, <see cref="Always"/>, or by default
-/// <see cref="Never"/>. Clocks of different processes are never compared. Instead, the age in a response is subtracted
-/// from the time at which the request was *sent*.
+/// The time at which data was last known to be current. It is a timestamp of this process' monotonic clock,
+/// <see cref="Always"/>, or by default <see cref="Never"/>. Clocks of different processes are never compared. Instead,
+/// the age in a response is subtracted from the time at which the request was sent.
 /// </summary>
 internal readonly record struct FreshnessTimestamp
 {
-    // Half of the range, so that neither a moment nor the time since then overflows.
-    private const double MaxTimestamps = long.MaxValue / 2.0;
+    // The largest age that can be subtracted, in timestamp units. With half of long.MaxValue, neither the resulting
+    // timestamp nor its age overflows.
+    private const double MaxAgeUnits = long.MaxValue / 2.0;
 
     private readonly Kind _kind;
     private readonly long _timestamp; // 0 unless this is a moment
 
-    private FreshnessTimestamp(Kind kind, long timestamp = 0) => (_kind, _timestamp) = (kind, timestamp);
+    private FreshnessTimestamp(Kind kind, long timestamp = 0)
+    {
+        _kind = kind;
+        _timestamp = timestamp;
+    }
 
-    // In ascending order.
+    // Ordered from the oldest to the freshest. IsLaterThan relies on this.
     private enum Kind
     {
         Never = 0,
@@ -36,7 +41,7 @@ internal readonly record struct FreshnessTimestamp
     public static FreshnessTimestamp Later(FreshnessTimestamp one, FreshnessTimestamp other) =>
         other.IsLaterThan(one) ? other : one;
 
-    /// <summary>Adds two ages. <see cref="TimeSpan.MaxValue"/> means unknown, and so is the sum.</summary>
+    /// <summary>Adds two ages. If one is unknown (<see cref="TimeSpan.MaxValue"/>), the sum is unknown too.</summary>
     public static TimeSpan Sum(TimeSpan age, TimeSpan other) =>
         age >= TimeSpan.MaxValue - other ? TimeSpan.MaxValue : age + other;
 
@@ -44,21 +49,37 @@ internal readonly record struct FreshnessTimestamp
     public bool IsLaterThan(FreshnessTimestamp other) =>
         _kind == other._kind ? _timestamp > other._timestamp : _kind > other._kind;
 
-    /// <summary>The time since then: <see cref="TimeSpan.MaxValue"/> for never, zero for always.</summary>
-    public TimeSpan Age(TimeProvider time) =>
-        _kind switch
+    /// <summary>Returns the elapsed time: <see cref="TimeSpan.MaxValue"/> for never, zero for always.</summary>
+    public TimeSpan Age(TimeProvider time)
+    {
+        if (_kind == Kind.Never)
         {
-            Kind.Never => TimeSpan.MaxValue,
-            Kind.Always => TimeSpan.Zero,
-            _ => time.GetElapsedTime(_timestamp) is var age && age > TimeSpan.Zero ? age : TimeSpan.Zero,
-        };
+            return TimeSpan.MaxValue;
+        }
+
+        if (_kind == Kind.Always)
+        {
+            return TimeSpan.Zero;
+        }
+
+        TimeSpan elapsed = time.GetElapsedTime(_timestamp);
+        return elapsed > TimeSpan.Zero ? elapsed : TimeSpan.Zero;
+    }
 
     /// <summary>Subtracts an age. Returns <see cref="Never"/> if it is unknown or out of range.</summary>
     public FreshnessTimestamp Minus(TimeSpan age, TimeProvider time)
     {
-        double timestamps = age.TotalSeconds * time.TimestampFrequency;
-        return _kind != Kind.Moment ? this
-            : age == TimeSpan.MaxValue || timestamps >= MaxTimestamps ? Never
-            : new FreshnessTimestamp(Kind.Moment, _timestamp - (long)timestamps);
+        if (_kind != Kind.Moment)
+        {
+            return this;
+        }
+
+        double ageUnits = age.TotalSeconds * time.TimestampFrequency;
+        if (age == TimeSpan.MaxValue || ageUnits >= MaxAgeUnits)
+        {
+            return Never;
+        }
+
+        return new FreshnessTimestamp(Kind.Moment, _timestamp - (long)ageUnits);
     }
 }

@@ -11,7 +11,7 @@ public interface IClusterEvents
     /// <param name="cancellationToken">Ends the wait for other nodes.</param>
     ValueTask<EventList> GetEventsAsync(int limit, CancellationToken cancellationToken = default);
 
-    /// <summary>Records a request of an operator that was done.</summary>
+    /// <summary>Records an event for an operator's completed request.</summary>
     ValueTask ReportAsync(OperatorRequest request);
 }
 
@@ -34,7 +34,7 @@ public enum EventLevel
 /// <summary>An event of the cluster.</summary>
 /// <param name="Id">Identifies the event. All nodes use the same id.</param>
 /// <param name="Time">When it happened, by the clock of the node that recorded it.</param>
-/// <param name="Node">The node that recorded it, or whose start or end it is.</param>
+/// <param name="Node">The node that recorded it, or the node that the event is about.</param>
 /// <param name="Kind">The kind of the event, for programs.</param>
 /// <param name="Level">The importance.</param>
 /// <param name="Text">A short sentence for operators, without a final period.</param>
@@ -56,7 +56,7 @@ public sealed record ClusterEvent(
 [GenerateSerializer, Immutable, Alias("diststore.eventlist")]
 public sealed record EventList([property: Id(0)] string Node, [property: Id(1)] ClusterEvent[] Events);
 
-/// <summary>The administrative requests that are events.</summary>
+/// <summary>The administrative requests that are recorded as events.</summary>
 public enum OperatorAction
 {
     /// <summary>A master gave its role away.</summary>
@@ -72,7 +72,7 @@ public enum OperatorAction
     Backup = 3,
 }
 
-/// <summary>A request of an operator that was done.</summary>
+/// <summary>An operator's completed request.</summary>
 /// <param name="Action">The request.</param>
 /// <param name="Node">The node that it concerns.</param>
 /// <param name="Token">The name of the operator's token; <see langword="null"/> if none is required.</param>

@@ -9,7 +9,7 @@ namespace Diststore.Core.Model;
 /// <remarks>Keys and values have been validated. Expected failures are results, never exceptions.</remarks>
 public interface IDiststore
 {
-    /// <summary>Whether this process reaches no primary, see <see cref="Availability.HasLostPrimary"/>.</summary>
+    /// <summary>True if this process cannot reach the primary, see <see cref="Availability.HasLostPrimary"/>.</summary>
     bool HasLostPrimary { get; }
 
     /// <summary>Reads a key from this node if its entry is fresh enough, otherwise from another node.</summary>
@@ -38,7 +38,7 @@ public interface IDiststore
     ValueTask<ListResult> ListAsync(ListQuery query, CancellationToken cancellationToken = default);
 
     /// <summary>
-    /// Returns each key's latest applied change after a position, ascending. Without any, waits up to
+    /// Returns each key's latest applied change after a position, ascending. If there is none, waits up to
     /// <see cref="ChangesQuery.Wait"/>.
     /// </summary>
     ValueTask<ChangesResult> ReadChangesAsync(ChangesQuery query, CancellationToken cancellationToken = default);
@@ -98,7 +98,9 @@ public interface INodeAccess
     /// <summary>Returns the next part of a backup that <paramref name="node"/> has started.</summary>
     ValueTask<BackupPart> ReadBackupAsync(string node, Guid id, CancellationToken cancellationToken = default);
 
-    /// <summary>Ends a backup that <paramref name="node"/> has started. It would otherwise block others.</summary>
+    /// <summary>
+    /// Ends a backup that <paramref name="node"/> has started. Otherwise it would block other backups.
+    /// </summary>
     ValueTask EndBackupAsync(string node, Guid id);
 
     /// <summary>Returns the view, the live nodes and their state.</summary>
@@ -118,8 +120,8 @@ public interface INodeAccess
     );
 
     /// <summary>
-    /// Reserves the place of a master that stops within <paramref name="time"/>, at most a day,
-    /// and returns soon. Zero ends this.
+    /// Announces that a master will stop briefly. If it stops within <paramref name="time"/>, at most a day, it gets a
+    /// restart reservation. A time of zero ends the maintenance.
     /// </summary>
     ValueTask<RoleResult> StartMaintenanceAsync(
         string node,
@@ -127,10 +129,10 @@ public interface INodeAccess
         CancellationToken cancellationToken = default
     );
 
-    /// <summary>Whether writes can be acknowledged, as far as this node knows.</summary>
+    /// <summary>The cluster's ability to acknowledge writes, as far as this node knows.</summary>
     Availability Availability { get; }
 
-    /// <summary>Why the node cannot serve requests now; <see langword="null"/> if it can.</summary>
+    /// <summary>The reason why the node cannot serve requests now; <see langword="null"/> if it can.</summary>
     string? NotReadyReason { get; }
 }
 
@@ -186,8 +188,9 @@ public enum WriteOutcome
     NotPrimary = 14,
 
     /// <summary>
-    /// The primary has no record of the request, and may have lost one since <see cref="IdempotencyToken.Position"/>.
-    /// This attempt did nothing, and no attempt with that position will do anything from now on.
+    /// The primary has no idempotency record of the request, but one may have expired since
+    /// <see cref="IdempotencyToken.Position"/>. This attempt did nothing, and no attempt with that position will do
+    /// anything from now on.
     /// </summary>
     Outdated = 15,
 }
@@ -197,13 +200,15 @@ public enum WriteOutcome
 /// <param name="Version">The version that the write created, if it is acknowledged.</param>
 /// <param name="Node">The node that answered the caller.</param>
 /// <param name="Detail">
-/// The reason, if the write is not acknowledged. It does not repeat the outcome, which a sender of several attempts
-/// changes.
+/// The reason, if the write is not acknowledged. It does not mention the outcome, because a sender that made several
+/// attempts may still change the outcome.
 /// </param>
 /// <param name="History">The history of the version.</param>
-/// <param name="Results">The outcome of each operation, if <paramref name="Version"/> does not say it all.</param>
+/// <param name="Results">
+/// The outcome of each operation, if the caller cannot derive it from <paramref name="Version"/>.
+/// </param>
 /// <param name="Failed">The indexes of the transaction's conditions that do not hold.</param>
-/// <param name="IsReplay">Whether this is the stored outcome of an earlier request with the same key.</param>
+/// <param name="IsReplay">True if this is the stored outcome of an earlier request with the same key.</param>
 /// <param name="Run">The result of a run of commands, if it is acknowledged.</param>
 /// <param name="Committed">
 /// The position for the next idempotency tokens, if the primary has evaluated the write.
@@ -222,7 +227,7 @@ public readonly record struct WriteResult(
     [property: Id(9)] CommittedPosition? Committed = null
 )
 {
-    /// <summary>Whether the write is acknowledged.</summary>
+    /// <summary>True if the write is acknowledged.</summary>
     public bool IsAcknowledged =>
         Outcome is WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done;
 }
@@ -233,14 +238,14 @@ public readonly record struct WriteResult(
 [GenerateSerializer, Immutable, Alias("diststore.prefixdelete")]
 public sealed record PrefixDelete([property: Id(0)] string Prefix, [property: Id(1)] int Limit)
 {
-    /// <summary>Keys that one request may delete.</summary>
+    /// <summary>The maximum number of keys that one request may delete.</summary>
     public const int MaxLimit = 100_000;
 }
 
 /// <summary>The result of a delete by prefix.</summary>
 /// <param name="Outcome"><see cref="WriteOutcome.Done"/>, or why it failed.</param>
 /// <param name="Deleted">The number of keys that were surely deleted.</param>
-/// <param name="HasMore">Whether matching keys may remain.</param>
+/// <param name="HasMore">True if matching keys may remain.</param>
 /// <param name="Node">The node that answered the caller.</param>
 /// <param name="Detail">A text for the caller, if it failed.</param>
 /// <param name="DeletedRange">The range of keys that were deleted, if it succeeded.</param>
@@ -259,7 +264,7 @@ public sealed record PrefixDeleteResult(
 /// <summary>A range of keys that were deleted together.</summary>
 /// <param name="Prefix">The prefix of the keys.</param>
 /// <param name="Through">The last key of the range; <see langword="null"/> for all with the prefix.</param>
-/// <param name="DeletedThrough">No entry of the range that was written through this position is left.</param>
+/// <param name="DeletedThrough">All entries of the range with a version up to this position are deleted.</param>
 [GenerateSerializer, Immutable, Alias("diststore.deletedkeys")]
 public sealed record DeletedKeys(
     [property: Id(0)] string Prefix,
@@ -267,12 +272,16 @@ public sealed record DeletedKeys(
     [property: Id(2)] LogPosition DeletedThrough
 )
 {
-    /// <summary>Whether the range includes the key.</summary>
+    /// <summary>Returns true if the range includes the key.</summary>
     public bool Holds(string key)
     {
         ArgumentNullException.ThrowIfNull(key);
-        return key.StartsWith(Prefix, StringComparison.Ordinal)
-            && (Through is null || KeyOrder.Instance.Compare(key, Through) <= 0);
+        if (!key.StartsWith(Prefix, StringComparison.Ordinal))
+        {
+            return false;
+        }
+
+        return Through is null || KeyOrder.Instance.Compare(key, Through) <= 0;
     }
 }
 
@@ -280,13 +289,13 @@ public sealed record DeletedKeys(
 /// <param name="Prefix">The prefix of the keys; empty for all.</param>
 /// <param name="After">Only keys after this one.</param>
 /// <param name="Limit">The maximum number of keys, 1 to <see cref="MaxLimit"/>.</param>
-/// <param name="IsStrong">Whether the listing is linearizable, as in <see cref="ReadOptions"/>.</param>
+/// <param name="IsStrong">True if the listing is linearizable, as in <see cref="ReadOptions"/>.</param>
 /// <param name="Fields">The fields to return.</param>
 /// <param name="Cursor">
-/// A <see cref="ListResult.NextCursor"/> instead of <paramref name="After"/>. With 0 or a forgotten one, the listing
-/// begins anew.
+/// A <see cref="ListResult.NextCursor"/> instead of <paramref name="After"/>. If it is 0 or the primary no longer knows
+/// it, the listing starts at the first key.
 /// </param>
-/// <param name="Snapshot">See <see cref="HeadScan.Snapshot"/>. Such a listing has expired keys too.</param>
+/// <param name="Snapshot">See <see cref="HeadScan.Snapshot"/>. Such a listing includes expired keys.</param>
 [GenerateSerializer, Immutable, Alias("diststore.listquery")]
 public sealed record ListQuery(
     [property: Id(0)] string Prefix,
@@ -298,7 +307,7 @@ public sealed record ListQuery(
     [property: Id(6)] Guid? Snapshot = null
 )
 {
-    /// <summary>Keys of one page.</summary>
+    /// <summary>The maximum number of keys in one page.</summary>
     public const int MaxLimit = 1000;
 
     /// <summary>The approximate maximum size of one page in bytes.</summary>
@@ -336,7 +345,7 @@ public sealed record ListedKey(
 );
 
 /// <summary>A page of a listing.</summary>
-/// <param name="IsAvailable">Whether a primary answered. If not, <paramref name="Detail"/> says why.</param>
+/// <param name="IsAvailable">True if a primary answered. If not, <paramref name="Detail"/> says why.</param>
 /// <param name="Keys">The keys, in order. The page may be empty although more keys follow.</param>
 /// <param name="Next">The last scanned key, if more may follow. Pass it as <see cref="ListQuery.After"/>.</param>
 /// <param name="Position">The primary's applied position when the page was read.</param>

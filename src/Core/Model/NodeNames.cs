@@ -1,6 +1,8 @@
 namespace Diststore.Core.Model;
 
-/// <summary>The rule for names of nodes and clusters. Directories have these names, so <c>..</c> is none.</summary>
+/// <summary>
+/// The rule for names of nodes and clusters. Directories are named after them, so <c>..</c> is not allowed.
+/// </summary>
 public static class NodeNames
 {
     /// <summary>The limit of a name, in characters.</summary>
@@ -13,8 +15,8 @@ public static class NodeNames
     public static bool IsValid(string name)
     {
         ArgumentNullException.ThrowIfNull(name);
-        return name.Length is >= 1 and <= MaxLength
-            && name.All(static c => char.IsAsciiLetterOrDigit(c) || c is '.' or '-' or '_')
-            && name.Any(static c => c != '.');
+        return name.Length is >= 1 and <= MaxLength && name.All(IsAllowed) && name.Any(static c => c != '.');
     }
+
+    private static bool IsAllowed(char c) => char.IsAsciiLetterOrDigit(c) || c is '.' or '-' or '_';
 }

@@ -14,17 +14,17 @@ public static class EntryHash
 {
     private const int MaxStackBytes = 256;
 
-    /// <summary>Hashes an entry that is no tombstone.</summary>
+    /// <summary>Hashes an entry that is not a tombstone.</summary>
     /// <param name="key">Its key in UTF-8.</param>
     /// <param name="entry">The entry.</param>
     public static long Of(ReadOnlySpan<byte> key, Entry entry)
     {
         ArgumentNullException.ThrowIfNull(entry);
         string mediaType = entry.ContentType ?? "";
-        int bytes = Encoding.UTF8.GetMaxByteCount(mediaType.Length);
-        Span<byte> encoded = bytes <= MaxStackBytes ? stackalloc byte[MaxStackBytes] : new byte[bytes];
-        encoded = encoded[..Encoding.UTF8.GetBytes(mediaType, encoded)];
-        return Of(key, entry.Version, entry.ExpiresAt?.UtcTicks, encoded, entry.Value);
+        int maxBytes = Encoding.UTF8.GetMaxByteCount(mediaType.Length);
+        Span<byte> buffer = maxBytes <= MaxStackBytes ? stackalloc byte[MaxStackBytes] : new byte[maxBytes];
+        int length = Encoding.UTF8.GetBytes(mediaType, buffer);
+        return Of(key, entry.Version, entry.ExpiresAt?.UtcTicks, buffer[..length], entry.Value);
     }
 
     /// <summary>Hashes the parts of a live entry. The texts are in UTF-8; a missing media type is empty.</summary>

@@ -9,14 +9,14 @@ namespace Diststore.Core.Storage;
 internal sealed class ScanSnapshots<T>(TimeProvider time, Action<T> release) : IDisposable
     where T : class
 {
-    /// <summary>The number of kept snapshots. A further one replaces the one that was idle longest.</summary>
+    /// <summary>The maximum number of idle snapshots. A further one replaces the one that was idle longest.</summary>
     public const int MaxCount = 32;
 
     /// <summary>The time for which a snapshot waits for the next page.</summary>
     public static readonly TimeSpan MaxIdle = TimeSpan.FromMinutes(1);
 
     private readonly Lock _lock = new();
-    private readonly List<Idle> _idle = []; // the oldest first; guarded by `_lock`
+    private readonly List<IdleSnapshot> _idle = []; // the oldest first; guarded by `_lock`
 
     /// <summary>Reads a page from the snapshot with this id, or a new one. Keeps it if more pages follow.</summary>
     public HeadPage Read(Guid id, Func<T> create, Func<T, HeadPage> read)
@@ -57,7 +57,8 @@ internal sealed class ScanSnapshots<T>(TimeProvider time, Action<T> release) : I
     {
         lock (_lock)
         {
-            if (_idle.Find(one => one.Id == id) is not { } idle)
+            IdleSnapshot? idle = _idle.Find(candidate => candidate.Id == id);
+            if (idle is null)
             {
                 return null;
             }
@@ -77,21 +78,23 @@ internal sealed class ScanSnapshots<T>(TimeProvider time, Action<T> release) : I
                 Drop(_idle[0].Id);
             }
 
-            _idle.Add(new Idle(id, snapshot, time.CreateTimer(_ => Drop(id), null, MaxIdle, Timeout.InfiniteTimeSpan)));
+            ITimer timer = time.CreateTimer(_ => Drop(id), state: null, MaxIdle, Timeout.InfiniteTimeSpan);
+            _idle.Add(new IdleSnapshot(id, snapshot, timer));
         }
     }
 
-    // Under the lock, because a timer could otherwise free a snapshot after the store has closed.
+    // Frees the snapshot under the lock. Otherwise a timer could free a snapshot after the store has closed.
     private void Drop(Guid id)
     {
         lock (_lock)
         {
-            if (Take(id) is { } snapshot)
+            T? snapshot = Take(id);
+            if (snapshot is not null)
             {
                 release(snapshot);
             }
         }
     }
 
-    private sealed record Idle(Guid Id, T Snapshot, ITimer Timer);
+    private sealed record IdleSnapshot(Guid Id, T Snapshot, ITimer Timer);
 }

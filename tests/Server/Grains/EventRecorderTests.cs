@@ -34,11 +34,11 @@ public sealed class EventRecorderTests
         node.OutOfSync("b", "it did not confirm the epoch", 4);
         AssertLast("out-of-sync", "b is no longer in sync", "it did not confirm the epoch");
         node.NotIntact("entries are missing");
-        AssertLast("not-whole", "The data of a is not whole", "entries are missing");
+        AssertLast("not-whole", "The data of a is not intact", "entries are missing");
         node.Differs("b");
         AssertLast("differs", "The data of a differs from that of b", "both check theirs now");
         node.GivingUpStore("b");
-        AssertLast("store-given-up", "a starts again without its data", "that of b is whole");
+        AssertLast("store-given-up", "a starts again without its data", "that of b is intact");
         node.Relaying("b", "c");
         AssertLast("relay", "a does not reach the primary b", "it calls the primary through c");
         node.DroppingWrites(new LogPosition(4, 2), new LogPosition(4, 3), "b");
@@ -48,7 +48,7 @@ public sealed class EventRecorderTests
             "the primary b lacks some or all; this is normal after a power loss, and a loss if its disk was restored"
         );
         node.Repairing();
-        AssertLast("disk", "a repairs its data with what the other nodes have", "no whole master is left");
+        AssertLast("disk", "a repairs its data with what the other nodes have", "no intact master is left");
         node.Repaired();
         AssertLast("disk", "a has repaired its data", "nothing is missing");
         node.RepairedInPart("some writes whose keys are unknown");

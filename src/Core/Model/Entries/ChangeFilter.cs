@@ -2,8 +2,8 @@ namespace Diststore.Core.Model.Entries;
 
 /// <summary>Selects the changes that a watcher receives: by default all, with their values.</summary>
 /// <param name="Text">A prefix of the keys, or one key; <see langword="null"/> for all keys.</param>
-/// <param name="IsKey">Whether <paramref name="Text"/> is a key, not a prefix.</param>
-/// <param name="OmitsValues">Whether to leave out the values.</param>
+/// <param name="IsKey">True if <paramref name="Text"/> is a key, not a prefix.</param>
+/// <param name="OmitsValues">True to leave out the values.</param>
 [GenerateSerializer, Immutable, Alias("diststore.changefilter")]
 public readonly record struct ChangeFilter(
     [property: Id(0)] string? Text,
@@ -25,7 +25,16 @@ public readonly record struct ChangeFilter(
     public bool Matches(string key)
     {
         ArgumentNullException.ThrowIfNull(key);
-        return !InternalKeys.Is(key)
-            && (Text is null || (IsKey ? key == Text : key.StartsWith(Text, StringComparison.Ordinal)));
+        if (InternalKeys.Is(key))
+        {
+            return false;
+        }
+
+        if (Text is null)
+        {
+            return true;
+        }
+
+        return IsKey ? key == Text : key.StartsWith(Text, StringComparison.Ordinal);
     }
 }

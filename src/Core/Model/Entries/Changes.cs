@@ -16,7 +16,9 @@ namespace Diststore.Core.Model.Entries;
 /// </summary>
 /// <param name="Position">The last received change, or a position through which there was none.</param>
 /// <param name="SnapshotThrough">The applied position when the first pass began; zero after that pass.</param>
-/// <param name="ReadAt">The applied position when the page was read; zero unless it is later than the others.</param>
+/// <param name="ReadAt">
+/// The applied position when the page was read; zero unless it is later than the other two positions.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.resumetoken")]
 public readonly record struct ResumeToken(
     [property: Id(0)] LogPosition Position,
@@ -27,7 +29,7 @@ public readonly record struct ResumeToken(
     /// <summary>The token of a new watcher.</summary>
     public static ResumeToken Start => default;
 
-    /// <summary>Whether the first pass begins here.</summary>
+    /// <summary>True for the token of a new watcher.</summary>
     public bool IsStart => this == Start;
 
     /// <summary>The position after which no tombstone may have been purged.</summary>
@@ -39,11 +41,18 @@ public readonly record struct ResumeToken(
     /// <summary>Creates the token for a position in a page.</summary>
     public static ResumeToken At(LogPosition position, LogPosition snapshotThrough, LogPosition readAt)
     {
-        var token = new ResumeToken(
-            position,
-            position.Sequence < snapshotThrough.Sequence ? snapshotThrough : LogPosition.Zero
-        );
-        return token.CompactionBound.Sequence < readAt.Sequence ? token with { ReadAt = readAt } : token;
+        var token = new ResumeToken(position);
+        if (position.Sequence < snapshotThrough.Sequence)
+        {
+            token = token with { SnapshotThrough = snapshotThrough };
+        }
+
+        if (token.CompactionBound.Sequence < readAt.Sequence)
+        {
+            token = token with { ReadAt = readAt };
+        }
+
+        return token;
     }
 
     /// <summary>Creates the token of a watcher that has seen everything through a position.</summary>
@@ -54,18 +63,30 @@ public readonly record struct ResumeToken(
     {
         ArgumentNullException.ThrowIfNull(text);
         ReadOnlySpan<char> rest = text;
-        bool isValid = TryCutSuffix(ref rest, '~', out LogPosition readAt);
-        isValid &= TryCutSuffix(ref rest, '.', out LogPosition snapshotThrough);
-        isValid &= LogPosition.TryParse(rest, out LogPosition position);
+        bool isReadAtValid = TryCutSuffix(ref rest, '~', out LogPosition readAt);
+        bool isSnapshotValid = TryCutSuffix(ref rest, '.', out LogPosition snapshotThrough);
+        bool isPositionValid = LogPosition.TryParse(rest, out LogPosition position);
         token = new ResumeToken(position, snapshotThrough, readAt);
-        isValid &= snapshotThrough == LogPosition.Zero || IsBefore(position, snapshotThrough);
-        isValid &= readAt == LogPosition.Zero || IsBefore(token.CompactionBound, readAt);
-        return isValid;
+        return isReadAtValid && isSnapshotValid && isPositionValid && token.HasAscendingPositions();
     }
 
     /// <summary>Returns <c>position[.snapshotThrough][~readAt]</c>, each as <c>epoch-sequence</c>.</summary>
-    public override string ToString() =>
-        $"{Position}{(SnapshotThrough == LogPosition.Zero ? "" : $".{SnapshotThrough}")}{(ReadAt == LogPosition.Zero ? "" : $"~{ReadAt}")}";
+    public override string ToString()
+    {
+        string snapshotThrough = SnapshotThrough == LogPosition.Zero ? "" : $".{SnapshotThrough}";
+        string readAt = ReadAt == LogPosition.Zero ? "" : $"~{ReadAt}";
+        return $"{Position}{snapshotThrough}{readAt}";
+    }
+
+    private bool HasAscendingPositions()
+    {
+        if (SnapshotThrough != LogPosition.Zero && !IsBefore(Position, SnapshotThrough))
+        {
+            return false;
+        }
+
+        return ReadAt == LogPosition.Zero || IsBefore(CompactionBound, ReadAt);
+    }
 
     private static bool IsBefore(LogPosition one, LogPosition other) =>
         one.Sequence < other.Sequence && one.Epoch <= other.Epoch;
@@ -74,17 +95,22 @@ public readonly record struct ResumeToken(
     private static bool TryCutSuffix(ref ReadOnlySpan<char> text, char separator, out LogPosition position)
     {
         position = default;
-        int at = text.IndexOf(separator);
-        bool isValid = at < 0 || (LogPosition.TryParse(text[(at + 1)..], out position) && position != LogPosition.Zero);
-        text = at < 0 ? text : text[..at];
-        return isValid;
+        int index = text.IndexOf(separator);
+        if (index < 0)
+        {
+            return true;
+        }
+
+        ReadOnlySpan<char> suffix = text[(index + 1)..];
+        text = text[..index];
+        return LogPosition.TryParse(suffix, out position) && position != LogPosition.Zero;
     }
 }
 
 /// <summary>A read of the change feed.</summary>
 /// <param name="Since">The token after which to read; <see cref="ResumeToken.Start"/> for all entries.</param>
 /// <param name="Wait">How long to wait for the first change, at most <see cref="MaxWait"/>.</param>
-/// <param name="Filter">Selects keys, and values or only heads.</param>
+/// <param name="Filter">Selects the keys, and decides whether the values are included.</param>
 [GenerateSerializer, Immutable, Alias("diststore.changesquery")]
 public sealed record ChangesQuery(
     [property: Id(0)] ResumeToken Since,
@@ -121,7 +147,7 @@ public enum ChangesOutcome
 /// <param name="Node">The name of the node that answered.</param>
 /// <param name="Detail">An explanation for the caller if there is no page.</param>
 /// <param name="Through">
-/// The position through which the feed was *scanned*; zero if it was not. It can be later than the last change, because
+/// The position through which the feed was scanned; zero if it was not. It can be later than the last change, because
 /// the filter and internal rows are skipped.
 /// </param>
 /// <param name="SnapshotThrough">The position that the first pass must reach, or zero.</param>
@@ -143,12 +169,20 @@ public sealed record ChangesResult(
     public int Count => Heads?.Length ?? Entries.Length;
 
     /// <summary>The version of the last change; zero if there is none.</summary>
-    public LogPosition Last =>
-        Count == 0 ? LogPosition.Zero
-        : Heads is null ? Entries[^1].Version
-        : Heads[^1].Version;
+    public LogPosition Last
+    {
+        get
+        {
+            if (Count == 0)
+            {
+                return LogPosition.Zero;
+            }
 
-    /// <summary>Whether this is a page without changes.</summary>
+            return Heads is null ? Entries[^1].Version : Heads[^1].Version;
+        }
+    }
+
+    /// <summary>True if this is a page without changes.</summary>
     public bool IsEmptyPage => Outcome == ChangesOutcome.Page && Count == 0;
 
     /// <summary>Returns the token for a change of this page, or for <see cref="Through"/>.</summary>

@@ -6,7 +6,7 @@ namespace Diststore.Core.Model.Entries;
 /// </summary>
 /// <param name="Arguments">The name and the arguments, as the client sent them.</param>
 /// <param name="Keys">The keys that it may read or write, as they are stored.</param>
-/// <param name="ReadsValues">Whether it needs the values of these keys, and not only their heads.</param>
+/// <param name="ReadsValues">True if it needs the values of these keys, and not only their heads.</param>
 /// <param name="Protocol">The version of the protocol for the reply.</param>
 /// <param name="Parts">The commands of a transaction. They have no parts themselves.</param>
 /// <param name="Versions">For each key, the version that it is expected to have.</param>
@@ -21,8 +21,8 @@ public sealed record Command(
 )
 {
     /// <summary>
-    /// The bytes of loaded values, new entries and replies at which a batch ends. A transaction may have so many, and
-    /// no more.
+    /// The limit for the bytes of loaded values, new entries and replies. A batch ends when it reaches this limit. A
+    /// single transaction must not exceed it.
     /// </summary>
     public const int MaxBytes = 4 << 20;
 
@@ -35,7 +35,7 @@ public sealed record Command(
     /// <summary>The approximate memory of this command and of an entry for each key, in bytes.</summary>
     public int SizeBytes =>
         Arguments.Sum(static argument => ArgumentOverheadBytes + argument.Length)
-        + Keys.Sum(static key => Entry.OverheadBytes + (2 * key.Length))
+        + Keys.Sum(static key => Entry.OverheadBytes + (sizeof(char) * key.Length))
         + (Parts?.Sum(static part => part.SizeBytes) ?? 0);
 
     /// <summary>The number of <see cref="AllKeys"/>.</summary>
@@ -46,8 +46,18 @@ public sealed record Command(
         Parts is null ? Keys : Keys.Concat(Parts.SelectMany(static part => part.Keys));
 
     /// <summary>The keys whose values are needed, including those of the parts.</summary>
-    public IEnumerable<string> ValueKeys =>
-        Parts?.SelectMany(static part => part.ValueKeys) ?? (ReadsValues ? Keys : []);
+    public IEnumerable<string> ValueKeys
+    {
+        get
+        {
+            if (Parts is not null)
+            {
+                return Parts.SelectMany(static part => part.ValueKeys);
+            }
+
+            return ReadsValues ? Keys : [];
+        }
+    }
 }
 
 /// <summary>The result of a run of commands.</summary>
@@ -59,11 +69,12 @@ public sealed record Command(
 [GenerateSerializer, Immutable, Alias("diststore.runresult")]
 public sealed record RunResult([property: Id(0)] byte[]?[] Replies, [property: Id(1)] KeyVersion[] Versions);
 
-/// <summary>Gives commands their meaning. Does no I/O, has no state, and never throws.</summary>
+/// <summary>Evaluates commands. Does no I/O, has no state, and never throws.</summary>
 public interface ICommandEvaluator
 {
     /// <summary>
-    /// Evaluates a command, and returns its reply. It must be refused if <see cref="KeySpace.HasValuesFor"/> is false.
+    /// Evaluates a command, and returns its reply. The reply must be an error if <see cref="KeySpace.HasValuesFor"/> is
+    /// false.
     /// </summary>
     byte[] Evaluate(Command command, KeySpace keys);
 }

@@ -22,18 +22,25 @@ public sealed record Entry(
 
     private string? _etag;
 
-    /// <summary>Whether this marks a deleted key.</summary>
+    /// <summary>True if this entry marks a deleted key.</summary>
     public bool IsTombstone => Value is null;
 
     /// <summary>Returns a shared string for a common media type, to save memory.</summary>
-    public static string? SharedContentType(string? contentType) =>
-        contentType is null ? null : string.IsInterned(contentType) ?? contentType;
+    public static string? SharedContentType(string? contentType)
+    {
+        if (contentType is null)
+        {
+            return null;
+        }
+
+        return string.IsInterned(contentType) ?? contentType;
+    }
 
     /// <summary>Returns whether the entry has expired at a time of the primary's clock.</summary>
-    public bool HasExpired(DateTimeOffset now) => ExpiresAt is { } at && at <= now;
+    public bool HasExpired(DateTimeOffset now) => ExpiresAt is { } expiresAt && expiresAt <= now;
 
     /// <summary>The approximate memory of this entry, in bytes.</summary>
-    public int SizeBytes => OverheadBytes + (2 * Key.Length) + (Value?.Length ?? 0);
+    public int SizeBytes => OverheadBytes + (sizeof(char) * Key.Length) + (Value?.Length ?? 0);
 
     /// <summary>The version as an entity tag (RFC 9110, section 8.8.3), with quotes.</summary>
     public string ETag => _etag ??= $"\"{Version}\"";

@@ -1,9 +1,9 @@
 namespace Diststore.Core.Model.Entries;
 
-/// <summary>An entry without its value. Conditions, listings and expiry need no more.</summary>
+/// <summary>An entry without its value. It is enough for conditions, listings and expiry.</summary>
 /// <param name="Key">The key.</param>
 /// <param name="Version">The log position of the write.</param>
-/// <param name="IsTombstone">Whether this marks a deleted key.</param>
+/// <param name="IsTombstone">True if this marks a deleted key.</param>
 /// <param name="ValueBytes">The length of the value in bytes; 0 for a tombstone.</param>
 /// <param name="ContentType">The media type of the value.</param>
 /// <param name="ExpiresAt">When the entry expires, by the primary's clock.</param>
@@ -32,8 +32,8 @@ public sealed record EntryHead(
     }
 
     /// <summary>Returns whether the entry has expired at a time of the primary's clock.</summary>
-    public bool HasExpired(DateTimeOffset now) => ExpiresAt is { } at && at <= now;
+    public bool HasExpired(DateTimeOffset now) => ExpiresAt is { } expiresAt && expiresAt <= now;
 
     /// <summary>The approximate size of this head in memory and in a listing, in bytes.</summary>
-    public int SizeBytes => Entry.OverheadBytes + (2 * Key.Length) + (ContentType?.Length ?? 0);
+    public int SizeBytes => Entry.OverheadBytes + (sizeof(char) * Key.Length) + (ContentType?.Length ?? 0);
 }

@@ -11,7 +11,7 @@ public static class InternalKeys
     /// <summary>The row with the sequence through which idempotency records have expired, as decimal text.</summary>
     public const string IdempotencyExpiredThrough = "\0void";
 
-    /// <summary>The same for <see cref="ShortIdempotencyRecord"/>.</summary>
+    /// <summary>The row with the sequence through which short-lived idempotency records have expired.</summary>
     public const string ShortIdempotencyExpiredThrough = "\0void-short";
 
     /// <summary>The lowest key that is not internal.</summary>
@@ -19,7 +19,7 @@ public static class InternalKeys
 
     private const int HashBytes = 32;
 
-    // Of short-lived records. There can be millions of them, and each has its key in two rows.
+    // Short-lived records use a shorter hash to save space. There can be millions of them, and each key is in two rows.
     private const int ShortHashBytes = 16;
     private static readonly int ShortKeyLength = 1 + Base64Url.GetEncodedLength(ShortHashBytes);
 
@@ -40,16 +40,21 @@ public static class InternalKeys
     public static string ShortIdempotencyRecord(string record)
     {
         ArgumentNullException.ThrowIfNull(record);
-        return "\0" + Base64Url.EncodeToString(Convert.FromHexString(record.AsSpan(1, 2 * ShortHashBytes)));
+        ReadOnlySpan<char> hexDigits = record.AsSpan(start: 1, length: 2 * ShortHashBytes);
+        byte[] shortHash = Convert.FromHexString(hexDigits);
+        return "\0" + Base64Url.EncodeToString(shortHash);
     }
 
     /// <summary>Returns the value of an <see cref="IdempotencyExpiredThrough"/> row; 0 if it is malformed.</summary>
     public static long ReadIdempotencyExpiredThrough(Entry row)
     {
         ArgumentNullException.ThrowIfNull(row);
-        return Utf8Parser.TryParse(row.Value, out long sequence, out int read) && read == row.Value!.Length
-            ? sequence
-            : 0;
+        if (!Utf8Parser.TryParse(row.Value, out long sequence, out int bytesRead))
+        {
+            return 0;
+        }
+
+        return bytesRead == row.Value!.Length ? sequence : 0;
     }
 
     /// <summary>Returns whether a key is that of an <see cref="IdempotencyRecord"/>.</summary>

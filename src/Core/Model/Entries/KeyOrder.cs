@@ -9,15 +9,15 @@ public sealed class KeyOrder : IComparer<string>
     /// <inheritdoc/>
     public int Compare(string? x, string? y)
     {
-        ReadOnlySpan<char> left = x,
-            right = y;
-        int same = left.CommonPrefixLength(right);
-        if (same == left.Length || same == right.Length)
+        ReadOnlySpan<char> left = x;
+        ReadOnlySpan<char> right = y;
+        int common = left.CommonPrefixLength(right);
+        if (common == left.Length || common == right.Length)
         {
             return left.Length.CompareTo(right.Length);
         }
 
-        return Rank(left[same]).CompareTo(Rank(right[same]));
+        return Rank(left[common]).CompareTo(Rank(right[common]));
     }
 
     // Surrogates encode code points above U+FFFF, so they rank above all other units.

@@ -22,22 +22,30 @@ public static class KeyRules
             return "the key contains NUL";
         }
 
-        if (!IsWellFormed(key))
+        if (!HasOnlyPairedSurrogates(key))
         {
             return "the key is not valid UTF-8";
         }
 
         // A UTF-16 unit takes at most three bytes of UTF-8, so the bytes of short keys need not be counted.
-        return key.Length * 3 > MaxBytes && Encoding.UTF8.GetByteCount(key) > MaxBytes
-            ? $"the key is longer than {MaxBytes} bytes of UTF-8"
-            : null;
+        bool mayBeTooLong = key.Length * 3 > MaxBytes;
+        if (mayBeTooLong && Encoding.UTF8.GetByteCount(key) > MaxBytes)
+        {
+            return $"the key is longer than {MaxBytes} bytes of UTF-8";
+        }
+
+        return null;
     }
 
-    private static bool IsWellFormed(string key)
+    private static bool HasOnlyPairedSurrogates(string key)
     {
         for (int i = 0; i < key.Length; i++)
         {
-            if (char.IsSurrogate(key[i]) && !(i + 1 < key.Length && char.IsSurrogatePair(key[i], key[++i])))
+            if (char.IsSurrogatePair(key, i))
+            {
+                i++; // skips the second half of the pair
+            }
+            else if (char.IsSurrogate(key[i]))
             {
                 return false;
             }

@@ -3,38 +3,47 @@ namespace Diststore.Core.Model.Entries;
 /// <summary>The keys of one run of commands, with the changes of its commands so far. Not thread-safe.</summary>
 public sealed class KeySpace
 {
-    // A value that the same run replaces is never stored. Copying it costs about a sixteenth of that.
-    private const int CopyDiscount = 16;
+    // If a run overwrites a value that it wrote itself, that value is only copied in memory and never stored. This is
+    // about 16 times cheaper, so only a sixteenth of its bytes stays in UsedBytes.
+    private const int OverwrittenCostDivisor = 16;
 
-    // The version of a changed key. It gets its real one at the end of the run.
-    private static readonly LogPosition Changed = new(long.MaxValue, long.MaxValue);
+    // The placeholder for the version of a changed key. The key gets its real version at the end of the run.
+    private static readonly LogPosition PendingVersion = new(long.MaxValue, long.MaxValue);
 
     private readonly Dictionary<string, KeyState> _stored;
     private readonly Dictionary<string, KeyState> _changed = new(StringComparer.Ordinal);
 
-    // The states before the current command.
+    // The content of _changed before the current command, for each key that it changed; null if the key was not there.
     private readonly Dictionary<string, KeyState?> _undo = new(StringComparer.Ordinal);
-    private HashSet<string>? _read; // keys whose stored value is counted
+    private HashSet<string>? _countedKeys; // keys whose stored value is already in UsedBytes
 
     internal KeySpace(
         Dictionary<string, KeyState> stored,
         DateTimeOffset now,
         long maxValueBytes,
         bool isNearlyFull = false
-    ) => (_stored, Now, MaxValueBytes, IsNearlyFull) = (stored, now, maxValueBytes, isNearlyFull);
+    )
+    {
+        _stored = stored;
+        Now = now;
+        MaxValueBytes = maxValueBytes;
+        IsNearlyFull = isNearlyFull;
+    }
 
-    /// <summary>The primary's clock. It stands still during a run.</summary>
+    /// <summary>The time on the primary's clock. It is the same for all commands of a run.</summary>
     public DateTimeOffset Now { get; }
 
     /// <summary>The maximum length of a value, in bytes.</summary>
     public long MaxValueBytes { get; }
 
     /// <summary>
-    /// Whether the stored data has reached 90 % of its quota. The rest is for writes that are no commands.
+    /// True if the stored data has reached 90 % of its quota. The last 10 % are reserved for HTTP writes.
     /// </summary>
     public bool IsNearlyFull { get; }
 
-    /// <summary>The bytes of the values that were read, of the changed entries, and of the work on them.</summary>
+    /// <summary>
+    /// The bytes of the values that were read, of the changed entries, and of the commands' working memory.
+    /// </summary>
     public long UsedBytes { get; private set; }
 
     /// <summary>The state of each key before the run.</summary>
@@ -58,17 +67,29 @@ public sealed class KeySpace
     public byte[]? ValueOf(string key)
     {
         byte[]? value = StateOf(key).Value;
-        UsedBytes += value is not null && !_changed.ContainsKey(key) && (_read ??= []).Add(key) ? value.Length : 0;
+        if (value is null || _changed.ContainsKey(key))
+        {
+            return value;
+        }
+
+        _countedKeys ??= [];
+        bool isFirstRead = _countedKeys.Add(key);
+        if (isFirstRead)
+        {
+            UsedBytes += value.Length;
+        }
+
         return value;
     }
 
     /// <summary>
-    /// Returns whether the values that a command needs were loaded. They are not if they are too long together.
+    /// Returns whether the values that a command needs were loaded. Values are not loaded if their total size is too
+    /// large.
     /// </summary>
     public bool HasValuesFor(Command command)
     {
         ArgumentNullException.ThrowIfNull(command);
-        return command.ValueKeys.All(key => StateOf(key) is not { Live: not null, Value: null });
+        return command.ValueKeys.All(IsValueLoaded);
     }
 
     /// <summary>
@@ -78,7 +99,7 @@ public sealed class KeySpace
 
     /// <summary>Stores a value, which must not change afterwards.</summary>
     public void Put(string key, byte[] value, string? contentType, DateTimeOffset? expiresAt) =>
-        Set(new Entry(key, value, contentType, Changed, expiresAt));
+        Set(new Entry(key, value, contentType, PendingVersion, expiresAt));
 
     /// <summary>Deletes a key. Returns whether it existed.</summary>
     public bool Delete(string key)
@@ -86,13 +107,13 @@ public sealed class KeySpace
         bool exists = Find(key) is not null;
         if (exists)
         {
-            Set(new Entry(key, null, null, Changed));
+            Set(new Entry(key, Value: null, ContentType: null, PendingVersion));
         }
 
         return exists;
     }
 
-    /// <summary>Takes back the changes of the current command, with all its parts.</summary>
+    /// <summary>Reverts the changes of the current command, with all its parts.</summary>
     public void Undo()
     {
         foreach ((string key, KeyState? before) in _undo)
@@ -112,11 +133,20 @@ public sealed class KeySpace
 
     private KeyState StateOf(string key) => _changed.TryGetValue(key, out KeyState state) ? state : _stored[key];
 
+    private bool IsValueLoaded(string key)
+    {
+        KeyState state = StateOf(key);
+        return state.Live is null || state.Value is not null;
+    }
+
     private void Set(Entry entry)
     {
-        _undo.TryAdd(entry.Key, _changed.TryGetValue(entry.Key, out KeyState before) ? before : null);
-        int replaced = before.Value?.Length ?? 0;
+        bool wasChanged = _changed.TryGetValue(entry.Key, out KeyState before);
+        _undo.TryAdd(entry.Key, wasChanged ? before : null);
         _changed[entry.Key] = KeyState.Of(entry);
-        UsedBytes += entry.SizeBytes - (replaced - (replaced / CopyDiscount));
+
+        int overwrittenBytes = before.Value?.Length ?? 0;
+        int refundedBytes = overwrittenBytes - (overwrittenBytes / OverwrittenCostDivisor);
+        UsedBytes += entry.SizeBytes - refundedBytes;
     }
 }

@@ -7,9 +7,14 @@ namespace Diststore.Core.Model.Entries;
 public readonly record struct KeyVersion([property: Id(0)] string Key, [property: Id(1)] LogPosition Version)
 {
     /// <summary>Returns whether an entry is this version of the key.</summary>
-    public bool Matches(Entry? entry) =>
-        entry is not null
-        && entry.Key == Key
-        && entry.Version.Sequence == Version.Sequence
-        && (Version.Epoch == 0 || entry.Version == Version);
+    public bool Matches(Entry? entry)
+    {
+        if (entry is null || entry.Key != Key)
+        {
+            return false;
+        }
+
+        bool isEpochKnown = Version.Epoch != 0;
+        return isEpochKnown ? entry.Version == Version : entry.Version.Sequence == Version.Sequence;
+    }
 }

@@ -50,9 +50,11 @@ public readonly record struct LogPosition([property: Id(0)] long Epoch, [propert
         return true;
     }
 
-    private static bool TryParseNumber(ReadOnlySpan<char> text, out long number) =>
-        long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out number)
-        && (text.Length == 1 || text[0] != '0');
+    private static bool TryParseNumber(ReadOnlySpan<char> text, out long number)
+    {
+        bool hasLeadingZero = text.Length > 1 && text[0] == '0';
+        return long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out number) && !hasLeadingZero;
+    }
 
     /// <summary>Returns <c>epoch-sequence</c>, as in ETags and resume tokens.</summary>
     public override string ToString() => $"{Epoch}-{Sequence}";

@@ -16,9 +16,11 @@ public sealed record MultiGetRequest([property: Id(0)] string[] Keys, [property:
     public const int MaxValueBytes = 8 << 20;
 
     // The maximum of Entry.SizeBytes without the value, plus the longest media type.
-    private const int MaxOverheadBytes = Entry.OverheadBytes + (2 * KeyRules.MaxBytes) + 256;
+    private const int MaxOverheadBytes = Entry.OverheadBytes + (sizeof(char) * KeyRules.MaxBytes) + 256;
 
-    /// <summary>Returns a size of entries that is certain to include this many bytes of values.</summary>
+    /// <summary>
+    /// Converts a limit for the bytes of values into a limit for entries, by adding the largest overhead of each key.
+    /// </summary>
     internal long EntryBytes(long valueBytes) => valueBytes + ((long)Keys.Length * MaxOverheadBytes);
 }
 
@@ -33,13 +35,25 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
 {
     /// <summary>Creates the result of a failed read.</summary>
     public static MultiGetResult Failed(in ReadResult failure) =>
-        new(failure with { Entry = null, RemainingTimeToLive = null, Origin = null }, [], null);
+        new(failure with { Entry = null, RemainingTimeToLive = null, Origin = null }, Entries: [], Next: null);
 
     /// <summary>Returns how many of the first entries fit into a limit for their values; at least one.</summary>
     internal static int Fit(IEnumerable<Entry?> entries, long valueBytes)
     {
         long bytes = 0;
-        return entries.TakeWhile((entry, i) => (bytes += entry?.Value?.Length ?? 0) <= valueBytes || i == 0).Count();
+        int count = 0;
+        foreach (Entry? entry in entries)
+        {
+            bytes += entry?.Value?.Length ?? 0;
+            if (bytes > valueBytes && count > 0)
+            {
+                break;
+            }
+
+            count++;
+        }
+
+        return count;
     }
 
     /// <summary>Creates the result of a strong read.</summary>
@@ -48,7 +62,7 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
     /// <param name="name">The name of the process that answers the caller.</param>
     /// <param name="keys">The number of requested keys.</param>
     /// <param name="elapsed">The time since the request was sent.</param>
-    /// <param name="availability">Has the reason if the primary did not answer.</param>
+    /// <param name="availability">Provides the reason if the primary did not answer.</param>
     internal static MultiGetResult Of(
         SnapshotReply? reply,
         IReadOnlyList<Entry?>? entries,
@@ -56,89 +70,71 @@ public sealed record MultiGetResult(ReadResult Read, IReadOnlyList<Entry?> Entri
         int keys,
         TimeSpan elapsed,
         Availability availability
-    ) =>
-        reply?.Status switch
+    )
+    {
+        if (reply?.Status == SnapshotStatus.Read && entries is not null)
         {
-            SnapshotStatus.Read when entries is not null => new MultiGetResult(
-                new ReadResult(
-                    ReadOutcome.Found,
-                    null,
-                    name,
-                    Age: FreshnessTimestamp.Sum(reply.Age, elapsed),
-                    Forwarding: Forwarding.Request
-                ),
-                entries,
-                entries.Count < keys ? entries.Count : null
-            ),
-            SnapshotStatus.Busy => Failed(
-                new ReadResult(
-                    ReadOutcome.Busy,
-                    null,
-                    name,
-                    "too many strong multi-key reads are in progress; try again later"
-                )
-            ),
-            SnapshotStatus.WritesPending => Failed(
-                new ReadResult(
-                    ReadOutcome.Unavailable,
-                    null,
-                    name,
-                    "some of these keys have expired, but their deletes are pending; try again"
-                )
-            ),
-            _ => Failed(
-                new ReadResult(
-                    ReadOutcome.Unavailable,
-                    null,
-                    name,
-                    $"the current values of these keys are unknown: {availability.NoAnswerReason}"
-                )
-            ),
+            TimeSpan age = FreshnessTimestamp.Sum(reply.Age, elapsed);
+            var read = new ReadResult(ReadOutcome.Found, Entry: null, name, Age: age, Forwarding: Forwarding.Request);
+            int? next = entries.Count < keys ? entries.Count : null;
+            return new MultiGetResult(read, entries, next);
+        }
+
+        ReadOutcome outcome = reply?.Status == SnapshotStatus.Busy ? ReadOutcome.Busy : ReadOutcome.Unavailable;
+        string detail = reply?.Status switch
+        {
+            SnapshotStatus.Busy => "too many strong multi-key reads are in progress; try again later",
+            SnapshotStatus.WritesPending => "some of these keys have expired, but their deletes are pending; try again",
+            _ => $"the current values of these keys are unknown: {availability.NoAnswerReason}",
         };
+        return Failed(new ReadResult(outcome, Entry: null, name, detail));
+    }
 
     /// <summary>Creates the result from reads of single keys. It fails if one of them failed.</summary>
     internal static MultiGetResult Of(IReadOnlyList<ReadResult> results, string name, int keys)
     {
-        ReadResult[] included =
-        [
-            .. results.Take(Fit(results.Select(static result => result.Entry), MultiGetRequest.MaxValueBytes)),
-        ];
-        int failed = Array.FindIndex(included, static result => !IsKnown(result));
-        if (failed >= 0)
+        int count = Fit(results.Select(static result => result.Entry), MultiGetRequest.MaxValueBytes);
+        ReadResult[] included = [.. results.Take(count)];
+        int failedIndex = Array.FindIndex(included, static result => !IsKnown(result));
+        if (failedIndex >= 0)
         {
-            return Failed(
-                included[failed] with
-                {
-                    Detail = $"keys[{failed}]: {included[failed].Detail ?? "no master answers"}",
-                }
-            );
+            ReadResult failure = included[failedIndex];
+            string reason = failure.Detail ?? "no master answers";
+            return Failed(failure with { Detail = $"keys[{failedIndex}]: {reason}" });
         }
 
         if (included.Length == 0)
         {
-            return new MultiGetResult(new ReadResult(ReadOutcome.Found, null, name, Age: TimeSpan.MaxValue), [], null);
+            var empty = new ReadResult(ReadOutcome.Found, Entry: null, name, Age: TimeSpan.MaxValue);
+            return new MultiGetResult(empty, Entries: [], Next: null);
         }
 
-        // If a node was called, report that node.
-        int called = Array.FindIndex(included, result => result.Node != name || result.Forwarding != Forwarding.None);
-        ReadResult[] fetched = [.. included.Where(static result => result.Forwarding != Forwarding.None)];
-        return new MultiGetResult(
-            included[Math.Max(called, 0)] with
-            {
-                Outcome = ReadOutcome.Found,
-                Entry = null,
-                Detail = null,
-                Age = included.Max(static result => result.Age),
-                Forwarding = fetched.Length > 0 ? fetched[0].Forwarding : Forwarding.None,
-                IsStored = fetched.Length > 0 && fetched.All(static result => result.IsStored),
-                Origin = null,
-                RemainingTimeToLive = null,
-            },
-            [.. included.Select(static result => result.Entry)],
-            included.Length < keys ? included.Length : null
-        );
+        Entry?[] entries = [.. included.Select(static result => result.Entry)];
+        int? next = included.Length < keys ? included.Length : null;
+        return new MultiGetResult(Combine(included, name), entries, next);
     }
 
     /// <summary>Returns whether a key was found or does not exist.</summary>
     internal static bool IsKnown(in ReadResult result) => result.Outcome is ReadOutcome.Found or ReadOutcome.NotFound;
+
+    // Returns the common outcome of successful reads. If any read called another node, the outcome names that node.
+    private static ReadResult Combine(ReadResult[] results, string name)
+    {
+        int remoteIndex = Array.FindIndex(results, result =>
+            result.Node != name || result.Forwarding != Forwarding.None
+        );
+        ReadResult reported = remoteIndex >= 0 ? results[remoteIndex] : results[0];
+        ReadResult[] fetched = [.. results.Where(static result => result.Forwarding != Forwarding.None)];
+        return reported with
+        {
+            Outcome = ReadOutcome.Found,
+            Entry = null,
+            Detail = null,
+            Age = results.Max(static result => result.Age),
+            Forwarding = fetched.Length > 0 ? fetched[0].Forwarding : Forwarding.None,
+            IsStored = fetched.Length > 0 && fetched.All(static result => result.IsStored),
+            Origin = null,
+            RemainingTimeToLive = null,
+        };
+    }
 }

@@ -19,7 +19,7 @@ public enum ReadScope
 /// <param name="NoStore">Do not keep fetched entries as copies.</param>
 /// <param name="MinSequence">The sequence of a write that the data must include, such as the client's last one.</param>
 /// <param name="IncludesOrigin">
-/// Whether the result has an <see cref="Origin"/>, for a gateway that keeps copies.
+/// True if the result has an <see cref="Origin"/>, for a gateway that keeps copies.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.readoptions")]
 public readonly record struct ReadOptions(
@@ -33,14 +33,15 @@ public readonly record struct ReadOptions(
     [property: Id(7)] bool IncludesOrigin = false
 )
 {
-    /// <summary>Whether the default consistency is sufficient.</summary>
+    /// <summary>True if the default consistency is sufficient.</summary>
     public bool AcceptsAnyCopy => !IsStrong && MaxAge is null && MinSequence == 0;
 
     /// <summary>Returns the maximum age of the data, given the node's default limit.</summary>
-    public TimeSpan EffectiveBound(TimeSpan standard)
+    public TimeSpan EffectiveBound(TimeSpan defaultBound)
     {
-        TimeSpan bound = MaxAge < standard ? MaxAge.Value : standard;
-        return MaxStale >= TimeSpan.MaxValue - bound ? TimeSpan.MaxValue : bound + MaxStale;
+        TimeSpan bound = MaxAge < defaultBound ? MaxAge.Value : defaultBound;
+        bool wouldOverflow = MaxStale >= TimeSpan.MaxValue - bound;
+        return wouldOverflow ? TimeSpan.MaxValue : bound + MaxStale;
     }
 }
 
@@ -50,7 +51,9 @@ public enum ReadOutcome
     /// <summary>The entry was found.</summary>
     Found = 0,
 
-    /// <summary>The key does not exist, by a current primary; for a read of one node, by that node.</summary>
+    /// <summary>
+    /// The key does not exist on a current primary. For a read of one node: that node does not hold the key.
+    /// </summary>
     NotFound = 1,
 
     /// <summary>No node answered that can tell whether the key exists.</summary>
@@ -87,11 +90,11 @@ public enum Forwarding
 /// <param name="Entry">The entry, if it was found; never a tombstone.</param>
 /// <param name="Node">The name of the node that answered.</param>
 /// <param name="Detail">An explanation for the caller if there is no entry.</param>
-/// <param name="Age">How long ago the data was surely current; never negative.</param>
+/// <param name="Age">The time since the data was last known to be current; never negative.</param>
 /// <param name="Forwarding">The reason for which the read was forwarded, if it was.</param>
-/// <param name="IsStored">Whether the fetched entry was kept as a copy.</param>
+/// <param name="IsStored">True if the fetched entry was kept as a copy.</param>
 /// <param name="Origin">
-/// The state that contained the entry. Always set if <see cref="ReadOptions.IncludesOrigin"/> is.
+/// The history and the position at which the entry was read. Always set if <see cref="ReadOptions.IncludesOrigin"/> is.
 /// </param>
 /// <param name="RemainingTimeToLive">A lower bound of the entry's remaining time to live, if it expires.</param>
 [GenerateSerializer, Immutable, Alias("diststore.readresult")]
@@ -107,7 +110,7 @@ public readonly record struct ReadResult(
     [property: Id(8)] TimeSpan? RemainingTimeToLive = null
 );
 
-/// <summary>The state that contained an entry.</summary>
+/// <summary>The history and the log position at which an entry was read.</summary>
 /// <param name="History">The history id.</param>
 /// <param name="CompleteThrough">The log position at which the entry was current.</param>
 [GenerateSerializer, Immutable, Alias("diststore.origin")]

@@ -7,14 +7,25 @@ namespace Diststore.Core.Model.Entries;
 /// </remarks>
 public sealed class RecentPosition(TimeProvider time)
 {
-    // Short-lived records outlast the longest lifetime of their requests by more than this.
+    // Must be less than the margin by which short-lived records outlive their requests, see NodeSettings.
     private static readonly TimeSpan MaxAge = TimeSpan.FromSeconds(10);
 
     private volatile Received? _last;
 
     /// <summary>The position in the last reply of the primary; null if there is no recent one.</summary>
-    public CommittedPosition? Value =>
-        _last is { } last && time.GetElapsedTime(last.Timestamp) < MaxAge ? last.Position : null;
+    public CommittedPosition? Value
+    {
+        get
+        {
+            Received? last = _last;
+            if (last is null || time.GetElapsedTime(last.Timestamp) >= MaxAge)
+            {
+                return null;
+            }
+
+            return last.Position;
+        }
+    }
 
     /// <summary>Keeps the position of a result, if it has one.</summary>
     public void Update(in WriteResult result)

@@ -6,14 +6,16 @@ namespace Diststore.Core.Model.Entries;
 /// </summary>
 /// <param name="Operations">The writes, at most one for each key.</param>
 /// <param name="Conditions">Conditions in addition to those of the operations.</param>
-/// <param name="IsSingleKey">Whether this is a write of one key. Deleting a missing key is then not found.</param>
+/// <param name="IsSingleKey">
+/// True if this is a write of one key. Deleting a missing key then gives <see cref="WriteOutcome.NotFound"/>.
+/// </param>
 /// <param name="IdempotencyToken">Identifies the request, so that it is done only once if it is sent again.</param>
 /// <param name="MaxBytes">
 /// The maximum bytes of all resulting values, including unchanged ones, and of those in conditions.
 /// </param>
 /// <param name="Commands">A run of commands instead of operations, see <see cref="OfRun"/>.</param>
 /// <param name="IsRepeat">
-/// Whether an earlier attempt may still be on its way. The outcome is then recorded even without a change.
+/// True if an earlier attempt may still be on its way. The outcome is then recorded even without a change.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.transaction")]
 public sealed record Transaction(
@@ -32,19 +34,17 @@ public sealed record Transaction(
     /// <summary>The maximum number of conditions.</summary>
     public const int MaxConditions = 64;
 
-    // A node that does not know commands, or has no evaluator, refuses the run because of this. Otherwise it would
-    // acknowledge it.
-    private static readonly KeyCondition[] NeverHolds =
+    // Each run carries this impossible condition: the key "-" must both exist and not exist. A node that cannot
+    // evaluate commands checks it, and refuses the run. Otherwise it would acknowledge the run as an empty transaction.
+    private static readonly KeyCondition[] ImpossibleCondition =
     [
-        new("-", Condition.Exists with { IfNoneMatch = Condition.Exists.IfMatch }),
+        new(Key: "-", new Condition(Condition.Exists.IfMatch, Condition.Absent.IfNoneMatch)),
     ];
 
     /// <summary>The approximate memory of this transaction, in bytes.</summary>
     public int SizeBytes =>
         Operations.Sum(static operation => operation.SizeBytes)
-        + Conditions.Sum(static condition =>
-            Entry.OverheadBytes + (2 * condition.Key.Length) + (condition.Value?.Length ?? 0)
-        )
+        + Conditions.Sum(SizeOf)
         + (Commands?.Sum(static command => command.SizeBytes) ?? 0);
 
     /// <summary>The number of keys that must be read to evaluate it.</summary>
@@ -56,16 +56,17 @@ public sealed record Transaction(
 
     /// <summary>Creates a write of one key.</summary>
     public static Transaction Of(Write write, IdempotencyToken? token = null) =>
-        new([write], [], IsSingleKey: true, token);
+        new([write], Conditions: [], IsSingleKey: true, token);
 
     /// <summary>
-    /// Creates a run: commands that are evaluated one after the other, in one batch. Each fails alone.
+    /// Creates a run: commands that are evaluated one after the other, in one batch. A failed command does not affect
+    /// the others.
     /// </summary>
     /// <param name="commands">At least one command.</param>
     /// <param name="token">A short-lived token, if a command may write.</param>
     /// <param name="maxValueBytes">The maximum length of each value.</param>
     public static Transaction OfRun(Command[] commands, IdempotencyToken? token, int maxValueBytes) =>
-        new([], NeverHolds, IsSingleKey: false, token, maxValueBytes, commands);
+        new(Operations: [], ImpossibleCondition, IsSingleKey: false, token, maxValueBytes, commands);
 
     /// <summary>Returns this transaction with another <see cref="IdempotencyToken.Position"/>.</summary>
     public Transaction WithPosition(CommittedPosition? position) =>
@@ -73,6 +74,9 @@ public sealed record Transaction(
         {
             IdempotencyToken = IdempotencyToken! with { Position = position },
         };
+
+    private static int SizeOf(KeyCondition condition) =>
+        Entry.OverheadBytes + (sizeof(char) * condition.Key.Length) + (condition.Value?.Length ?? 0);
 }
 
 /// <summary>A condition for a key that a transaction does not have to write.</summary>
@@ -111,7 +115,7 @@ public sealed record IdempotencyToken(
     /// </summary>
     public static TimeSpan MaxShortLifetime { get; } = TimeSpan.FromSeconds(30);
 
-    /// <summary>Whether the record is short-lived. Others stay for <c>NodeSettings.IdempotencyRetention</c>.</summary>
+    /// <summary>True if the record is short-lived. Others stay for <c>NodeSettings.IdempotencyRetention</c>.</summary>
     public bool IsShortLived => Lifetime <= MaxShortLifetime;
 }
 

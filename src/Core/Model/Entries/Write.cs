@@ -38,7 +38,7 @@ public sealed record Write(
     public const int LongBytes = 64 << 10;
 
     /// <summary>The approximate memory of this write, in bytes.</summary>
-    public int SizeBytes => Entry.OverheadBytes + (2 * Key.Length) + (Value?.Length ?? 0);
+    public int SizeBytes => Entry.OverheadBytes + (sizeof(char) * Key.Length) + (Value?.Length ?? 0);
 
     /// <summary>The maximum <see cref="TimeToLive"/>.</summary>
     public static TimeSpan MaxTimeToLive { get; } = TimeSpan.FromDays(36_500);
@@ -48,7 +48,7 @@ public sealed record Write(
 }
 
 /// <summary>The value of an <c>If-Match</c> or <c>If-None-Match</c> (RFC 9110, sections 13.1.1 and 13.1.2).</summary>
-/// <param name="Any">Whether all versions match: the <c>*</c>.</param>
+/// <param name="Any">True if all versions match: the <c>*</c>.</param>
 /// <param name="Versions">Otherwise, the versions that match.</param>
 [GenerateSerializer, Immutable, Alias("diststore.versionmatch")]
 public sealed record VersionMatch([property: Id(0)] bool Any, [property: Id(1)] LogPosition[] Versions)
@@ -56,8 +56,18 @@ public sealed record VersionMatch([property: Id(0)] bool Any, [property: Id(1)] 
     /// <summary>The maximum number of versions.</summary>
     public const int MaxVersions = 32;
 
-    /// <summary>Returns whether a key's version matches; <see langword="null"/>, a missing key, never does.</summary>
-    public bool Matches(LogPosition? version) => version is { } exists && (Any || Array.IndexOf(Versions, exists) >= 0);
+    /// <summary>
+    /// Returns whether a key's version matches. A missing key (<see langword="null"/>) never matches.
+    /// </summary>
+    public bool Matches(LogPosition? version)
+    {
+        if (version is null)
+        {
+            return false;
+        }
+
+        return Any || Array.IndexOf(Versions, version.Value) >= 0;
+    }
 }
 
 /// <summary>A condition for the current version of a key.</summary>
@@ -67,15 +77,23 @@ public sealed record VersionMatch([property: Id(0)] bool Any, [property: Id(1)] 
 public sealed record Condition([property: Id(0)] VersionMatch? IfMatch, [property: Id(1)] VersionMatch? IfNoneMatch)
 {
     /// <summary>The key exists.</summary>
-    public static Condition Exists { get; } = new(new VersionMatch(Any: true, []), null);
+    public static Condition Exists { get; } = new(IfMatch: new VersionMatch(Any: true, []), IfNoneMatch: null);
 
     /// <summary>The key does not exist.</summary>
-    public static Condition Absent { get; } = new(null, new VersionMatch(Any: true, []));
+    public static Condition Absent { get; } = new(IfMatch: null, IfNoneMatch: new VersionMatch(Any: true, []));
 
     /// <summary>The key has the given version.</summary>
-    public static Condition Is(LogPosition version) => new(new VersionMatch(Any: false, [version]), null);
+    public static Condition Is(LogPosition version) =>
+        new(IfMatch: new VersionMatch(Any: false, [version]), IfNoneMatch: null);
 
     /// <summary>Returns whether a version satisfies the condition; <see langword="null"/> for a missing key.</summary>
-    public bool Holds(LogPosition? version) =>
-        IfMatch?.Matches(version) != false && IfNoneMatch?.Matches(version) != true;
+    public bool Holds(LogPosition? version)
+    {
+        if (IfMatch is not null && !IfMatch.Matches(version))
+        {
+            return false;
+        }
+
+        return IfNoneMatch is null || !IfNoneMatch.Matches(version);
+    }
 }

@@ -1,3 +1,5 @@
+using Diststore.Core.Model.Views;
+
 namespace Diststore.Core.Model.Health;
 
 /// <summary>
@@ -9,7 +11,7 @@ namespace Diststore.Core.Model.Health;
 /// <param name="Registry">The state of the registry.</param>
 /// <param name="InSync">The names of the masters in sync that reply, the primary first.</param>
 /// <param name="NoFailoverReason">The reason why no master could replace the primary now, if any.</param>
-/// <param name="HasLostPrimary">Whether the process reaches no primary. False before the first election.</param>
+/// <param name="HasLostPrimary">True if the process reaches no primary. False before the first election.</param>
 [GenerateSerializer, Immutable, Alias("diststore.availability")]
 public sealed record Availability(
     [property: Id(0)] WriteRefusal Refusal,
@@ -25,24 +27,35 @@ public sealed record Availability(
     /// <summary>The availability of a new node: it has reached the registry, but knows no masters yet.</summary>
     public static Availability Joined { get; } = Of(new ClusterObservation());
 
-    /// <summary>Whether a write can be acknowledged now.</summary>
+    /// <summary>True if a write can be acknowledged now.</summary>
     public bool IsWritable => Refusal == WriteRefusal.None;
 
-    /// <summary>Whether the registry can store a new view.</summary>
+    /// <summary>True if the registry can store a new view.</summary>
     public bool IsRegistryReachable => Registry == RegistryState.Working;
 
     /// <summary>
-    /// The reason why the masters gave no answer in time, for the error of a request. Beyond a limit the primary
-    /// answers at once, so a limit is no reason.
+    /// The reason why the masters gave no answer in time, for the error of a request. Some refusals, such as a full
+    /// store, cannot explain a timeout, because the primary reports them at once.
     /// </summary>
-    internal string NoAnswerReason =>
-        IsStoreFull || Refusal is WriteRefusal.DiskFailed or WriteRefusal.TooFewInSync ? NoAnswer : Reason ?? NoAnswer;
+    internal string NoAnswerReason
+    {
+        get
+        {
+            bool refusesAtOnce = IsStoreFull || Refusal is WriteRefusal.DiskFailed or WriteRefusal.TooFewInSync;
+            if (refusesAtOnce || Reason is null)
+            {
+                return NoAnswer;
+            }
 
-    /// <summary>Whether a limit of the store is the reason for refused writes.</summary>
+            return Reason;
+        }
+    }
+
+    /// <summary>True if a limit of the store is the reason for refused writes.</summary>
     internal bool IsStoreFull =>
         Refusal is WriteRefusal.QuotaReached or WriteRefusal.RedisQuotaReached or WriteRefusal.IdempotencyFull;
 
-    /// <summary>Whether writes may need a forced election before they are acknowledged again.</summary>
+    /// <summary>True if writes may need a forced election before they are acknowledged again.</summary>
     internal bool MayNeedForce =>
         Refusal
             is WriteRefusal.HistoryContested
@@ -51,82 +64,141 @@ public sealed record Availability(
                 or WriteRefusal.StoreIsOlder;
 
     /// <summary>Returns the availability that a gateway reports while it reaches no node.</summary>
-    public static Availability Unreachable(string because) =>
-        new(WriteRefusal.NoNode, because, RegistryState.Silent, [], because, HasLostPrimary: true);
+    public static Availability Unreachable(string reason) =>
+        new(
+            WriteRefusal.NoNode,
+            reason,
+            RegistryState.Silent,
+            InSync: [],
+            NoFailoverReason: reason,
+            HasLostPrimary: true
+        );
 
-    /// <summary>Decides from the latest observation.</summary>
-    public static Availability Of(ClusterObservation seen)
+    /// <summary>Computes the availability from the latest observation.</summary>
+    public static Availability Of(ClusterObservation observation)
     {
-        ArgumentNullException.ThrowIfNull(seen);
-        WriteRefusal refusal = FindRefusal(seen);
-        string[] inSync = FindInSync(seen);
-        string? because = refusal == WriteRefusal.None ? null : RefusalText.Of(refusal, seen);
-        string? noFailover = WhyNoFailover(seen, refusal, inSync);
-        return new Availability(refusal, because, seen.Registry, inSync, noFailover, seen.HasLostPrimary);
+        ArgumentNullException.ThrowIfNull(observation);
+        WriteRefusal refusal = FindRefusal(observation);
+        string[] inSync = FindInSync(observation);
+        string? reason = refusal == WriteRefusal.None ? null : RefusalText.Of(refusal, observation);
+        string? noFailoverReason = FindNoFailoverReason(observation, refusal, inSync);
+        return new Availability(
+            refusal,
+            reason,
+            observation.Registry,
+            inSync,
+            noFailoverReason,
+            observation.HasLostPrimary
+        );
     }
 
-    // In the order in which an operator has to solve the problems.
-    private static WriteRefusal FindRefusal(ClusterObservation seen) =>
-        seen switch
+    // The checks are in the order in which an operator has to solve the problems.
+    private static WriteRefusal FindRefusal(ClusterObservation observation)
+    {
+        if (observation.Conflict is not null)
         {
-            { Conflict: not null } => WriteRefusal.ClustersDiffer,
-            { View: null } => seen is { Registry: RegistryState.Working, HasFailedToElect: false }
-                ? WriteRefusal.None
-                : WriteRefusal.NoMasters,
-            { View.IsContested: true } => WriteRefusal.HistoryContested,
-            { HasLiveMasterStore: false } => WriteRefusal.MastersMissing,
-            { MissingMaster: not null } => WriteRefusal.ViewLost,
-            { Primary: { } problems } => FindRefusal(problems),
-            { OlderStore: not null } => WriteRefusal.StoreIsOlder,
-            _ => WriteRefusal.PrimarySilent,
+            return WriteRefusal.ClustersDiffer;
+        }
+
+        if (observation.View is null)
+        {
+            // The first write will elect the masters.
+            bool canElect = observation.Registry == RegistryState.Working && !observation.HasFailedToElect;
+            return canElect ? WriteRefusal.None : WriteRefusal.NoMasters;
+        }
+
+        if (observation.View.IsContested)
+        {
+            return WriteRefusal.HistoryContested;
+        }
+
+        if (!observation.HasLiveMasterStore)
+        {
+            return WriteRefusal.MastersMissing;
+        }
+
+        if (observation.MissingMaster is not null)
+        {
+            return WriteRefusal.ViewLost;
+        }
+
+        if (observation.Primary is { } problems)
+        {
+            return FindRefusal(problems);
+        }
+
+        return observation.OlderStore is null ? WriteRefusal.PrimarySilent : WriteRefusal.StoreIsOlder;
+    }
+
+    private static WriteRefusal FindRefusal(PrimaryProblems problems) =>
+        problems switch
+        {
+            _ when problems.HasFlag(PrimaryProblems.DiskFailed) => WriteRefusal.DiskFailed,
+            _ when problems.HasFlag(PrimaryProblems.SecondaryLost) => WriteRefusal.SecondaryLost,
+            _ when problems.HasFlag(PrimaryProblems.TooFewInSync) => WriteRefusal.TooFewInSync,
+            _ when problems.HasFlag(PrimaryProblems.Changing) => WriteRefusal.PrimaryChanging,
+            _ when problems.HasFlag(PrimaryProblems.Stalled) => WriteRefusal.Stalled,
+            _ when problems.HasFlag(PrimaryProblems.QuotaReached) => WriteRefusal.QuotaReached,
+            _ when problems.HasFlag(PrimaryProblems.IdempotencyFull) => WriteRefusal.IdempotencyFull,
+            _ when problems.HasFlag(PrimaryProblems.RedisQuotaReached) => WriteRefusal.RedisQuotaReached,
+            _ => WriteRefusal.None,
         };
 
-    private static WriteRefusal FindRefusal(PrimaryProblems problems)
-    {
-        return Has(PrimaryProblems.DiskFailed) ? WriteRefusal.DiskFailed
-            : Has(PrimaryProblems.SecondaryLost) ? WriteRefusal.SecondaryLost
-            : Has(PrimaryProblems.TooFewInSync) ? WriteRefusal.TooFewInSync
-            : Has(PrimaryProblems.Changing) ? WriteRefusal.PrimaryChanging
-            : Has(PrimaryProblems.Stalled) ? WriteRefusal.Stalled
-            : Has(PrimaryProblems.QuotaReached) ? WriteRefusal.QuotaReached
-            : Has(PrimaryProblems.IdempotencyFull) ? WriteRefusal.IdempotencyFull
-            : Has(PrimaryProblems.RedisQuotaReached) ? WriteRefusal.RedisQuotaReached
-            : WriteRefusal.None;
-
-        bool Has(PrimaryProblems problem) => (problems & problem) != 0;
-    }
-
     // A secondary counts only if both the primary and this node reach it.
-    private static string[] FindInSync(ClusterObservation seen)
+    private static string[] FindInSync(ClusterObservation observation)
     {
-        bool isSecondaryLost = seen.Primary is { } problems && (problems & PrimaryProblems.SecondaryLost) != 0;
-        return
-        [
-            .. seen
-                .InSync.Where(master => !isSecondaryLost || master == seen.View?.Primary)
-                .Select(static master => master.Name),
-        ];
+        IEnumerable<MasterId> masters = observation.InSync;
+        if (observation.Primary is { } problems && problems.HasFlag(PrimaryProblems.SecondaryLost))
+        {
+            masters = masters.Where(master => master == observation.View?.Primary);
+        }
+
+        return [.. masters.Select(static master => master.Name)];
     }
 
-    private static string? WhyNoFailover(ClusterObservation seen, WriteRefusal refusal, string[] inSync) =>
-        seen.Registry != RegistryState.Working ? RefusalText.OfRegistry(seen)
-        : refusal is WriteRefusal.ClustersDiffer or WriteRefusal.HistoryContested or WriteRefusal.ViewLost
-            ? RefusalText.Of(refusal, seen)
-        : seen.IsViewLost ? "the registry has lost the view of the masters"
-        : inSync.Length switch
+    private static string? FindNoFailoverReason(ClusterObservation observation, WriteRefusal refusal, string[] inSync)
+    {
+        if (observation.Registry != RegistryState.Working)
+        {
+            return RefusalText.OfRegistry(observation);
+        }
+
+        if (refusal is WriteRefusal.ClustersDiffer or WriteRefusal.HistoryContested or WriteRefusal.ViewLost)
+        {
+            return RefusalText.Of(refusal, observation);
+        }
+
+        if (observation.IsViewLost)
+        {
+            return "the registry has lost the view of the masters";
+        }
+
+        return inSync.Length switch
         {
             0 => "no master is in sync",
             1 => $"only {inSync[0]} is in sync",
-            _ => WhyNoMajority(seen),
+            _ => FindNoMajorityReason(observation),
         };
+    }
 
-    // The primary's machine may be lost together with its voter.
-    private static string? WhyNoMajority(ClusterObservation seen)
+    // If the primary's machine fails, its voter fails too. So a failover needs a majority without that voter.
+    private static string? FindNoMajorityReason(ClusterObservation observation)
     {
-        string[] silent = seen.SilentVoters;
-        return seen.IsMajority(seen.Voters.Count(voter => voter.Answers && voter.Address != seen.PrimaryVoter)) ? null
-            : silent.Length > 0
-                ? $"{RefusalText.OfSilent(silent)}, so the loss of {seen.View?.Primary.Name} would leave no majority of the voters"
-            : $"the only voter runs on the machine of {seen.View?.Primary.Name}";
+        int remainingVoters = observation.Voters.Count(voter =>
+            voter.Answers && voter.Address != observation.PrimaryVoter
+        );
+        if (observation.IsMajority(remainingVoters))
+        {
+            return null;
+        }
+
+        string? primary = observation.View?.Primary.Name;
+        string[] silent = observation.SilentVoters;
+        if (silent.Length == 0)
+        {
+            return $"the only voter runs on the machine of {primary}";
+        }
+
+        return $"{RefusalText.OfSilent(silent)}, so the loss of {primary} would leave no majority of the voters";
     }
 }

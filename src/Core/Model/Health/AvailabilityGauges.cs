@@ -8,23 +8,29 @@ public static class AvailabilityGauges
     /// <summary>Adds the gauges.</summary>
     /// <param name="meter">The meter of the node or gateway.</param>
     /// <param name="tag">Identifies the node or gateway.</param>
-    /// <param name="now">Returns the current availability. Called from any thread.</param>
-    public static void ObserveAvailability(this Meter meter, KeyValuePair<string, object?> tag, Func<Availability> now)
+    /// <param name="current">Returns the current availability. Called from any thread.</param>
+    public static void ObserveAvailability(
+        this Meter meter,
+        KeyValuePair<string, object?> tag,
+        Func<Availability> current
+    )
     {
         ArgumentNullException.ThrowIfNull(meter);
-        Gauge("diststore.writable", "1 if writes can be acknowledged now, else 0.", static seen =>
-            seen.IsWritable ? 1 : 0
-        );
-        Gauge(
+        AddGauge("diststore.writable", "1 if writes can be acknowledged now, else 0.", Writable);
+        AddGauge(
             "diststore.registry.reachable",
             "1 if the registry can store a new view of the masters, else 0.",
-            static seen => seen.IsRegistryReachable ? 1 : 0
+            RegistryReachable
         );
-        Gauge("diststore.masters.in_sync", "The number of masters in sync that answer.", static seen =>
-            seen.InSync.Length
-        );
+        AddGauge("diststore.masters.in_sync", "The number of masters in sync that answer.", MastersInSync);
 
-        void Gauge(string name, string description, Func<Availability, int> read) =>
-            meter.CreateObservableGauge(name, () => new Measurement<int>(read(now()), tag), unit: null, description);
+        int Writable() => current().IsWritable ? 1 : 0;
+
+        int RegistryReachable() => current().IsRegistryReachable ? 1 : 0;
+
+        int MastersInSync() => current().InSync.Length;
+
+        void AddGauge(string name, string description, Func<int> read) =>
+            meter.CreateObservableGauge(name, () => new Measurement<int>(read(), tag), unit: null, description);
     }
 }

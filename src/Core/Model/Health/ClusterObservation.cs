@@ -19,7 +19,7 @@ public enum RegistryState
 [Flags]
 public enum PrimaryProblems
 {
-    /// <summary>Nothing.</summary>
+    /// <summary>No problems.</summary>
     None = 0,
 
     /// <summary>The primary still applies its log, hands over its role, or knows a newer view.</summary>
@@ -34,7 +34,7 @@ public enum PrimaryProblems
     /// <summary>The in-sync set is smaller than <c>Masters:MinInSync</c>.</summary>
     TooFewInSync = 8,
 
-    /// <summary>No ordered write has been applied for too long.</summary>
+    /// <summary>An ordered write has waited too long to be applied.</summary>
     Stalled = 16,
 
     /// <summary>Its store has reached <c>Data:MaxBytes</c>.</summary>
@@ -59,22 +59,25 @@ public sealed record ClusterObservation
     /// <summary>The conflict that prevents an election: the nodes hold data of different clusters.</summary>
     public string? Conflict { get; init; }
 
-    /// <summary>Whether the registry failed to elect the first masters.</summary>
+    /// <summary>True if the registry failed to elect the first masters.</summary>
     public bool HasFailedToElect { get; init; }
 
     /// <summary>The masters in sync that replied and have not restarted since the view was made.</summary>
     public IReadOnlyCollection<MasterId> InSync { get; init; } = [];
 
-    /// <summary>Whether a node replied that has the store of a master in sync. It may have restarted.</summary>
+    /// <summary>True if a node with the store of an in-sync master replied, even if that node has restarted.</summary>
     public bool HasLiveMasterStore { get; init; }
 
-    /// <summary>A node that keeps a damaged store, if any.</summary>
+    /// <summary>The name of a node that has quarantined a damaged store, if any.</summary>
     public string? DamagedAt { get; init; }
 
-    /// <summary>What that store lacks after its repair; <see langword="null"/> if it was not repaired yet.</summary>
+    /// <summary>
+    /// A description of the data that the damaged store still lacks after its repair; <see langword="null"/> if it was
+    /// not repaired yet.
+    /// </summary>
     public string? LostByDamage { get; init; }
 
-    /// <summary>Whether the registry's storage has lost the view that the masters act in.</summary>
+    /// <summary>True if the registry's storage has lost the view that the masters use.</summary>
     public bool IsViewLost { get; init; }
 
     /// <summary>The master that must reply before the registry restores a lost view.</summary>
@@ -88,7 +91,7 @@ public sealed record ClusterObservation
     /// <summary>The problems that the primary reports; <see langword="null"/> if it did not reply.</summary>
     public PrimaryProblems? Primary { get; init; }
 
-    /// <summary>Whether the node knows a view, and has not reached its primary for some time.</summary>
+    /// <summary>True if the node knows a view, and has not reached its primary for some time.</summary>
     public bool HasLostPrimary { get; init; }
 
     /// <summary>
@@ -101,8 +104,8 @@ public sealed record ClusterObservation
 
     /// <summary>The voters that do not answer, by name if it is known.</summary>
     internal string[] SilentVoters =>
-        [.. Voters.Where(static voter => !voter.Answers).Select(static voter => $"{voter}")];
+        [.. Voters.Where(static voter => !voter.Answers).Select(static voter => voter.ToString())];
 
-    /// <summary>Whether so many voters can decide, or none are needed.</summary>
+    /// <summary>Returns true if this many voters are a majority, or if no voters are known.</summary>
     internal bool IsMajority(int voters) => Voters.Count == 0 || voters > Voters.Count / 2;
 }

@@ -15,43 +15,62 @@ internal static class NodeComparison
     private static readonly TimeSpan MaxClockOffset = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// Returns the own warnings of all nodes, and those of the comparison. Each begins with the name of its node.
+    /// Returns the warnings that the nodes report themselves, and those that the comparison finds. Each begins with the
+    /// name of its node.
     /// </summary>
     public static IEnumerable<string> WarningsOf(IReadOnlyCollection<PingReply> all)
     {
-        PingReply? usual = WithUsualClock(all);
-        long needed = all.FirstOrDefault(static node => node.Role == NodeRole.Primary)?.LiveBytes ?? 0;
-        return all.SelectMany(node =>
-            (node.Warnings ?? []).Concat(Compare(node, usual!, needed)).Select(text => $"{node.Id.Name}: {text}")
-        );
+        PingReply? reference = FindMedianClock(all);
+        PingReply? primary = all.FirstOrDefault(static node => node.Role == NodeRole.Primary);
+        long neededBytes = primary?.LiveBytes ?? 0;
+        return all.SelectMany(node => WarningsOf(node, reference!, neededBytes));
     }
 
     /// <summary>Returns whether the clock of a node differs from those of the others.</summary>
-    public static bool HasWrongClock(PingReply node, IEnumerable<PingReply> all) =>
-        (node.Clock - WithUsualClock([.. all])?.Clock)?.Duration() > MaxClockOffset;
-
-    // The median. Of two clocks, the earlier one counts: a primary whose clock is ahead deletes keys too early.
-    private static PingReply? WithUsualClock(IReadOnlyCollection<PingReply> all) =>
-        all.OrderBy(static node => node.Clock).ElementAtOrDefault((all.Count - 1) / 2);
-
-    private static IEnumerable<string> Compare(PingReply node, PingReply usual, long neededBytes)
+    public static bool HasWrongClock(PingReply node, IEnumerable<PingReply> all)
     {
-        TimeSpan offset = node.Clock - usual.Clock;
-        if (offset.Duration() > MaxClockOffset)
+        PingReply? reference = FindMedianClock([.. all]);
+        if (reference is null)
         {
-            yield return string.Create(
-                CultureInfo.InvariantCulture,
-                $"its clock is {offset.Duration().TotalSeconds:N0} s {(offset > TimeSpan.Zero ? "ahead of" : "behind")} that of {usual.Id.Name}, "
-            ) + "so keys expire at the wrong time if the primary changes; synchronize the clocks";
+            return false;
         }
 
+        TimeSpan offset = node.Clock - reference.Clock;
+        return offset.Duration() > MaxClockOffset;
+    }
+
+    private static IEnumerable<string> WarningsOf(PingReply node, PingReply reference, long neededBytes)
+    {
+        string[] reported = node.Warnings ?? [];
+        IEnumerable<string> found = Compare(node, reference, neededBytes);
+        return reported.Concat(found).Select(warning => $"{node.Id.Name}: {warning}");
+    }
+
+    // Returns the node with the median clock. Of two clocks it takes the earlier one, because a primary whose clock is
+    // ahead deletes keys too early.
+    private static PingReply? FindMedianClock(IReadOnlyCollection<PingReply> all) =>
+        all.OrderBy(static node => node.Clock).ElementAtOrDefault((all.Count - 1) / 2);
+
+    private static IEnumerable<string> Compare(PingReply node, PingReply reference, long neededBytes)
+    {
+        TimeSpan offset = node.Clock - reference.Clock;
+        if (offset.Duration() > MaxClockOffset)
+        {
+            string seconds = offset.Duration().TotalSeconds.ToString("N0", CultureInfo.InvariantCulture);
+            string direction = offset > TimeSpan.Zero ? "ahead of" : "behind";
+            yield return $"its clock is {seconds} s {direction} that of {reference.Id.Name}, "
+                + "so keys expire at the wrong time if the primary changes; synchronize the clocks";
+        }
+
+        bool mayBecomeMaster = node.IsEligible && node.Role == NodeRole.Copies;
         if (node.FreeBytes < MinFreeBytes)
         {
             yield return "its disk is full, so it cannot work as a master; free space";
         }
-        else if (node is { IsEligible: true, Role: NodeRole.Copies } && node.FreeBytes + node.LiveBytes < neededBytes)
+        else if (mayBecomeMaster && node.FreeBytes + node.LiveBytes < neededBytes)
         {
-            yield return "its disk has less room than the masters' data takes, so it may fail as a master; free space, or set Masters:Eligible=false";
+            yield return "its disk has less room than the masters' data takes, so it may fail as a master; "
+                + "free space, or set Masters:Eligible=false";
         }
     }
 }

@@ -1,3 +1,5 @@
+using Diststore.Core.Model.Views;
+
 namespace Diststore.Core.Model.Health;
 
 /// <summary>The reason why writes cannot be acknowledged now, as <see cref="Availability.Of"/> decides it.</summary>
@@ -30,16 +32,18 @@ public enum WriteRefusal
     /// <summary>Fewer masters are in sync than <c>Masters:MinInSync</c> requires.</summary>
     TooFewInSync = 8,
 
-    /// <summary>No ordered write has been persisted for too long.</summary>
+    /// <summary>An ordered write has waited too long to be persisted.</summary>
     Stalled = 9,
 
     /// <summary>The data has reached <c>Data:MaxBytes</c>. Deletes are still acknowledged.</summary>
     QuotaReached = 10,
 
-    /// <summary>There are too many idempotency records. Writes without a key are still acknowledged.</summary>
+    /// <summary>
+    /// There are too many idempotency records. Writes without an idempotency key are still acknowledged.
+    /// </summary>
     IdempotencyFull = 11,
 
-    /// <summary>The primary is taking over or handing over its role. Writes wait until then.</summary>
+    /// <summary>The primary is taking over or handing over its role. Writes wait until it has finished.</summary>
     PrimaryChanging = 12,
 
     /// <summary>The gateway reaches no node of the cluster.</summary>
@@ -49,20 +53,24 @@ public enum WriteRefusal
     ClustersDiffer = 14,
 
     /// <summary>
-    /// The only master in sync that is back has lost acknowledged writes. The other one, or an operator, is needed.
+    /// Only one in-sync master has restarted, and it has lost acknowledged writes. The other master has to return, or
+    /// an operator has to decide.
     /// </summary>
     StoreIsOlder = 15,
 
-    /// <summary>The data has 90 % of <c>Data:MaxBytes</c>. Only Redis commands that store more are refused.</summary>
+    /// <summary>
+    /// The data has reached 90 % of <c>Data:MaxBytes</c>. Only Redis commands that store more are refused.
+    /// </summary>
     RedisQuotaReached = 16,
 }
 
-/// <summary>The sentences of refused writes and health checks, without a full stop.</summary>
+/// <summary>Builds the messages for refused writes and health checks, without a full stop.</summary>
 internal static class RefusalText
 {
     public const string Contested = "a master of another history has been found; an operator has to force an election";
     public const string DiskFailed =
-        "the disk of the last in-sync master is full or has failed: free space, then restart its node; it serves reads meanwhile";
+        "the disk of the last in-sync master is full or has failed: free space, then restart its node; "
+        + "it serves reads meanwhile";
     public const string Abandoned = "the deadline of the write has passed, or its client has gone";
     public const string TooFewInSync = "fewer masters are in sync than Masters:MinInSync requires";
     public const string QuotaReached =
@@ -71,40 +79,41 @@ internal static class RefusalText
         "the masters hold 90 % of Data:MaxBytes, so Redis commands that store more get OOM, while HTTP writes work: "
         + "delete keys, or raise that setting on every node";
     public const string IdempotencyFull =
-        "the masters hold too many requests with an Idempotency-Key: write without one, or more slowly; if the requests have no "
-        + "Idempotency-Lifetime of up to 30 s, add one, or lower Masters:IdempotencyRetention on every node";
+        "the masters hold too many requests with an Idempotency-Key: write without one, or more slowly; "
+        + "if the requests have no Idempotency-Lifetime of up to 30 s, add one, "
+        + "or lower Masters:IdempotencyRetention on every node";
 
     /// <summary>Returns the reason for a refused write.</summary>
-    public static string Of(WriteRefusal refusal, ClusterObservation seen)
+    public static string Of(WriteRefusal refusal, ClusterObservation observation)
     {
-        string primary = seen.View is { } view ? $"the primary {view.Primary.Name}" : "the primary";
-        string secondary = seen.View?.Other is { } other ? $"the secondary {other.Name}" : "the secondary";
-        string inSync = string.Join(", ", (seen.View?.InSyncSet ?? []).Select(static master => master.Name));
+        string primary = observation.View is { } view ? $"the primary {view.Primary.Name}" : "the primary";
+        string secondary = observation.View?.Other is { } other ? $"the secondary {other.Name}" : "the secondary";
+        IEnumerable<MasterId> inSyncSet = observation.View?.InSyncSet ?? [];
+        string inSync = string.Join(", ", inSyncSet.Select(static master => master.Name));
         return refusal switch
         {
-            WriteRefusal.NoMasters => seen.DamagedAt is { } node
-                ? $"there are no masters, and none were elected: {OfDamage(node, seen.LostByDamage)}"
-                : $"there are no masters, and none were elected: {OfRegistry(seen)}",
-            WriteRefusal.ClustersDiffer => seen.Conflict!,
+            WriteRefusal.NoMasters when observation.DamagedAt is { } node =>
+                $"there are no masters, and none were elected: {OfDamage(node, observation.LostByDamage)}",
+            WriteRefusal.NoMasters => $"there are no masters, and none were elected: {OfRegistry(observation)}",
+            WriteRefusal.ClustersDiffer => observation.Conflict!,
             WriteRefusal.HistoryContested => Contested,
-            WriteRefusal.MastersMissing when seen.DamagedAt is { } node =>
-                $"no in-sync master is alive ({inSync}): {OfDamage(node, seen.LostByDamage)}",
+            WriteRefusal.MastersMissing when observation.DamagedAt is { } node =>
+                $"no in-sync master is alive ({inSync}): {OfDamage(node, observation.LostByDamage)}",
             WriteRefusal.MastersMissing => $"no in-sync master is alive ({inSync})",
-            WriteRefusal.ViewLost =>
-                $"the registry has lost the view of the masters, and needs {seen.MissingMaster} to restore it: start that node",
-            WriteRefusal.StoreIsOlder => $"{seen.OlderStore}",
-            WriteRefusal.PrimarySilent => seen.Registry != RegistryState.Working
-                ? $"{primary} does not answer, and no master can take over: {OfRegistry(seen)}"
-            : seen.InSync.Count > 0
-                ? $"{primary} does not answer; {secondary} takes over if the registry does not reach the primary either"
-            : $"no in-sync master has kept running ({inSync}); one that is back becomes the primary soon",
+            WriteRefusal.ViewLost => "the registry has lost the view of the masters, "
+                + $"and needs {observation.MissingMaster} to restore it: start that node",
+            WriteRefusal.StoreIsOlder => $"{observation.OlderStore}",
+            WriteRefusal.PrimarySilent when observation.Registry != RegistryState.Working =>
+                $"{primary} does not answer, and no master can take over: {OfRegistry(observation)}",
+            WriteRefusal.PrimarySilent when observation.InSync.Count > 0 =>
+                $"{primary} does not answer; {secondary} takes over if the registry does not reach the primary either",
+            WriteRefusal.PrimarySilent =>
+                $"no in-sync master has kept running ({inSync}); one that is back becomes the primary soon",
             WriteRefusal.DiskFailed => DiskFailed,
-            WriteRefusal.SecondaryLost => $"{primary} has lost {secondary}"
-                + (
-                    seen.Registry == RegistryState.Working
-                        ? "; it continues alone soon"
-                        : $", and it cannot continue alone: {OfRegistry(seen)}"
-                ),
+            WriteRefusal.SecondaryLost when observation.Registry == RegistryState.Working =>
+                $"{primary} has lost {secondary}; it continues alone soon",
+            WriteRefusal.SecondaryLost =>
+                $"{primary} has lost {secondary}, and it cannot continue alone: {OfRegistry(observation)}",
             WriteRefusal.TooFewInSync => TooFewInSync,
             WriteRefusal.Stalled => $"{primary} has ordered writes, but cannot persist them",
             WriteRefusal.QuotaReached => QuotaReached,
@@ -115,14 +124,18 @@ internal static class RefusalText
         };
     }
 
-    // A forced election during the repair would lose data that the repair finds.
-    private static string OfDamage(string node, string? lost) =>
-        $"the data of {node} is damaged and was set aside; "
-        + (
-            lost is null
-                ? "wait, the nodes try to repair it; if nodes are off, start them"
-                : $"it was repaired without {lost}; start the nodes that are off, restore a backup, or force an election to go on without that"
-        );
+    // Suggests a forced election only after the repair. An earlier one would lose the data that the repair can recover.
+    private static string OfDamage(string node, string? lost)
+    {
+        string damage = $"the data of {node} is damaged and was quarantined";
+        if (lost is null)
+        {
+            return $"{damage}; wait, the nodes try to repair it; if nodes are off, start them";
+        }
+
+        return $"{damage}; it was repaired without {lost}; "
+            + "start the nodes that are off, restore a backup, or force an election to go on without that";
+    }
 
     /// <summary>Names voters that do not answer.</summary>
     public static string OfSilent(string[] voters) =>
@@ -130,25 +143,40 @@ internal static class RefusalText
             ? $"the voter {voters[0]} does not answer"
             : $"the voters {string.Join(", ", voters)} do not answer";
 
-    // Names as many silent voters as a majority lacks.
-    private static string WhichOf(string[] silent, int voters) =>
-        ((voters / 2) + 1 - (voters - silent.Length)) switch
+    // Describes which of the silent voters an operator has to start to get a majority.
+    private static string VotersToStart(string[] silent, int voters)
+    {
+        int majority = (voters / 2) + 1;
+        int answering = voters - silent.Length;
+        int needed = majority - answering;
+        if (needed == 1)
         {
-            1 => string.Join(" or ", silent),
-            var needed when needed == silent.Length => string.Join(" and ", silent),
-            var needed => $"{needed} of them",
-        };
+            return string.Join(" or ", silent);
+        }
+
+        return needed == silent.Length ? string.Join(" and ", silent) : $"{needed} of them";
+    }
 
     /// <summary>Returns the problem of the registry.</summary>
-    public static string OfRegistry(ClusterObservation seen) =>
-        seen.Registry switch
+    public static string OfRegistry(ClusterObservation observation)
+    {
+        if (observation.Registry == RegistryState.ReadOnly)
         {
-            RegistryState.Silent
-                when seen.SilentVoters is var silent && !seen.IsMajority(seen.Voters.Count - silent.Length) =>
-                $"{OfSilent(silent)}, and a majority has to; start {WhichOf(silent, seen.Voters.Count)}",
-            RegistryState.ReadOnly => "the registry's storage accepts no writes",
-            RegistryState.Silent =>
-                "the registry does not answer: its storage is down, or the node that ran it has failed",
-            _ => "the registry answers, so nodes may still be starting; if this lasts, see their logs",
-        };
+            return "the registry's storage accepts no writes";
+        }
+
+        if (observation.Registry != RegistryState.Silent)
+        {
+            return "the registry answers, so nodes may still be starting; if this lasts, see their logs";
+        }
+
+        string[] silent = observation.SilentVoters;
+        int voters = observation.Voters.Count;
+        if (observation.IsMajority(voters - silent.Length))
+        {
+            return "the registry does not answer: its storage is down, or the node that ran it has failed";
+        }
+
+        return $"{OfSilent(silent)}, and a majority has to; start {VotersToStart(silent, voters)}";
+    }
 }

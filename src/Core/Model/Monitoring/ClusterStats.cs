@@ -1,15 +1,15 @@
 namespace Diststore.Core.Model.Monitoring;
 
-/// <summary>The activity of all nodes and gateways.</summary>
-/// <param name="Node">The node that collected it; empty if none answered.</param>
+/// <summary>The statistics of all nodes and gateways.</summary>
+/// <param name="Node">The node that collected them; empty if none answered.</param>
 /// <param name="Members">One element for each process.</param>
 [GenerateSerializer, Immutable, Alias("diststore.clusteractivity")]
 public sealed record ClusterStats([property: Id(0)] string Node, [property: Id(1)] MemberStats[] Members);
 
-/// <summary>The activity of one node or gateway.</summary>
-/// <param name="Activity">Its activity. All numbers are zero if it did not answer.</param>
-/// <param name="IsGateway">Whether it is a gateway.</param>
-/// <param name="IsReachable">Whether it answered.</param>
+/// <summary>The statistics of one node or gateway.</summary>
+/// <param name="Activity">Its statistics. All numbers are zero if it did not answer.</param>
+/// <param name="IsGateway">True if it is a gateway.</param>
+/// <param name="IsReachable">True if it answered.</param>
 /// <param name="Sync">Its progress if it is a learner.</param>
 /// <param name="Disk">The disk of a node; <see langword="null"/> for a gateway or a silent node.</param>
 [GenerateSerializer, Immutable, Alias("diststore.memberactivity")]
@@ -21,18 +21,18 @@ public sealed record MemberStats(
     [property: Id(4)] DiskStats? Disk = null
 );
 
-/// <summary>How far a learner is with its sync.</summary>
-/// <param name="Done">The part that it has received, 0 to 1.</param>
+/// <summary>The estimated progress of a learner's sync.</summary>
+/// <param name="Done">The fraction that it has received, 0 to 1.</param>
 /// <param name="SecondsLeft">The remaining time in seconds; <see langword="null"/> while it is unknown.</param>
 [GenerateSerializer, Immutable, Alias("diststore.syncestimate")]
 public sealed record SyncEstimate([property: Id(0)] double Done, [property: Id(1)] double? SecondsLeft);
 
-/// <summary>What a learner has received.</summary>
-/// <param name="IsFullSync">Whether it receives all entries, not only changes.</param>
-/// <param name="Entries">Entries received since <paramref name="Elapsed"/> began.</param>
+/// <summary>The amount of data that a learner has received.</summary>
+/// <param name="IsFullSync">True if it receives all entries, not only changes.</param>
+/// <param name="Entries">The number of entries received since the node became a learner.</param>
 /// <param name="Through">The sequence through which it has all changes, if it receives only changes.</param>
 /// <param name="Elapsed">The time since the node became a learner.</param>
-/// <param name="IsComplete">Whether it has had everything once.</param>
+/// <param name="IsComplete">True if it has caught up with the primary at least once.</param>
 internal sealed record SyncProgress(bool IsFullSync, long Entries, long Through, TimeSpan Elapsed, bool IsComplete)
 {
     /// <summary>Estimates the rest of the sync from the state of the primary.</summary>
@@ -40,10 +40,20 @@ internal sealed record SyncProgress(bool IsFullSync, long Entries, long Through,
     /// <param name="primarySequence">The sequence of its last applied write.</param>
     public SyncEstimate Estimate(long primaryKeys, long primarySequence)
     {
-        long left = IsComplete ? 0 : Math.Max(0, IsFullSync ? primaryKeys - Entries : primarySequence - Through);
-        return left == 0 ? new SyncEstimate(1, 0)
-            : Entries == 0 ? new SyncEstimate(0, null)
-            : new SyncEstimate((double)Entries / (Entries + left), Elapsed.TotalSeconds * left / Entries);
+        long remaining = IsFullSync ? primaryKeys - Entries : primarySequence - Through;
+        if (IsComplete || remaining <= 0)
+        {
+            return new SyncEstimate(Done: 1, SecondsLeft: 0);
+        }
+
+        if (Entries == 0)
+        {
+            return new SyncEstimate(Done: 0, SecondsLeft: null);
+        }
+
+        double done = (double)Entries / (Entries + remaining);
+        double secondsLeft = Elapsed.TotalSeconds * remaining / Entries;
+        return new SyncEstimate(done, secondsLeft);
     }
 }
 
@@ -78,7 +88,9 @@ public sealed record HotKey(
     [property: Id(2)] string[] Nodes
 );
 
-/// <summary>How many nodes hold a key of certain ranks. The key with the most reads has rank 1.</summary>
+/// <summary>
+/// The average number of nodes that hold a key, for a range of ranks. The key with the most reads has rank 1.
+/// </summary>
 /// <param name="From">The first rank.</param>
 /// <param name="To">The last rank.</param>
 /// <param name="Nodes">The average number of nodes.</param>

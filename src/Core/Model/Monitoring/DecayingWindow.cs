@@ -10,7 +10,8 @@ public sealed class DecayingWindow(TimeSpan length)
     private double _seconds; // the sum of the weights of all past time
 
     /// <summary>
-    /// The time by which a sum of counts is divided to get a rate. At least a second: a process may have just started.
+    /// The time by which a sum of counts is divided to get a rate. It is at least one second. Otherwise a process that
+    /// has just started would report huge rates.
     /// </summary>
     public double Seconds => Math.Max(1, _seconds);
 
@@ -20,7 +21,7 @@ public sealed class DecayingWindow(TimeSpan length)
     /// <summary>The factor for counts that are spread over the last step.</summary>
     public double Recent { get; private set; } = 1;
 
-    /// <summary>Moves the window on.</summary>
+    /// <summary>Advances the window by one step, and computes the factors for that step.</summary>
     public void Advance(double seconds)
     {
         Decay = Math.Exp(-seconds / _averageAge);

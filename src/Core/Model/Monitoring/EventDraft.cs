@@ -13,7 +13,7 @@ public sealed record EventDraft(string Kind, EventLevel Level, string Text, stri
     /// <summary>The id, if several nodes can record the same event.</summary>
     public string? SharedId { get; init; }
 
-    /// <summary>Whether every node records the event itself, so that none has to send it.</summary>
+    /// <summary>True if every node records the event itself, so that no node has to send it.</summary>
     public bool IsSeenByAll { get; init; }
 
     /// <summary>The node that the event names; <see langword="null"/> for the one that records it.</summary>
@@ -21,28 +21,45 @@ public sealed record EventDraft(string Kind, EventLevel Level, string Text, stri
 
     /// <summary>Returns the event.</summary>
     public ClusterEvent ToEvent(string id, DateTimeOffset time, string recorder) =>
-        new(id, time, Node ?? recorder, Kind, Level, Cut(Text), Detail is null ? null : Cut(Detail));
+        new(id, time, Node ?? recorder, Kind, Level, Truncate(Text), Detail is null ? null : Truncate(Detail));
 
     /// <summary>Checks events from another node.</summary>
     /// <exception cref="ArgumentException">There are too many, or a text is too long.</exception>
     public static void Check(ClusterEvent[] events)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan(events.Length, IClusterEvents.MaxEvents);
-        if (
-            events.Any(static one =>
-                new[] { one.Id, one.Node, one.Kind, one.Text, one.Detail ?? "" }.Any(static text =>
-                    text.Length > MaxLength
-                )
-            )
-        )
+        if (events.Any(HasTooLongText))
         {
             throw new ArgumentException("an event is too long");
         }
     }
 
-    // Does not cut between surrogates.
-    private static string Cut(string text) =>
-        text.Length <= MaxLength
-            ? text
-            : text[..(char.IsHighSurrogate(text[MaxLength - 2]) ? MaxLength - 2 : MaxLength - 1)] + "…";
+    private static bool HasTooLongText(ClusterEvent clusterEvent)
+    {
+        string[] texts =
+        [
+            clusterEvent.Id,
+            clusterEvent.Node,
+            clusterEvent.Kind,
+            clusterEvent.Text,
+            clusterEvent.Detail ?? "",
+        ];
+        return texts.Any(static text => text.Length > MaxLength);
+    }
+
+    private static string Truncate(string text)
+    {
+        if (text.Length <= MaxLength)
+        {
+            return text;
+        }
+
+        int length = MaxLength - 1; // leaves room for the ellipsis
+        if (char.IsHighSurrogate(text[length - 1]))
+        {
+            length--; // does not split a surrogate pair
+        }
+
+        return text[..length] + "…";
+    }
 }

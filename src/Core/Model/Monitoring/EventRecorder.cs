@@ -15,31 +15,32 @@ namespace Diststore.Core.Model.Monitoring;
 public sealed class EventRecorder(string node, Action<EventDraft> record)
 {
     /// <summary>
-    /// The reason for a view without the other master, at the primary's request. The primary logs why.
+    /// The reason of a view that drops the other master at the primary's request. The primary reports the details
+    /// itself.
     /// </summary>
     public const string DroppedByPrimary = "the primary lost the other master";
 
     /// <summary>The kind of the event of a complete backup.</summary>
     public const string Backup = "backup";
 
-    private const string Contested = "contested";
-    private const string Disk = "disk";
-    private const string LostWrites = "lost-writes";
-    private const string Quota = "quota";
-    private const string Refused = "refused";
-    private const string Registry = "registry";
-    private const string Relay = "relay";
+    private const string ContestedKind = "contested";
+    private const string DiskKind = "disk";
+    private const string LostWritesKind = "lost-writes";
+    private const string QuotaKind = "quota";
+    private const string RefusedKind = "refused";
+    private const string RegistryKind = "registry";
+    private const string RelayKind = "relay";
 
     /// <summary>A recorder that drops all events.</summary>
     public static EventRecorder None { get; } = new("", static _ => { });
 
     /// <summary>Records that a node joined the cluster. <paramref name="silo"/> identifies its incarnation.</summary>
     public void Joined(string member, string silo) =>
-        SeenByAll($"joined-{silo}", member, new("joined", EventLevel.Good, $"{member} joined the cluster"));
+        RecordSeenByAll($"joined-{silo}", member, new("joined", EventLevel.Good, $"{member} joined the cluster"));
 
     /// <summary>Records that a node stops in an orderly way.</summary>
     public void Left(string member, string silo) =>
-        SeenByAll(
+        RecordSeenByAll(
             $"ended-{silo}",
             member,
             new("left", EventLevel.Info, $"{member} leaves the cluster", "it stops in an orderly way")
@@ -47,62 +48,73 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
 
     /// <summary>Records that a node was declared dead.</summary>
     public void Lost(string member, string silo) =>
-        SeenByAll($"ended-{silo}", member, new("lost", EventLevel.Bad, $"{member} is lost", "it stopped answering"));
+        RecordSeenByAll(
+            $"ended-{silo}",
+            member,
+            new("lost", EventLevel.Bad, $"{member} is lost", "it stopped answering")
+        );
 
     /// <summary>Records that the node starts again after a failure.</summary>
     public void Failed(string reason) => Bad("failed", $"{node} has failed and starts again", reason);
 
     /// <summary>Records that the store accepts no more writes.</summary>
-    public void StoreFailed(string reason) => Bad(Disk, $"{node} can no longer use its store", reason);
+    public void StoreFailed(string reason) => Bad(DiskKind, $"{node} can no longer use its store", reason);
 
-    /// <summary>Records that the node has set its damaged store aside.</summary>
+    /// <summary>Records that the node has quarantined its damaged store.</summary>
     public void StoreDamaged(string reason, string folder) =>
         Bad(
-            Disk,
+            DiskKind,
             $"{node} found its data damaged and goes on with an empty store",
-            $"{reason}; it is kept in {folder}"
+            $"{reason}; it is quarantined in {folder}"
         );
 
     /// <summary>Records that the node may not join the cluster.</summary>
-    public void JoinRefused(string reason) => Warning(Refused, $"{node} may not join the cluster", reason);
+    public void JoinRefused(string reason) => Warning(RefusedKind, $"{node} may not join the cluster", reason);
 
     /// <summary>Records a connection without a valid handshake.</summary>
     public void ConnectionRefused(IPAddress address, string reason) =>
-        Warning(Refused, $"{node} refused a connection from {address}", $"it {reason}");
+        Warning(RefusedKind, $"{node} refused a connection from {address}", $"it {reason}");
 
     /// <summary>Records a call that its caller may not make.</summary>
     public void CallRefused(string call) =>
-        Warning(Refused, $"{node} refused a call of a gateway", $"gateways may not call {call}");
+        Warning(RefusedKind, $"{node} refused a call of a gateway", $"gateways may not call {call}");
 
-    /// <summary>Records a request of an operator that was done.</summary>
+    /// <summary>Records an operator's completed request.</summary>
     public void Requested(OperatorRequest request)
     {
-        string by = request.Token is { } token ? $"requested with the token {token}" : "requested without a token";
+        string requestedBy = request.Token is { } token
+            ? $"requested with the token {token}"
+            : "requested without a token";
         switch (request.Action)
         {
             case OperatorAction.StepDown:
-                Info("step-down", $"{request.Node} stepped down", by);
+                Info("step-down", $"{request.Node} stepped down", requestedBy);
                 break;
             case OperatorAction.Maintenance when request.Duration == TimeSpan.Zero:
-                Info("maintenance", $"The maintenance of {request.Node} has ended", by);
+                Info("maintenance", $"The maintenance of {request.Node} has ended", requestedBy);
                 break;
             case OperatorAction.Maintenance:
-                Info("maintenance", $"{request.Node} is in maintenance for up to {Period(request.Duration)}", by);
+                Info(
+                    "maintenance",
+                    $"{request.Node} is in maintenance for up to {FormatDuration(request.Duration)}",
+                    requestedBy
+                );
                 break;
             case OperatorAction.ForceElection:
                 Bad(
                     "forced-election",
                     $"{request.Node} was forced to be the primary",
-                    $"{by}; acknowledged writes may be lost"
+                    $"{requestedBy}; acknowledged writes may be lost"
                 );
                 break;
             default:
-                Info(Backup, $"{request.Node} sent a backup", by);
+                Info(Backup, $"{request.Node} sent a backup", requestedBy);
                 break;
         }
     }
 
-    // A secondary that becomes the primary records that itself, because it knows how long writes waited.
+    // Records nothing for a failover to the secondary. The new primary records that, because it knows how long writes
+    // waited.
     internal void NewView(MasterView? former, MasterView view, string reason)
     {
         if (former is not null && former.History != view.History)
@@ -115,43 +127,42 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
         }
         else if (view.IsContested && !former.IsContested)
         {
-            Bad(Contested, "Writes are refused because of two histories", reason);
+            Bad(ContestedKind, "Writes are refused because of two histories", reason);
         }
-        else if (
-            view.Primary == former.Primary
-            && former.OtherInSync
-            && !view.OtherInSync
-            && reason != DroppedByPrimary
-        )
+        else if (DropsSecondary(former, view) && reason != DroppedByPrimary)
         {
             OutOfSync(former.Other!.Name, reason, view.Epoch);
         }
     }
 
-    internal void NotElected(string reason) => Bad(Registry, "No masters can be elected", reason);
+    internal void NotElected(string reason) => Bad(RegistryKind, "No masters can be elected", reason);
 
     internal void WaitingForMaster(string master) =>
-        Warning(Registry, $"The registry waits for {master}", "its storage has lost the view of the masters");
+        Warning(RegistryKind, $"The registry waits for {master}", "its storage has lost the view of the masters");
 
     internal void ViewStorageFailed(string reason) =>
-        Warning(Registry, "The registry's storage fails, so no failover is possible", reason);
+        Warning(RegistryKind, "The registry's storage fails, so no failover is possible", reason);
 
-    internal void ViewStorageRecovered() => Good(Registry, "The registry's storage works again");
+    internal void ViewStorageRecovered() => Good(RegistryKind, "The registry's storage works again");
 
     internal void TookOver(string former, TimeSpan waited) =>
         Warning(
             "took-over",
             $"{node} took over from {former}",
-            $"{former} stopped answering; writes waited up to {Period(waited)}"
+            $"{former} stopped answering; writes waited up to {FormatDuration(waited)}"
         );
 
     internal void ReceivedRole(string former) => Info("handed-over", $"{former} handed the primary role to {node}");
 
     internal void WritesRefused(long epoch, string primary, string reason) =>
-        SeenByAll($"no-masters-{epoch}", primary, new("no-masters", EventLevel.Bad, "Writes are refused", reason));
+        RecordSeenByAll(
+            $"no-masters-{epoch}",
+            primary,
+            new("no-masters", EventLevel.Bad, "Writes are refused", reason)
+        );
 
     internal void ConflictingHistory() =>
-        Bad(Contested, $"{node} has another history than the masters", "an operator has to force an election");
+        Bad(ContestedKind, $"{node} has another history than the masters", "an operator has to force an election");
 
     internal void Syncing(string primary, SyncKind kind)
     {
@@ -163,59 +174,59 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
     {
         string count = entries.ToString("N0", CultureInfo.InvariantCulture);
         string received = entries == 1 ? "1 entry" : $"{count} entries";
-        Good("in-sync", $"{node} is in sync", $"it received {received} in {Period(duration)}");
+        Good("in-sync", $"{node} is in sync", $"it received {received} in {FormatDuration(duration)}");
     }
 
-    internal void OutOfSync(string master, string reason, long epoch) =>
-        record(
-            new("out-of-sync", EventLevel.Warning, $"{master} is no longer in sync", reason)
-            {
-                SharedId = $"out-of-sync-{epoch}",
-                Node = master,
-            }
-        );
+    internal void OutOfSync(string master, string reason, long epoch)
+    {
+        var draft = new EventDraft("out-of-sync", EventLevel.Warning, $"{master} is no longer in sync", reason);
+        record(draft with { SharedId = $"out-of-sync-{epoch}", Node = master });
+    }
 
     internal void WritesLost(LogPosition applied, string primary) =>
         Bad(
-            LostWrites,
+            LostWritesKind,
             $"Acknowledged writes were lost, and {node} keeps them",
             $"the primary {primary} does not have the log through {applied}"
         );
 
     internal void DroppingWrites(LogPosition first, LogPosition last, string primary) =>
         Warning(
-            LostWrites,
+            LostWritesKind,
             $"{node} drops writes from {first} to {last}, which may have been acknowledged",
             $"the primary {primary} lacks some or all; this is normal after a power loss, "
                 + "and a loss if its disk was restored"
         );
 
     internal void Repairing() =>
-        Warning(Disk, $"{node} repairs its data with what the other nodes have", "no whole master is left");
+        Warning(DiskKind, $"{node} repairs its data with what the other nodes have", "no intact master is left");
 
-    internal void Repaired() => Good(Disk, $"{node} has repaired its data", "nothing is missing");
+    internal void Repaired() => Good(DiskKind, $"{node} has repaired its data", "nothing is missing");
 
     internal void RepairedInPart(string lost) =>
-        Bad(Disk, $"{node} has repaired a part of its data", $"it lacks {lost}");
+        Bad(DiskKind, $"{node} has repaired a part of its data", $"it lacks {lost}");
 
-    internal void NotIntact(string difference) => Bad("not-whole", $"The data of {node} is not whole", difference);
+    internal void NotIntact(string difference) => Bad("not-whole", $"The data of {node} is not intact", difference);
 
     internal void Differs(string primary) =>
         Bad("differs", $"The data of {node} differs from that of {primary}", "both check theirs now");
 
     internal void GivingUpStore(string master) =>
-        Warning("store-given-up", $"{node} starts again without its data", $"that of {master} is whole");
+        Warning("store-given-up", $"{node} starts again without its data", $"that of {master} is intact");
 
     internal void Relaying(string primary, string relay) =>
-        Warning(Relay, $"{node} does not reach the primary {primary}", $"it calls the primary through {relay}");
+        Warning(RelayKind, $"{node} does not reach the primary {primary}", $"it calls the primary through {relay}");
 
-    internal void RelayEnded() => Good(Relay, $"{node} calls the primary directly again");
+    internal void RelayEnded() => Good(RelayKind, $"{node} calls the primary directly again");
 
-    internal void StoreIsFull(string reason) => Bad(Quota, "Writes are refused at a limit of the store", reason);
+    internal void StoreIsFull(string reason) => Bad(QuotaKind, "Writes are refused at a limit of the store", reason);
 
-    internal void StoreHasRoom() => Good(Quota, "The store has room for all writes again");
+    internal void StoreHasRoom() => Good(QuotaKind, "The store has room for all writes again");
 
-    private static string Period(TimeSpan time) =>
+    private static bool DropsSecondary(MasterView former, MasterView view) =>
+        view.Primary == former.Primary && former.OtherInSync && !view.OtherInSync;
+
+    private static string FormatDuration(TimeSpan time) =>
         time switch
         {
             { TotalSeconds: < 10 } => time.TotalSeconds.ToString("0.0 's'", CultureInfo.InvariantCulture),
@@ -235,6 +246,7 @@ public sealed class EventRecorder(string node, Action<EventDraft> record)
 
     private void Bad(string kind, string text, string detail) => record(new(kind, EventLevel.Bad, text, detail));
 
-    private void SeenByAll(string id, string subject, EventDraft draft) =>
+    // Records an event that every node observes itself. The shared id keeps it from being listed more than once.
+    private void RecordSeenByAll(string id, string subject, EventDraft draft) =>
         record(draft with { SharedId = id, IsSeenByAll = true, Node = subject });
 }

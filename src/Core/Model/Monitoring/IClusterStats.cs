@@ -1,9 +1,11 @@
 namespace Diststore.Core.Model.Monitoring;
 
-/// <summary>Reports what clients do with the cluster now. Implemented by nodes and gateways. Thread-safe.</summary>
+/// <summary>
+/// Provides the current request statistics of the cluster. Implemented by nodes and gateways. Thread-safe.
+/// </summary>
 public interface IClusterStats
 {
-    /// <summary>Returns the activity of all nodes and gateways, in no order.</summary>
+    /// <summary>Returns the statistics of all nodes and gateways, in no order.</summary>
     Task<ClusterStats> GetStatsAsync();
 
     /// <summary>Returns the keys that clients read most, and which nodes hold them.</summary>
@@ -13,7 +15,7 @@ public interface IClusterStats
 /// <summary>Counts the requests that this process receives from clients. Thread-safe.</summary>
 public interface IRequestStats
 {
-    /// <summary>Returns the activity of this process.</summary>
+    /// <summary>Returns the statistics of this process.</summary>
     /// <param name="withKeys">True to include the keys with the most reads.</param>
     ProcessStats Read(bool withKeys);
 }

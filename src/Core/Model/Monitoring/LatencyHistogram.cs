@@ -1,12 +1,14 @@
 namespace Diststore.Core.Model.Monitoring;
 
-/// <summary>Latencies of 1 µs to an hour in buckets that grow by 9 %. Their counts decay. Not thread-safe.</summary>
+/// <summary>
+/// Counts latencies from 1 µs to an hour. Each bucket is 9 % wider than the one before it. Not thread-safe.
+/// </summary>
 public sealed class LatencyHistogram
 {
     private const int BucketsPerDoubling = 8;
     private const int Doublings = 32;
 
-    // Below this weight, the last latency was recorded too long ago.
+    // If the counts have decayed below this total, the histogram has no recent latencies.
     private const double MinWeight = 0.01;
 
     private readonly double[] _buckets = new double[Doublings * BucketsPerDoubling];
@@ -14,11 +16,12 @@ public sealed class LatencyHistogram
     /// <summary>Adds the latency of a sample.</summary>
     public void Add(TimeSpan latency, double weight)
     {
-        int bucket = (int)(Math.Log2(Math.Max(1, latency.TotalMicroseconds)) * BucketsPerDoubling);
+        double microseconds = Math.Max(1, latency.TotalMicroseconds);
+        int bucket = (int)(Math.Log2(microseconds) * BucketsPerDoubling);
         _buckets[Math.Min(bucket, _buckets.Length - 1)] += weight;
     }
 
-    /// <summary>Multiplies all counts.</summary>
+    /// <summary>Multiplies all counts by a factor, so that older latencies weigh less.</summary>
     public void Decay(double factor)
     {
         foreach (ref double bucket in _buckets.AsSpan())
@@ -28,8 +31,8 @@ public sealed class LatencyHistogram
     }
 
     /// <summary>Returns a percentile in seconds; null if there are no recent latencies.</summary>
-    /// <param name="part">The part of the latencies that are lower, 0 to 1.</param>
-    public double? Percentile(double part)
+    /// <param name="fraction">The fraction of the latencies that are lower, 0 to 1.</param>
+    public double? Percentile(double fraction)
     {
         double total = _buckets.Sum();
         if (total < MinWeight)
@@ -38,15 +41,15 @@ public sealed class LatencyHistogram
         }
 
         int bucket = 0;
-        for (
-            double below = _buckets[0];
-            below < total * part && bucket < _buckets.Length - 1;
-            below += _buckets[bucket]
-        )
+        double cumulative = _buckets[0];
+        while (cumulative < total * fraction && bucket < _buckets.Length - 1)
         {
             bucket++;
+            cumulative += _buckets[bucket];
         }
 
-        return Math.Pow(2, (bucket + 0.5) / BucketsPerDoubling) / 1e6;
+        double middleOfBucket = bucket + 0.5;
+        double microseconds = Math.Pow(2, middleOfBucket / BucketsPerDoubling);
+        return microseconds / TimeSpan.MicrosecondsPerSecond;
     }
 }

@@ -34,9 +34,9 @@ public static class NodeMeters
         };
 
     /// <summary>
-    /// Creates a meter for one node. Its tag keeps several nodes in one process from sharing instruments,
-    /// which the first node to stop would dispose. Each measurement must carry <see cref="TagOf"/> too,
-    /// because only that label is exported.
+    /// Creates a meter for one node. The meter has the node's name as a tag. Otherwise nodes in one process would share
+    /// instruments, and the first node to stop would dispose them. Each measurement must carry <see cref="TagOf"/> too,
+    /// because the tags of a meter are not exported.
     /// </summary>
     public static Meter CreateFor(this IMeterFactory factory, string node, string name)
     {

@@ -30,11 +30,11 @@ public readonly record struct RequestCounts(
 [GenerateSerializer, Immutable, Alias("diststore.keyactivity")]
 public readonly record struct KeyStats([property: Id(0)] string Key, [property: Id(1)] double Reads);
 
-/// <summary>What clients do with one node or gateway now.</summary>
+/// <summary>The current request statistics of one node or gateway.</summary>
 /// <param name="Name">The name of the process.</param>
 /// <param name="Rates">All requests per second.</param>
 /// <param name="ReadSeconds">The 99th percentile of the reads' latencies; <see langword="null"/> without reads.</param>
-/// <param name="WriteSeconds">The same of the writes.</param>
+/// <param name="WriteSeconds">The same percentile for writes.</param>
 /// <param name="Connections">Open connections of clients.</param>
 /// <param name="KeyReads">Reads per second of all keys, over the same time as <paramref name="Keys"/>.</param>
 /// <param name="Keys">The keys with the most reads, if requested; at most <see cref="MaxKeys"/>.</param>
@@ -55,6 +55,7 @@ public sealed record ProcessStats(
     /// <summary>The maximum sum of the keys' lengths, in characters. Further keys are left out.</summary>
     public const int MaxKeyCharacters = 128 * 1024;
 
-    /// <summary>Returns the activity of a process without any requests.</summary>
-    public static ProcessStats None(string name) => new(name, default, null, null, 0, 0, []);
+    /// <summary>Returns the statistics of a process without any requests.</summary>
+    public static ProcessStats None(string name) =>
+        new(name, Rates: default, ReadSeconds: null, WriteSeconds: null, Connections: 0, KeyReads: 0, Keys: []);
 }

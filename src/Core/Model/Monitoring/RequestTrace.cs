@@ -3,8 +3,8 @@ using System.Diagnostics;
 namespace Diststore.Core.Model.Monitoring;
 
 /// <summary>
-/// Creates the spans of a request within a node. Without a recorded trace there are none, and the cost is one read of a
-/// variable. Thread-safe.
+/// Creates the spans of a request within a node. If the request is not traced, it creates no spans and costs almost
+/// nothing. Thread-safe.
 /// </summary>
 public static class RequestTrace
 {
@@ -14,16 +14,25 @@ public static class RequestTrace
     private static readonly ActivitySource Source = new(SourceName);
 
     /// <summary>
-    /// The span of the current request; <see langword="null"/> if it is not recorded. Loops that a request has started
-    /// run on after its end. They do not belong to it.
+    /// The span of the current request; <see langword="null"/> if it is not recorded. A stopped span does not count,
+    /// because a background loop that a request has started can outlive the request.
     /// </summary>
     public static Activity? Current => Activity.Current is { Recorded: true, IsStopped: false } span ? span : null;
 
     /// <summary>Starts a step of the current request. The caller disposes the span at its end.</summary>
     /// <param name="name">The name of the step.</param>
     /// <param name="node">The node that the step waits for.</param>
-    public static Activity? Start(string name, string? node = null) =>
-        Current is null ? null : Source.StartActivity(name)?.SetTag("diststore.node", node);
+    public static Activity? Start(string name, string? node = null)
+    {
+        if (Current is null)
+        {
+            return null;
+        }
+
+        Activity? span = Source.StartActivity(name);
+        span?.SetTag("diststore.node", node);
+        return span;
+    }
 
     /// <summary>Adds a step that has ended.</summary>
     public static ActivityContext Add(

@@ -6,8 +6,8 @@ namespace Diststore.Core.Model.Protocol;
 public static class CallTimeouts
 {
     /// <summary>
-    /// How long a caller keeps a call without a reply. Longer than all timeouts between masters, and shorter than those
-    /// of clients.
+    /// The time for which a caller waits for a reply. It is longer than all timeouts between masters, and shorter than
+    /// those of clients.
     /// </summary>
     public const string Limit = "00:00:05";
 }

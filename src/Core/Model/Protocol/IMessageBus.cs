@@ -20,7 +20,7 @@ public interface IMessageBus
 [GenerateSerializer, Immutable, Alias("diststore.message")]
 public sealed record Message([property: Id(0)] byte[] Channel, [property: Id(1)] byte[]? Payload)
 {
-    /// <summary>Its approximate memory with its place in a queue, in bytes.</summary>
+    /// <summary>Its approximate memory including its slot in a queue, in bytes.</summary>
     public int SizeBytes => (2 * Command.ArgumentOverheadBytes) + Channel.Length + (Payload?.Length ?? 0);
 }
 
@@ -41,11 +41,12 @@ public enum MessageRequestKind
 }
 
 /// <summary>A request of a process to the primary.</summary>
-/// <param name="Kind">What it asks for.</param>
-/// <param name="Id">The publishing process, or the link.</param>
+/// <param name="Kind">The kind of the request.</param>
+/// <param name="Id">The id of the publishing process, or of the link.</param>
 /// <param name="Number">
-/// For a link, the number of the last reply with messages. For a publisher, how often an outcome was unknown. The
-/// primary refuses a lower number than it has seen, so that messages that were late cannot arrive after newer ones.
+/// For a link, the number of the last reply with messages. For a publisher, the number of its requests that ended with
+/// an unknown outcome. The primary refuses a lower number than it has seen, so that messages that were late cannot
+/// arrive after newer ones.
 /// </param>
 /// <param name="Messages">The messages to publish.</param>
 /// <param name="Receivers">For each message of the last reply, the number of its receivers.</param>
@@ -58,8 +59,11 @@ public sealed record MessageRequest(
     [property: Id(4)] int[]? Receivers = null
 )
 {
-    /// <summary>Whether it may be sent again if its outcome is unknown. A message would arrive twice.</summary>
-    public bool IsRepeatable => Messages is not { Length: > 0 };
+    /// <summary>
+    /// True if the request may be sent again after an unknown outcome. A request with messages may not, because they
+    /// could arrive twice.
+    /// </summary>
+    public bool IsRepeatable => Messages is null || Messages.Length == 0;
 }
 
 /// <summary>The outcome of a <see cref="MessageRequest"/>.</summary>
@@ -84,7 +88,10 @@ public enum MessageOutcome
 /// <summary>The reply to a <see cref="MessageRequest"/>.</summary>
 /// <param name="Outcome">The outcome.</param>
 /// <param name="Link">The new link.</param>
-/// <param name="Messages">The next messages of a link, if there are some. They have the next number.</param>
+/// <param name="Messages">
+/// The next messages of a link, if there are any. A reply with messages raises the link's
+/// <see cref="MessageRequest.Number"/> by one.
+/// </param>
 /// <param name="Receivers">
 /// For each published message, the number of its receivers in all processes that have answered in time.
 /// </param>

@@ -3,8 +3,8 @@ using Diststore.Core.Model.Entries;
 namespace Diststore.Core.Model.Protocol;
 
 /// <summary>
-/// The calls for requests that concern a certain node: those that name it, and the rest of a snapshot or a backup that
-/// it has begun. Nodes and gateways make them.
+/// The calls that must go to one particular node: requests that name the node, and requests that continue its snapshot
+/// or backup. Both nodes and gateways make these calls.
 /// </summary>
 [Alias("diststore.INamedNode")]
 public interface INamedNode

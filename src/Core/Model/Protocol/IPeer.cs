@@ -48,14 +48,14 @@ public interface IPeer : INamedNode
 
     /// <summary>
     /// Returns exactly these versions, for the repair of a damaged store: up to <c>BatchLimits.MaxRequests</c>, from
-    /// the node's store, its kept stores and its copies. Stops at <c>BatchLimits.MaxResponseBytes</c>, but never before
-    /// the first one.
+    /// the node's store, its quarantined stores and its copies. Stops at <c>BatchLimits.MaxResponseBytes</c>, but never
+    /// before the first one.
     /// </summary>
     [Alias("ReadVersions"), ResponseTimeout(CallTimeouts.Limit)]
     Task<Entry?[]> ReadVersionsAsync(KeyVersion[] wanted);
 
     /// <summary>
-    /// Returns the next rows in the change indexes of this node's kept stores, see
+    /// Returns the next rows in the change indexes of this node's quarantined stores, see
     /// <see cref="IQuarantine.ReadIndexAsync"/>.
     /// </summary>
     [Alias("ReadKeptIndex"), ResponseTimeout(CallTimeouts.Limit)]
@@ -73,7 +73,7 @@ public interface IPeer : INamedNode
     [Alias("ReadChanges"), ResponseTimeout(CallTimeouts.Limit)]
     Task<SyncChangesReply> ReadSyncChangesAsync(SyncChangesRequest request);
 
-    /// <summary>Starts to send batches to a learner from its applied position on, on the primary.</summary>
+    /// <summary>Makes the primary send a learner all batches after the learner's applied position.</summary>
     [Alias("StartStream"), ResponseTimeout(CallTimeouts.Limit)]
     Task<MasterReply> StartStreamAsync(StreamRequest request);
 
@@ -103,7 +103,9 @@ public interface IPeer : INamedNode
     [Alias("FetchLocal"), ResponseTimeout(CallTimeouts.Limit)]
     Task<LocalReply> FetchLocalAsync(string key);
 
-    /// <summary>Lists keys, on the primary. Returns <see langword="null"/> if it cannot verify itself.</summary>
+    /// <summary>
+    /// Lists keys, on the primary. Returns <see langword="null"/> if the node cannot verify that it is the primary.
+    /// </summary>
     [Alias("ListFromPrimary"), ResponseTimeout(CallTimeouts.Limit)]
     Task<ListResult?> ListFromPrimaryAsync(ListQuery query);
 

@@ -19,7 +19,8 @@ public interface IRegistry
 
     /// <summary>
     /// Returns the stored view. If there is none, elects the first masters. <paramref name="writer"/> is the node that
-    /// is about to write a key, which counts as a key that it holds; <see langword="null"/> for a read.
+    /// is about to write a key, or <see langword="null"/> for a read. The election counts that key as one that the node
+    /// already holds.
     /// </summary>
     [Alias("Elect"), ResponseTimeout(CallTimeouts.Limit)]
     Task<MasterView?> ElectAsync(string? writer);
@@ -44,7 +45,7 @@ public interface IRegistry
 
     /// <summary>
     /// Removes a master that is not the primary, at its own request. If it <paramref name="stops"/> and was in sync,
-    /// its place may be reserved for a while.
+    /// it may get a restart reservation.
     /// </summary>
     [Alias("Leave"), ResponseTimeout(CallTimeouts.Limit)]
     Task<MasterView?> LeaveAsync(long epoch, MasterId master, bool stops);
@@ -54,15 +55,15 @@ public interface IRegistry
     Task<MasterView?> ReportAsync(long epoch);
 
     /// <summary>
-    /// Makes the named node the primary of a new history, which begins with its data. For operators. Refused while a
-    /// master that was in sync answers, and without <paramref name="acceptsDataLoss"/>.
+    /// Makes the named node the primary of a new history, which begins with its data. For operators. Refused if a
+    /// master that was in sync answers, or if <paramref name="acceptsDataLoss"/> is false.
     /// </summary>
     [Alias("ForceElection"), ResponseTimeout(CallTimeouts.Limit)]
     Task<OperatorReply> ForceElectionAsync(string node, bool acceptsDataLoss);
 
     /// <summary>
-    /// Reserves the place of the named master if it stops within <paramref name="time"/>. For operators. Zero ends this
-    /// and releases a reserved place. Refused if the node is not a master in sync.
+    /// Gives the named master a restart reservation if it stops within <paramref name="time"/>. For operators. A time
+    /// of zero ends the maintenance and its reservation. Refused if the node is not a master in sync.
     /// </summary>
     [Alias("StartMaintenance"), ResponseTimeout(CallTimeouts.Limit)]
     Task<OperatorReply> StartMaintenanceAsync(string node, TimeSpan time);
@@ -70,7 +71,7 @@ public interface IRegistry
 
 /// <summary>The state of the registry and its storage.</summary>
 /// <param name="View">The stored view; <see langword="null"/> if there is none.</param>
-/// <param name="IsWritable">Whether the storage accepts writes.</param>
+/// <param name="IsWritable">True if the storage accepts writes.</param>
 /// <param name="Awaited">
 /// The name of the master that must reply before the registry restores a lost view, if any.
 /// </param>

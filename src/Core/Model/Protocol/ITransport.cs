@@ -1,6 +1,8 @@
 namespace Diststore.Core.Model.Protocol;
 
-/// <summary>Connects the nodes. Calls may be lost, late or out of order, but not doubled. Datagrams may be.</summary>
+/// <summary>
+/// Connects the nodes. Calls and datagrams may be lost, late or out of order. Only datagrams may be duplicated.
+/// </summary>
 public interface ITransport
 {
     /// <summary>The names of all live nodes, this one included, in ordinal order.</summary>
@@ -16,8 +18,8 @@ public interface ITransport
     IPeer Peer(string node);
 
     /// <summary>
-    /// Returns <paramref name="node"/> as <paramref name="relay"/> reaches it. The relay passes each call on unchanged,
-    /// once and directly. Exceptions mean the same as with <see cref="Peer"/>.
+    /// Returns a peer whose calls go to <paramref name="node"/> through <paramref name="relay"/>. The relay passes each
+    /// call on unchanged, once and directly. Exceptions mean the same as with <see cref="Peer"/>.
     /// </summary>
     IPeer PeerThrough(string relay, string node);
 

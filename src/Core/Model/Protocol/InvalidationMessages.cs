@@ -11,14 +11,15 @@ public readonly record struct ChangedKey([property: Id(0)] string Key, [property
 /// <summary>The changes of a node's data after a position. Copies in other processes are dropped accordingly.</summary>
 /// <param name="History">The history of the data.</param>
 /// <param name="Changes">
-/// The changes after the requested position. Later ones than <paramref name="Through"/> are hints.
+/// The changes after the requested position. Changes after <paramref name="Through"/> may be included, but some may be
+/// missing.
 /// </param>
 /// <param name="Through">
 /// The position through which the changes are complete. It is never before the requested one.
 /// </param>
-/// <param name="IsComplete">Whether these are all changes. Only then does <paramref name="Age"/> apply.</param>
+/// <param name="IsComplete">True if these are all changes. <paramref name="Age"/> is valid only in that case.</param>
 /// <param name="RequiresReset">The position is too old or of another history. Drop all copies first.</param>
-/// <param name="Age">How long ago the data was surely the cluster's current state.</param>
+/// <param name="Age">The time since the data was last known to be current.</param>
 [GenerateSerializer, Immutable, Alias("diststore.invalidationpage")]
 public sealed record InvalidationPage(
     [property: Id(0)] Guid History,
@@ -31,10 +32,10 @@ public sealed record InvalidationPage(
 
 /// <summary>Polls the primary for changes. All other nodes send it repeatedly.</summary>
 /// <param name="Epoch">The epoch of the sender's view.</param>
-/// <param name="IsMaster">Whether the sender is the secondary, which needs only the committed position.</param>
+/// <param name="IsMaster">True if the sender is the secondary, which needs only the committed position.</param>
 /// <param name="History">The history of the position.</param>
 /// <param name="Since">The position through which the sender has all changes; <see langword="null"/> at first.</param>
-/// <param name="LocalEntries">The sender's report on local-only entries. Null reports nothing.</param>
+/// <param name="LocalEntries">The sender's report on local-only entries. Null if it has none to send.</param>
 [GenerateSerializer, Immutable, Alias("diststore.invalidationrequest")]
 public sealed record InvalidationRequest(
     [property: Id(0)] long Epoch,
@@ -48,7 +49,7 @@ public sealed record InvalidationRequest(
 /// <param name="Node">The node.</param>
 /// <param name="IncarnationId">Its incarnation.</param>
 /// <param name="Number">Numbers the reports of an incarnation, ascending, so that late ones can be ignored.</param>
-/// <param name="HasAny">Whether it holds any.</param>
+/// <param name="HasAny">True if it holds any.</param>
 /// <param name="LastTimestamp">The value from the primary's last reply, which bounds the age of this report.</param>
 [GenerateSerializer, Immutable, Alias("diststore.localentriesreport")]
 public sealed record LocalEntriesReport(
@@ -65,7 +66,7 @@ public readonly record struct PrimaryTimestamp([property: Id(0)] long DirectoryI
 
 /// <summary>The reply to an <see cref="InvalidationRequest"/>.</summary>
 /// <param name="View">The primary's view, or the newest one that the node knows.</param>
-/// <param name="Page">The changes. Null if the node is no verified primary.</param>
+/// <param name="Page">The changes. Null if the node is not a verified primary.</param>
 /// <param name="Timestamp">The sender returns this with its next <see cref="LocalEntriesReport"/>.</param>
 /// <param name="PrimaryClock">The primary's wall clock, for expiry times. Null without a page.</param>
 [GenerateSerializer, Immutable, Alias("diststore.invalidationreply")]

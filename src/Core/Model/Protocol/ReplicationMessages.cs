@@ -15,9 +15,11 @@ public sealed record WriteRequest([property: Id(0)] long Epoch, [property: Id(1)
 /// <param name="Version">The last version that the write created, if it is acknowledged.</param>
 /// <param name="View">The newest view that the node knows.</param>
 /// <param name="Detail">A text for the caller, if the write is not acknowledged.</param>
-/// <param name="Results">The outcome of each operation; <see langword="null"/> if the version says it all.</param>
+/// <param name="Results">
+/// The outcome of each operation; <see langword="null"/> if the caller can derive it from the version.
+/// </param>
 /// <param name="Failed">The indexes of a transaction's conditions that do not hold.</param>
-/// <param name="IsReplay">Whether this is the stored outcome of an earlier request.</param>
+/// <param name="IsReplay">True if this is the stored outcome of an earlier request.</param>
 /// <param name="Run">The result of a run of commands.</param>
 /// <param name="Committed">The primary's committed position, if it has evaluated the write.</param>
 [GenerateSerializer, Immutable, Alias("diststore.writereply")]
@@ -48,8 +50,8 @@ public sealed record PrefixDeleteRequest(
 /// <param name="Next">The key to continue after; <see langword="null"/> if no keys follow.</param>
 /// <param name="View">The newest view that the node knows.</param>
 /// <param name="Detail">A text for the caller.</param>
-/// <param name="DeletedThrough">No matching entry that was written through this position is left.</param>
-/// <param name="Last">A state that includes this position shows all deletes.</param>
+/// <param name="DeletedThrough">All matching entries with a version up to this position are deleted.</param>
+/// <param name="Last">The log position that includes all deletes.</param>
 [GenerateSerializer, Immutable, Alias("diststore.prefixdeletereply")]
 public sealed record PrefixDeleteReply(
     [property: Id(0)] WriteOutcome Status,
@@ -86,7 +88,8 @@ public sealed record Batch(
 }
 
 /// <summary>
-/// The <see cref="StoreState.Digest"/> of the data at an applied position; zero if it is of no single position.
+/// The <see cref="StoreState.Digest"/> of the data at an applied position. It is zero during a sync, when the data
+/// matches no single position.
 /// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.applieddigest")]
 public readonly record struct AppliedDigest([property: Id(0)] LogPosition Position, [property: Id(1)] long Digest);
@@ -130,7 +133,7 @@ public sealed record AlignRequest(
 [GenerateSerializer, Immutable, Alias("diststore.confirmrequest")]
 public sealed record ConfirmRequest([property: Id(0)] MasterView View, [property: Id(1)] MasterId To);
 
-/// <summary>A yes or no between masters, with the newest view that the sender knows.</summary>
+/// <summary>A master's yes or no to a request, with the newest view that the sender knows.</summary>
 [GenerateSerializer, Immutable, Alias("diststore.masterreply")]
 public sealed record MasterReply([property: Id(0)] bool Granted, [property: Id(1)] MasterView? View);
 
@@ -146,9 +149,9 @@ public sealed record LogReply([property: Id(0)] LogPresence Presence, [property:
 
 /// <summary>A learner's progress in its view.</summary>
 /// <param name="PagesTaken">Pages that it has fetched in this sync.</param>
-/// <param name="WasFullySynced">Whether it has had all data at some time.</param>
-/// <param name="IsFullSync">Whether it fetches all data, and not only changes.</param>
-/// <param name="IsStreaming">Whether it receives batches.</param>
+/// <param name="WasFullySynced">True if it has caught up with the primary at least once.</param>
+/// <param name="IsFullSync">True if it fetches all data, and not only changes.</param>
+/// <param name="IsStreaming">True if it receives batches.</param>
 [GenerateSerializer, Immutable, Alias("diststore.learnerreport")]
 public sealed record LearnerReport(
     [property: Id(0)] long PagesTaken,
@@ -164,10 +167,10 @@ public sealed record LearnerReport(
 /// <param name="Last">The end of its log.</param>
 /// <param name="Applied">The last applied position.</param>
 /// <param name="Keys">The number of keys that it holds.</param>
-/// <param name="HasReplicatedData">Whether its store has replicated entries.</param>
+/// <param name="HasReplicatedData">True if its store has replicated entries.</param>
 /// <param name="Candidate">The learner that it asks the registry to add to the in-sync set.</param>
 /// <param name="Role">Its role in the newest view.</param>
-/// <param name="IsLeaving">Whether it is stopping.</param>
+/// <param name="IsLeaving">True if it is stopping.</param>
 /// <param name="Learner">Its progress, if it is a learner.</param>
 /// <param name="History">The history of its data.</param>
 /// <param name="SyncPosition">The position from which it can sync by changes; zero if it needs a full sync.</param>
@@ -175,18 +178,18 @@ public sealed record LearnerReport(
 /// <param name="Problems">Why it cannot acknowledge writes; <see langword="null"/> if it is not the primary.</param>
 /// <param name="Url">The URL of its HTTP API.</param>
 /// <param name="Version">Its release.</param>
-/// <param name="IsStarting">Whether it has not joined the cluster yet.</param>
-/// <param name="HasSteppedDown">Whether this incarnation gave up its role as a master at an operator's request.</param>
+/// <param name="IsStarting">True if it has not joined the cluster yet.</param>
+/// <param name="HasSteppedDown">True if this incarnation gave up its role as a master at an operator's request.</param>
 /// <param name="ClusterIdentity">The cluster that its store belongs to; empty if there is none yet.</param>
 /// <param name="Warnings">The problems that its operator should act on; <see langword="null"/> for none.</param>
-/// <param name="RequiresToken">Whether its HTTP API requires a bearer token.</param>
-/// <param name="Voters">The voters that it sees; <see langword="null"/> if it is none.</param>
+/// <param name="RequiresToken">True if its HTTP API requires a bearer token.</param>
+/// <param name="Voters">The voters that it sees; <see langword="null"/> if it is not a voter.</param>
 /// <param name="Committed">The newest position of its view's history that it knows to be applied on a master.</param>
-/// <param name="Kept">The stores that it has set aside; <see langword="null"/> for none.</param>
+/// <param name="Kept">Its quarantined stores; <see langword="null"/> for none.</param>
 /// <param name="VerifiedThrough">
-/// The applied position at which its last scrub found its store whole; zero for none.
+/// The applied position at which its last scrub found its store intact; zero for none.
 /// </param>
-/// <param name="IsEligible">Whether its settings allow it to become a master.</param>
+/// <param name="IsEligible">True if its settings allow it to become a master.</param>
 /// <param name="Clock">Its time of day.</param>
 /// <param name="FreeBytes">The free bytes of its disk; <see langword="null"/> if they are unknown.</param>
 /// <param name="LiveBytes">The bytes of the keys and values in its store.</param>
@@ -226,23 +229,28 @@ public sealed record PingReply(
     [property: Id(30)] MasterId[]? Reached = null
 )
 {
-    /// <summary>Whether the node may get a master's role now.</summary>
+    /// <summary>True if the node may get a master's role now.</summary>
     public bool CanTakeRole => IsEligible && !IsLeaving;
 
-    /// <summary>The damaged stores that the node has set aside, if they may hold replicated entries.</summary>
+    /// <summary>The node's quarantined stores that are damaged and may hold replicated entries.</summary>
     public IEnumerable<QuarantinedStore> DamagedStores => Kept?.Where(static store => store.HasDamagedData) ?? [];
 
     /// <summary>
-    /// What its damaged stores lack after a repair; <see langword="null"/> if none was repaired in part.
+    /// A description of the data that a damaged store still lacks after an incomplete repair; <see langword="null"/> if
+    /// there was no such repair.
     /// </summary>
-    public string? LostByDamage =>
-        DamagedStores
-            .Select(static store => store.Repair)
-            .FirstOrDefault(static repair => repair?.IsComplete == false)
-            ?.Lost;
+    public string? LostByDamage
+    {
+        get
+        {
+            IEnumerable<RepairAttempt?> repairs = DamagedStores.Select(static store => store.Repair);
+            RepairAttempt? incomplete = repairs.FirstOrDefault(static repair => repair is { IsComplete: false });
+            return incomplete?.Lost;
+        }
+    }
 
     /// <summary>Returns whether that master has just answered a ping of the node.</summary>
-    public bool HasReached(MasterId master) => Reached?.Contains(master) == true;
+    public bool HasReached(MasterId master) => Reached is not null && Reached.Contains(master);
 }
 
 /// <summary>
@@ -258,10 +266,10 @@ public sealed record SyncStartRequest(
     [property: Id(4)] long Attempt
 );
 
-/// <summary>How a learner syncs.</summary>
+/// <summary>The kind of a learner's sync.</summary>
 public enum SyncKind
 {
-    /// <summary>Not at all: the node is not the primary of that view, or not ready.</summary>
+    /// <summary>No sync: the node is not the primary of that view, or not ready.</summary>
     Refused = 0,
 
     /// <summary>All entries, in key order.</summary>
@@ -284,7 +292,9 @@ public sealed record SyncPageRequest(
     [property: Id(3)] long FirstSequence
 );
 
-/// <summary>A page of a full sync; <see langword="null"/> <paramref name="Page"/> if refused.</summary>
+/// <summary>
+/// A page of a full sync. <paramref name="Page"/> is <see langword="null"/> if the request was refused.
+/// </summary>
 [GenerateSerializer, Immutable, Alias("diststore.syncpagereply")]
 public sealed record SyncPageReply([property: Id(0)] KeyPage? Page, [property: Id(1)] MasterView? View);
 
@@ -319,9 +329,9 @@ public sealed record StreamRequest(
 /// <summary>Reads a key from a node.</summary>
 /// <param name="Key">The key.</param>
 /// <param name="MaxAge">The maximum age of the answer.</param>
-/// <param name="IsStrong">Whether the primary must verify itself first.</param>
+/// <param name="IsStrong">True if the node must first verify that it is still the primary.</param>
 /// <param name="MinSequence">The answer must include all writes through this sequence.</param>
-/// <param name="IncludesLocalHolders">Whether the primary names the nodes that may hold the key local-only.</param>
+/// <param name="IncludesLocalHolders">True if the primary names the nodes that may hold the key local-only.</param>
 [GenerateSerializer, Immutable, Alias("diststore.fetchrequest")]
 public sealed record FetchRequest(
     [property: Id(0)] string Key,
@@ -350,7 +360,7 @@ public enum FetchStatus
 /// <param name="View">The newest view that the node knows, if it cannot tell.</param>
 /// <param name="RemainingTimeToLive">The remaining time to live of an entry that expires.</param>
 /// <param name="CompleteThrough">The reply includes all changes through this position.</param>
-/// <param name="Age">How long ago the reply was surely the cluster's current state.</param>
+/// <param name="Age">The time since the reply was last known to be current.</param>
 /// <param name="LocalHolders">The nodes that may hold local-only entries; <see langword="null"/> for any node.</param>
 /// <param name="History">The history of the entry.</param>
 [GenerateSerializer, Immutable, Alias("diststore.fetchreply")]

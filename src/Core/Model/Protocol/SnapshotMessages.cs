@@ -29,7 +29,7 @@ public enum SnapshotStatus
 /// <param name="Count">The number of all entries.</param>
 /// <param name="Node">The node that holds the other entries.</param>
 /// <param name="ContinuationId">The id to fetch the other entries by, if there are any.</param>
-/// <param name="Age">How long ago this was surely the cluster's current state.</param>
+/// <param name="Age">The time since this was last known to be current.</param>
 /// <param name="View">The newest view that the node knows, if it is not the primary.</param>
 [GenerateSerializer, Immutable, Alias("diststore.snapshotreply")]
 public sealed record SnapshotReply(
@@ -44,16 +44,19 @@ public sealed record SnapshotReply(
 {
     /// <summary>Creates a reply without entries.</summary>
     internal static SnapshotReply Without(SnapshotStatus status, string node, MasterView? view = null) =>
-        new(status, [], 0, node, View: view);
+        new(status, Entries: [], Count: 0, node, View: view);
 
     /// <summary>Returns all entries, or <see langword="null"/> if a part could not be fetched.</summary>
-    /// <param name="ask">Fetches the part of a snapshot that begins at an index, from a node and by an id.</param>
-    internal async Task<IReadOnlyList<Entry?>?> GatherAsync(Func<string, Guid, int, Task<SnapshotPart?>> ask)
+    /// <param name="fetchPart">
+    /// Fetches a part. Its arguments are the node, the continuation id and the first index.
+    /// </param>
+    internal async Task<IReadOnlyList<Entry?>?> GatherAsync(Func<string, Guid, int, Task<SnapshotPart?>> fetchPart)
     {
         var entries = new List<Entry?>(Entries);
         while (entries.Count < Count)
         {
-            if (await ask(Node, ContinuationId, entries.Count) is not { Entries.Length: > 0 } part)
+            SnapshotPart? part = await fetchPart(Node, ContinuationId, entries.Count);
+            if (part is not { Entries.Length: > 0 })
             {
                 return null;
             }

@@ -10,9 +10,9 @@ namespace Diststore.Core.Model.Stores;
 /// The store of a node. It holds the applied entries with their change index, the pending batches, the newest view, the
 /// epoch history, and, separately, the local-only entries.
 /// <para>
-/// Write operations run in the order of the calls. Each is atomic, and durable once its task completes, except for
-/// those that can be repeated. A crash may undo the latest of these: applying batches (they are pending again),
-/// pages of an unfinished sync, and the removal of tombstones and expired idempotency records.
+/// Write operations run in the order of the calls. Each is atomic, and most are durable once their task completes. A
+/// crash may undo operations that can be repeated: applying batches (they are pending again), writing pages of an
+/// unfinished sync, and removing tombstones or expired idempotency records.
 /// </para>
 /// <para>
 /// Reads are thread-safe and see only applied entries. Operations throw <see cref="StoreFailedException"/> if the
@@ -27,7 +27,7 @@ public interface IStore : IAsyncDisposable
     /// <summary>The state after the last completed write operation. Thread-safe.</summary>
     StoreState State { get; }
 
-    /// <summary>The stores that the node has set aside.</summary>
+    /// <summary>The node's quarantined stores.</summary>
     IQuarantine Quarantine { get; }
 
     /// <summary>The free bytes of the disk some seconds ago, if known. Never waits for the disk. Thread-safe.</summary>
@@ -59,8 +59,8 @@ public interface IStore : IAsyncDisposable
     ValueTask<AppendResult> AppendAsync(long epoch, Batch batch);
 
     /// <summary>
-    /// Drops the pending batches that are not in the log with those epochs and that end. Returns
-    /// <see langword="false"/> if a higher epoch than <paramref name="epoch"/> was seen.
+    /// Drops the pending batches that the primary's log lacks. <paramref name="epochs"/> and <paramref name="end"/>
+    /// describe that log. Returns <see langword="false"/> if a higher epoch than <paramref name="epoch"/> was seen.
     /// </summary>
     ValueTask<bool> AlignAsync(long epoch, EpochHistory epochs, LogPosition end);
 
@@ -115,7 +115,7 @@ public interface IStore : IAsyncDisposable
     /// </summary>
     ValueTask<ManyEntries> ReadManyAsync(IReadOnlyList<string> keys, long maxBytes);
 
-    /// <summary>Does the same as <see cref="ReadManyAsync"/> on one snapshot.</summary>
+    /// <summary>Reads like <see cref="ReadManyAsync"/>, but all keys from one snapshot.</summary>
     ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes);
 
     /// <summary>Reads the heads of many applied entries, tombstones included. Reads no large value.</summary>
@@ -145,7 +145,7 @@ public interface IStore : IAsyncDisposable
     /// Scrubs the next rows: compares the content of the store with <see cref="StoreState.Digest"/>. Returns
     /// <see langword="null"/> until the pass is complete. One caller at a time.
     /// </summary>
-    /// <param name="restart">Whether a new pass begins. It does not see later writes.</param>
+    /// <param name="restart">True if a new pass begins. It does not see later writes.</param>
     ValueTask<ScrubResult?> ScrubAsync(bool restart);
 
     /// <summary>
@@ -209,7 +209,7 @@ public readonly record struct AppendResult(AppendStatus Status, LogPosition Last
 /// <param name="After">The key after which the scan starts; <see langword="null"/> for the first.</param>
 /// <param name="MaxKeys">The limit of keys.</param>
 /// <param name="MaxBytes">The size of the page in bytes. The page ends with the entry that reaches it.</param>
-/// <param name="Tombstones">Whether to include tombstones.</param>
+/// <param name="Tombstones">True to include tombstones.</param>
 public sealed record KeyScan(string Prefix, string? After, int MaxKeys, int MaxBytes, bool Tombstones);
 
 /// <summary>The result of writing a page of a full sync.</summary>
@@ -245,9 +245,9 @@ public sealed record HeadScan(
     public const int MaxRows = 4096;
 
     /// <summary>
-    /// A random id for all pages of a scan. They then have only the keys that had rows at the first page, so the scan
-    /// ends however many keys are added. A head may be as old as that page. If the store does not know the id, or no
-    /// longer, this page counts as the first.
+    /// A random id that all pages of a scan share. The pages then include only keys that had rows when the first page
+    /// was read. So the scan ends however many keys are added. A head may be as old as that page. If the store has no
+    /// snapshot with this id, this page counts as the first.
     /// </summary>
     public Guid? Snapshot { get; init; }
 
@@ -267,19 +267,21 @@ public sealed record ManyEntries(IReadOnlyList<Entry?> Entries);
 
 /// <summary>The result of a scrub.</summary>
 /// <param name="Applied">The applied position of the data that it read.</param>
-/// <param name="Difference">How that data differs from what was written; <see langword="null"/> if it is whole.</param>
+/// <param name="Difference">
+/// A description of how that data differs from what was written; <see langword="null"/> if it is intact.
+/// </param>
 public sealed record ScrubResult(LogPosition Applied, string? Difference);
 
 /// <summary>Keys of local-only entries, in order.</summary>
 /// <param name="Keys">The keys.</param>
-/// <param name="HasMore">Whether keys may follow the last one.</param>
+/// <param name="HasMore">True if keys may follow the last one.</param>
 public sealed record LocalKeysPage(IReadOnlyList<string> Keys, bool HasMore);
 
 /// <summary>Entries in key order.</summary>
 /// <param name="Entries">The entries.</param>
-/// <param name="HasMore">Whether there may be keys after the last one.</param>
+/// <param name="HasMore">True if there may be keys after the last one.</param>
 /// <param name="Applied">The applied position at the time of the scan.</param>
-/// <param name="CompactedThrough">The same value of <see cref="StoreState"/> at that time.</param>
+/// <param name="CompactedThrough"><see cref="StoreState.CompactedThrough"/> at that time.</param>
 [GenerateSerializer, Immutable, Alias("diststore.keypage")]
 public sealed record KeyPage(
     [property: Id(0)] ImmutableArray<Entry> Entries,
@@ -295,14 +297,16 @@ public sealed record KeyPage(
 /// <summary>Changes in sequence order.</summary>
 /// <param name="Entries">The entries, tombstones included.</param>
 /// <param name="Through">The sequence up to which this page is complete. The next page starts here.</param>
-/// <param name="IsComplete">Whether it reaches <paramref name="Applied"/>.</param>
+/// <param name="IsComplete">True if it reaches <paramref name="Applied"/>.</param>
 /// <param name="Applied">The applied position at the time of the read.</param>
 /// <param name="Epochs">The epoch history up to <paramref name="Applied"/>.</param>
-/// <param name="CompactedThrough">The same value of <see cref="StoreState"/> at that time.</param>
+/// <param name="CompactedThrough"><see cref="StoreState.CompactedThrough"/> at that time.</param>
 /// <param name="IdempotencyExpiredThrough">
 /// The sequence up to which <see cref="StoreState.Idempotency"/> is expired.
 /// </param>
-/// <param name="ShortIdempotencyExpiredThrough">The same of <see cref="StoreState.ShortIdempotency"/>.</param>
+/// <param name="ShortIdempotencyExpiredThrough">
+/// The same sequence for <see cref="StoreState.ShortIdempotency"/>.
+/// </param>
 [GenerateSerializer, Immutable, Alias("diststore.changepage")]
 public sealed record ChangePage(
     [property: Id(0)] ImmutableArray<Entry> Entries,
@@ -321,10 +325,10 @@ public readonly record struct IndexedChange(long Sequence, string Key);
 /// <summary>Rows of the change index in sequence order.</summary>
 /// <param name="Rows">The rows, including those of tombstones.</param>
 /// <param name="Through">The sequence up to which this page is complete. The next page starts here.</param>
-/// <param name="IsComplete">Whether it reaches <paramref name="Applied"/>.</param>
+/// <param name="IsComplete">True if it reaches <paramref name="Applied"/>.</param>
 /// <param name="Applied">The applied position at the time of the read.</param>
 /// <param name="Epochs">The epoch history up to <paramref name="Applied"/>.</param>
-/// <param name="CompactedThrough">The same value of <see cref="StoreState"/> at that time.</param>
+/// <param name="CompactedThrough"><see cref="StoreState.CompactedThrough"/> at that time.</param>
 public sealed record ChangeIndexPage(
     ImmutableArray<IndexedChange> Rows,
     long Through,

@@ -2,7 +2,7 @@ using Diststore.Core.Model.Entries;
 
 namespace Diststore.Core.Model.Stores;
 
-/// <summary>The idempotency records of one key range in a store.</summary>
+/// <summary>The state of one kind of idempotency records in a store: the short-lived ones, or the others.</summary>
 /// <param name="Count">Their number, including expired ones.</param>
 /// <param name="ExpiredThrough">The sequence up to which they are expired.</param>
 /// <param name="PurgedThrough">The sequence up to which expired ones are removed.</param>
@@ -17,13 +17,13 @@ public readonly record struct IdempotencyRange(long Count = 0, long ExpiredThrou
 }
 
 /// <summary>The next removal of expired idempotency records from a store.</summary>
-/// <param name="IsShort">Whether it removes the short-lived ones.</param>
+/// <param name="IsShort">True if it removes the short-lived ones.</param>
 /// <param name="After">The sequence up to which they are removed already.</param>
 /// <param name="End">The last sequence to remove.</param>
-/// <param name="IsEmpty">Whether the range has no records, so that no scan is needed.</param>
+/// <param name="IsEmpty">True if the store has no records of this kind, so that no scan is needed.</param>
 public readonly record struct IdempotencyPurge(bool IsShort, long After, long End, bool IsEmpty)
 {
-    /// <summary>Returns whether a row is one of the range's records.</summary>
+    /// <summary>Returns whether a key belongs to a record of the kind that this purge removes.</summary>
     public bool Covers(string key) =>
         IsShort ? InternalKeys.IsShortIdempotencyRecord(key) : InternalKeys.IsIdempotencyRecord(key);
 }

@@ -3,7 +3,7 @@ using Diststore.Core.Model.Entries;
 
 namespace Diststore.Core.Model.Stores;
 
-/// <summary>The reason why a store was kept.</summary>
+/// <summary>The reason why a store was quarantined.</summary>
 public enum QuarantineReason
 {
     /// <summary>Some of its data cannot be read.</summary>
@@ -13,13 +13,13 @@ public enum QuarantineReason
     LostWrites = 1,
 
     /// <summary>
-    /// A repaired or restored store takes its place. It is deleted at once, except for its local-only entries.
+    /// A repaired or restored store replaces it. It is deleted at once, except for its local-only entries.
     /// </summary>
     Replaced = 2,
 }
 
-/// <summary>A store that a node has set aside.</summary>
-/// <param name="Name">The name of its folder: the time at which it was set aside.</param>
+/// <summary>A store that a node no longer uses, but has not deleted.</summary>
+/// <param name="Name">The name of its folder: the time at which it was quarantined.</param>
 /// <param name="Reason">The reason, for programs.</param>
 /// <param name="Text">The reason as a sentence without a full stop.</param>
 /// <param name="At">The time at which the reason was found.</param>
@@ -46,27 +46,27 @@ public sealed record QuarantinedStore(
 )
 {
     /// <summary>
-    /// Whether the store is damaged and may hold replicated entries, so that a repair can bring them back.
+    /// True if the store is damaged and may hold replicated entries, so that a repair can bring them back.
     /// </summary>
-    public bool HasDamagedData =>
-        Reason == QuarantineReason.Damaged && (StoreId == Guid.Empty || Last != LogPosition.Zero || Keys > 0);
+    public bool HasDamagedData => Reason == QuarantineReason.Damaged && MayHoldEntries;
 
     /// <summary>The warning for operators.</summary>
-    public string Warning =>
-        string.Create(
-            CultureInfo.InvariantCulture,
-            $"{(Reason == QuarantineReason.Damaged ? "a damaged store" : "a store with lost writes")} is kept in the folder kept/{Name} of the data directory "
-                + $"({(StoreId == Guid.Empty ? "" : $"{Keys:N0} keys, ")}{Math.Max(1, Bytes >> 20):N0} MiB): {Text.TrimEnd('.')}{Advice}"
-        );
+    public string Warning
+    {
+        get
+        {
+            string store = Reason == QuarantineReason.Damaged ? "a damaged store" : "a store with lost writes";
+            string keys = StoreId == Guid.Empty ? "" : Keys.ToString("N0", CultureInfo.InvariantCulture) + " keys, ";
+            string mebibytes = Math.Max(1, Bytes >> 20).ToString("N0", CultureInfo.InvariantCulture);
+            return $"{store} is quarantined in the folder kept/{Name} of the data directory "
+                + $"({keys}{mebibytes} MiB): {Text.TrimEnd('.')}{GetAdvice()}";
+        }
+    }
 
-    private string Advice =>
-        Reason != QuarantineReason.Damaged ? "; the runbook 'Acknowledged writes were lost' brings them back"
-        : Repair is { IsComplete: false } ? Repair.Warning
-        : History == Guid.Empty
-            ? "; check the disk; nothing shows whose data it is, so delete the folder yourself once two masters are in sync"
-        : "; check the disk; unless an election was forced, delete the folder once two masters are in sync, or the node does so after a daily scrub";
+    // If the id is empty, the store's metadata cannot be read, so its content is unknown.
+    private bool MayHoldEntries => StoreId == Guid.Empty || Last != LogPosition.Zero || Keys > 0;
 
-    /// <summary>Describes a store that is about to be kept.</summary>
+    /// <summary>Describes a store that is about to be quarantined.</summary>
     public static QuarantinedStore Of(
         QuarantineReason reason,
         string text,
@@ -77,7 +77,7 @@ public sealed record QuarantinedStore(
     {
         ArgumentNullException.ThrowIfNull(state);
         return new QuarantinedStore(
-            "",
+            Name: "",
             reason,
             text,
             at,
@@ -88,5 +88,27 @@ public sealed record QuarantinedStore(
             state.Entries,
             Bytes: 0
         );
+    }
+
+    private string GetAdvice()
+    {
+        if (Reason != QuarantineReason.Damaged)
+        {
+            return "; the runbook 'Acknowledged writes were lost' brings them back";
+        }
+
+        if (Repair is { IsComplete: false })
+        {
+            return Repair.Warning;
+        }
+
+        if (History == Guid.Empty)
+        {
+            return "; check the disk; nothing shows whose data it is, "
+                + "so delete the folder yourself once two masters are in sync";
+        }
+
+        return "; check the disk; unless an election was forced, delete the folder once two masters are in sync, "
+            + "or the node does so after a daily scrub";
     }
 }

@@ -3,7 +3,7 @@ using System.Globalization;
 namespace Diststore.Core.Model.Stores;
 
 /// <summary>The result of a repair.</summary>
-/// <param name="IsComplete">Whether the new store has everything that the damaged one had.</param>
+/// <param name="IsComplete">True if the new store has everything that the damaged one had.</param>
 /// <param name="Missing">The number of keys of which no node has the current version.</param>
 /// <param name="FirstMissing">The first of them, at most <see cref="MaxNamed"/>.</param>
 /// <param name="Asked">The nodes that were asked.</param>
@@ -18,21 +18,29 @@ public sealed record RepairAttempt(
     /// <summary>The number of keys that are named in a warning.</summary>
     public const int MaxNamed = 5;
 
-    /// <summary>The file with all missing keys, in the folder of the kept store.</summary>
+    /// <summary>The file with all missing keys, in the folder of the quarantined store.</summary>
     public const string MissingKeysFile = "missing-keys.txt";
 
-    /// <summary>The end of the warning of the kept store; empty after a complete repair.</summary>
+    /// <summary>The last part of <see cref="QuarantinedStore.Warning"/>; empty after a complete repair.</summary>
     public string Warning =>
         IsComplete
             ? ""
-            : $"; it was repaired without {Lost}: start the nodes that may have them, or accept the loss with force-election";
+            : $"; it was repaired without {Lost}: "
+                + "start the nodes that may have them, or accept the loss with force-election";
 
-    /// <summary>What the new store lacks, if the repair is not complete.</summary>
-    public string Lost =>
-        Missing == 0
-            ? "some writes whose keys are unknown"
-            : string.Create(
-                CultureInfo.InvariantCulture,
-                $"{Missing:N0} keys that no live node has ({string.Join(", ", FirstMissing)}; {MissingKeysFile} lists all)"
-            );
+    /// <summary>A description of the data that the new store lacks, if the repair is not complete.</summary>
+    public string Lost
+    {
+        get
+        {
+            if (Missing == 0)
+            {
+                return "some writes whose keys are unknown";
+            }
+
+            string count = Missing.ToString("N0", CultureInfo.InvariantCulture);
+            string examples = string.Join(", ", FirstMissing);
+            return $"{count} keys that no live node has ({examples}; {MissingKeysFile} lists all)";
+        }
+    }
 }

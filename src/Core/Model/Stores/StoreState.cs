@@ -14,17 +14,17 @@ namespace Diststore.Core.Model.Stores;
 /// <param name="History">The history that the data belongs to; empty in a new store.</param>
 /// <param name="Epochs">The epoch history up to <paramref name="Applied"/>.</param>
 /// <param name="Applied">The applied position. A sync moves it only at its end.</param>
-/// <param name="Pending">The persisted batches after it, in log order.</param>
+/// <param name="Pending">The persisted batches after the applied position, in log order.</param>
 /// <param name="CompactedThrough">The sequence up to which tombstones may be missing.</param>
 /// <param name="IsFullySynced">False during an unfinished full sync.</param>
 /// <param name="Cursor">The position of an unfinished full sync.</param>
 /// <param name="Candidate">The learner that this primary asked the registry to add to the in-sync set.</param>
 /// <param name="Entries">The number of applied entries, without tombstones and internal rows.</param>
 /// <param name="LocalEntries">The number of local-only entries.</param>
-/// <param name="LiveBytes">The size of these entries in bytes: their keys in UTF-8, and their values.</param>
+/// <param name="LiveBytes">The size of the applied entries in bytes: their keys in UTF-8, and their values.</param>
 /// <param name="LocalBytes">The size of the local-only entries, counted alike.</param>
 /// <param name="SyncedThrough">The position up to which an unfinished sync has pulled changes.</param>
-/// <param name="CandidateEpoch">The epoch of that request.</param>
+/// <param name="CandidateEpoch">The epoch in which this primary asked to add <paramref name="Candidate"/>.</param>
 /// <param name="Idempotency">
 /// The idempotency records that are kept for <c>NodeSettings.IdempotencyRetention</c>.
 /// </param>
@@ -35,7 +35,7 @@ namespace Diststore.Core.Model.Stores;
 /// </param>
 /// <param name="Digest">
 /// The sum modulo 2^64 of the <c>EntryHash</c> of each entry that <paramref name="Entries"/> counts. Each write
-/// changes it. So a store that lost or changed a row has another digest than its rows.
+/// changes it. If a row is lost or corrupted, the sum over the rows no longer matches it.
 /// </param>
 public sealed record StoreState(
     long HighestEpoch,
@@ -67,20 +67,20 @@ public sealed record StoreState(
     /// <summary>The state of a new store.</summary>
     public static StoreState Empty { get; } =
         new(
-            0,
-            null,
-            Guid.Empty,
-            EpochHistory.Empty,
-            LogPosition.Zero,
-            ImmutableList<Batch>.Empty,
-            0,
-            true,
-            null,
-            null,
-            0,
-            0,
-            0,
-            0
+            HighestEpoch: 0,
+            View: null,
+            History: Guid.Empty,
+            Epochs: EpochHistory.Empty,
+            Applied: LogPosition.Zero,
+            Pending: ImmutableList<Batch>.Empty,
+            CompactedThrough: 0,
+            IsFullySynced: true,
+            Cursor: null,
+            Candidate: null,
+            Entries: 0,
+            LocalEntries: 0,
+            LiveBytes: 0,
+            LocalBytes: 0
         );
 
     // Bytes on disk that an idempotency record needs besides its key and value: the head of its row, its row in the
@@ -94,35 +94,50 @@ public sealed record StoreState(
     public LogPosition Last => Pending.Count > 0 ? Pending[^1].Last : Applied;
 
     /// <summary>
-    /// The digest with the position of the data. In the middle of a sync, the data is of no single position.
+    /// The digest with the applied position. It is zero during a sync, when the data matches no single position.
     /// </summary>
     public AppliedDigest AppliedDigest =>
         IsFullySynced && SyncedThrough is null ? new AppliedDigest(Applied, Digest) : default;
 
     /// <summary>The position from which a sync can continue with changes; zero if a full sync is needed.</summary>
-    public LogPosition SyncPosition => SyncedThrough ?? (IsFullySynced ? Applied : LogPosition.Zero);
+    public LogPosition SyncPosition
+    {
+        get
+        {
+            if (SyncedThrough is { } syncedThrough)
+            {
+                return syncedThrough;
+            }
+
+            return IsFullySynced ? Applied : LogPosition.Zero;
+        }
+    }
 
     /// <summary>
-    /// Decides whether a local-only entry may be written. An entry that does not need more space always may.
+    /// Decides whether a local-only entry may be written. A write that needs no additional space is always allowed.
     /// </summary>
-    /// <param name="old">The size of the entry that it replaces, if any.</param>
+    /// <param name="oldBytes">The size of the entry that it replaces, if any.</param>
     /// <param name="bytes">Its own size.</param>
     /// <param name="maxBytes">The quota of all local-only entries.</param>
-    public WriteOutcome EvaluateLocal(long? old, long bytes, long maxBytes)
+    public WriteOutcome EvaluateLocal(long? oldBytes, long bytes, long maxBytes)
     {
-        long growth = bytes - (old ?? 0);
-        return growth > 0 && growth > maxBytes - LocalBytes ? WriteOutcome.OverQuota
-            : old is null ? WriteOutcome.Created
-            : WriteOutcome.Replaced;
+        long growth = bytes - (oldBytes ?? 0);
+        if (growth > 0 && growth > maxBytes - LocalBytes)
+        {
+            return WriteOutcome.OverQuota;
+        }
+
+        return oldBytes is null ? WriteOutcome.Created : WriteOutcome.Replaced;
     }
 
     /// <summary>Returns the state after a local-only entry has changed its size; null stands for no entry.</summary>
-    public StoreState WithLocal(long? old, long? bytes) =>
-        this with
-        {
-            LocalEntries = LocalEntries + (bytes is null ? 0 : 1) - (old is null ? 0 : 1),
-            LocalBytes = LocalBytes + (bytes ?? 0) - (old ?? 0),
-        };
+    public StoreState WithLocal(long? oldBytes, long? bytes)
+    {
+        int added = bytes is null ? 0 : 1;
+        int removed = oldBytes is null ? 0 : 1;
+        long growth = (bytes ?? 0) - (oldBytes ?? 0);
+        return this with { LocalEntries = LocalEntries + added - removed, LocalBytes = LocalBytes + growth };
+    }
 
     /// <summary>
     /// Decides whether a batch may be persisted. This check fences off a former primary: the request's
@@ -136,12 +151,12 @@ public sealed record StoreState(
             return AppendStatus.StaleEpoch;
         }
 
-        bool fits =
-            batch.Before == Last
-            || Epochs.Contains(batch.Last, Applied)
-            || Pending.Exists(pending => pending.Last == batch.Last);
-        return IsFullySynced && fits ? AppendStatus.Persisted : AppendStatus.Gap;
+        bool fitsLog = batch.Before == Last || IsInLog(batch);
+        return IsFullySynced && fitsLog ? AppendStatus.Persisted : AppendStatus.Gap;
     }
+
+    private bool IsInLog(Batch batch) =>
+        Epochs.Contains(batch.Last, Applied) || Pending.Exists(pending => pending.Last == batch.Last);
 
     /// <summary>
     /// Returns the state after a batch was appended that <see cref="EvaluateAppend"/> accepted. If the batch is in the
@@ -167,68 +182,104 @@ public sealed record StoreState(
             return null;
         }
 
-        int foreign = Pending.FindIndex(batch => !epochs.Contains(batch.Last, end));
-        return foreign < 0 ? this : this with { Pending = Pending.RemoveRange(foreign, Pending.Count - foreign) };
+        int firstDivergent = Pending.FindIndex(batch => !epochs.Contains(batch.Last, end));
+        if (firstDivergent < 0)
+        {
+            return this;
+        }
+
+        return this with
+        {
+            Pending = Pending.RemoveRange(firstDivergent, Pending.Count - firstDivergent),
+        };
     }
 
     /// <summary>
     /// Returns the pending batches to apply up to a commit position, and the state afterwards. There are none if no
     /// pending batch ends there: the position is applied already or belongs to another log.
     /// </summary>
-    public (ImmutableList<Batch> Applied, StoreState Next) ApplyThrough(LogPosition commit)
+    public ApplyDecision ApplyThrough(LogPosition commit)
     {
-        int count = 1 + Pending.FindIndex(batch => batch.Last == commit);
-        if (count == 0)
+        int lastIndex = Pending.FindIndex(batch => batch.Last == commit);
+        if (lastIndex < 0)
         {
-            return (ImmutableList<Batch>.Empty, this);
+            return new ApplyDecision(ImmutableList<Batch>.Empty, this);
         }
 
+        int count = lastIndex + 1;
         ImmutableList<Batch> applied = Pending.GetRange(0, count);
+        long expiredThrough = FindExpiredThrough(applied, InternalKeys.IdempotencyExpiredThrough);
+        long shortExpiredThrough = FindExpiredThrough(applied, InternalKeys.ShortIdempotencyExpiredThrough);
         StoreState next = this with
         {
-            Epochs = applied.Aggregate(Epochs, static (epochs, batch) =>
-                epochs.With(batch.First.Epoch, batch.First.Sequence)
-            ),
+            Epochs = EpochsWith(applied),
             Applied = commit,
             Pending = Pending.RemoveRange(0, count),
-            Idempotency = Idempotency.WithExpired(FindExpiredThrough(applied, InternalKeys.IdempotencyExpiredThrough)),
-            ShortIdempotency = ShortIdempotency.WithExpired(
-                FindExpiredThrough(applied, InternalKeys.ShortIdempotencyExpiredThrough)
-            ),
+            Idempotency = Idempotency.WithExpired(expiredThrough),
+            ShortIdempotency = ShortIdempotency.WithExpired(shortExpiredThrough),
         };
-        return (applied, next);
+        return new ApplyDecision(applied, next);
     }
 
-    // Returns the highest value that the batches write to such a row; 0 for none.
-    private static long FindExpiredThrough(ImmutableList<Batch> applied, string row)
+    private EpochHistory EpochsWith(ImmutableList<Batch> batches)
+    {
+        EpochHistory epochs = Epochs;
+        foreach (Batch batch in batches)
+        {
+            epochs = epochs.With(batch.First.Epoch, batch.First.Sequence);
+        }
+
+        return epochs;
+    }
+
+    // Returns the highest value that the batches write to the internal row with this key; 0 for none.
+    private static long FindExpiredThrough(ImmutableList<Batch> applied, string key)
     {
         long through = 0;
         foreach (Batch batch in applied)
         {
             foreach (Entry entry in batch.Entries)
             {
-                through =
-                    entry.Key == row ? Math.Max(through, InternalKeys.ReadIdempotencyExpiredThrough(entry)) : through;
+                if (entry.Key == key)
+                {
+                    through = Math.Max(through, InternalKeys.ReadIdempotencyExpiredThrough(entry));
+                }
             }
         }
 
         return through;
     }
 
-    /// <summary>Returns the state after a view was seen. Its primary starts a new history with its data.</summary>
+    /// <summary>
+    /// Returns the state after a view was seen. If the view has another history and this node is its primary, the
+    /// store's data becomes the start of that history.
+    /// </summary>
     /// <param name="view">The view.</param>
-    /// <param name="asPrimary">Whether the store's node is its primary.</param>
+    /// <param name="asPrimary">True if the store's node is its primary.</param>
     /// <param name="highest">Finds the highest version in the store. Called only if a new history starts.</param>
     public StoreState WithView(MasterView view, bool asPrimary, Func<LogPosition> highest)
     {
         ArgumentNullException.ThrowIfNull(view);
         ArgumentNullException.ThrowIfNull(highest);
-        bool startsHistory = asPrimary && view.Epoch >= HighestEpoch && view.History != History;
-        return (startsHistory ? StartHistory(view, highest()) : this) with
+        StoreState next = this;
+        if (asPrimary && view.Epoch >= HighestEpoch && view.History != History)
+        {
+            next = StartHistory(view, highest());
+        }
+
+        if (View is null || view.Epoch > View.Epoch)
+        {
+            next = next with { View = view };
+        }
+
+        if (view.Epoch > CandidateEpoch)
+        {
+            next = next with { Candidate = null };
+        }
+
+        return next with
         {
             HighestEpoch = Math.Max(HighestEpoch, view.Epoch),
-            View = View is null || view.Epoch > View.Epoch ? view : View,
-            Candidate = view.Epoch > CandidateEpoch ? null : Candidate,
             ClusterIdentity = view.ClusterIdentity,
         };
     }
@@ -238,8 +289,7 @@ public sealed record StoreState(
         epoch < HighestEpoch ? this : this with { Candidate = candidate, CandidateEpoch = epoch };
 
     /// <summary>The epoch history up to <see cref="Last"/>, including pending batches.</summary>
-    public EpochHistory EpochsWithPending =>
-        Pending.Aggregate(Epochs, static (epochs, batch) => epochs.With(batch.First.Epoch, batch.First.Sequence));
+    public EpochHistory EpochsWithPending => EpochsWith(Pending);
 
     /// <summary>
     /// Returns the state at the start of a sync, or <see langword="null"/> if it must not start: a higher epoch was
@@ -252,47 +302,74 @@ public sealed record StoreState(
             throw new ArgumentOutOfRangeException(nameof(kind), kind, "must be a full sync or a sync of changes");
         }
 
-        return epoch < HighestEpoch || (kind == SyncKind.Changes && !IsFullySynced && SyncedThrough is null) ? null
-            : kind == SyncKind.Changes ? this with { Pending = ImmutableList<Batch>.Empty }
-            : this with
-            {
-                Pending = ImmutableList<Batch>.Empty,
-                History = history,
-                Epochs = EpochHistory.Empty,
-                Applied = LogPosition.Zero,
-                IsFullySynced = false,
-                Cursor = !IsFullySynced && History == history ? Cursor : null,
-                SyncedThrough = null,
-                Idempotency = Idempotency with { PurgedThrough = 0 },
-                ShortIdempotency = ShortIdempotency with { PurgedThrough = 0 },
-            };
+        if (epoch < HighestEpoch)
+        {
+            return null;
+        }
+
+        if (kind == SyncKind.Changes)
+        {
+            bool needsFullSync = !IsFullySynced && SyncedThrough is null;
+            return needsFullSync ? null : this with { Pending = ImmutableList<Batch>.Empty };
+        }
+
+        bool resumesFullSync = !IsFullySynced && History == history;
+        SyncCursor? cursor = resumesFullSync ? Cursor : null;
+        return this with
+        {
+            Pending = ImmutableList<Batch>.Empty,
+            History = history,
+            Epochs = EpochHistory.Empty,
+            Applied = LogPosition.Zero,
+            IsFullySynced = false,
+            Cursor = cursor,
+            SyncedThrough = null,
+            Idempotency = Idempotency with { PurgedThrough = 0 },
+            ShortIdempotency = ShortIdempotency with { PurgedThrough = 0 },
+        };
     }
 
     /// <summary>
-    /// Decides whether a page of a full sync is written, and returns the state to continue in otherwise. The page must
-    /// not be of a lower epoch, and must continue at the cursor. If the primary has compacted changes since the first
-    /// page, deletes would be missed: the cursor is dropped, so that the next sync starts with the first page.
+    /// Decides whether a page of a full sync may be written. The page must not be of a lower epoch, and must continue
+    /// at the cursor.
     /// </summary>
-    public (bool IsTaken, StoreState Otherwise) EvaluatePage(long epoch, string? after, KeyPage page)
+    public PageDecision EvaluatePage(long epoch, string? after, KeyPage page)
     {
         ArgumentNullException.ThrowIfNull(page);
-        if (epoch < HighestEpoch || IsFullySynced || (after is not null && after != Cursor?.After))
+        if (epoch < HighestEpoch || IsFullySynced)
         {
-            return (false, this);
+            return new PageDecision(IsTaken: false, this);
         }
 
-        return after is not null && page.CompactedThrough > Cursor!.FirstSequence
-            ? (false, this with { Cursor = null })
-            : (true, this);
+        bool isFirstPage = after is null;
+        if (isFirstPage)
+        {
+            return new PageDecision(IsTaken: true, this);
+        }
+
+        if (Cursor is null || after != Cursor.After)
+        {
+            return new PageDecision(IsTaken: false, this);
+        }
+
+        // If the primary has compacted changes since the first page, this sync would miss deletes. Dropping the cursor
+        // makes the next sync start with the first page.
+        if (page.CompactedThrough > Cursor.FirstSequence)
+        {
+            return new PageDecision(IsTaken: false, this with { Cursor = null });
+        }
+
+        return new PageDecision(IsTaken: true, this);
     }
 
     /// <summary>Returns the state after a page was written.</summary>
     public StoreState AfterPage(string? after, KeyPage page)
     {
         ArgumentNullException.ThrowIfNull(page);
-        long first = after is null ? page.Applied.Sequence : Cursor!.FirstSequence;
+        long firstSequence = after is null ? page.Applied.Sequence : Cursor!.FirstSequence;
         long compactedThrough = page.HasMore ? CompactedThrough : page.CompactedThrough;
-        return this with { Cursor = new SyncCursor(page.LastKey(after), first), CompactedThrough = compactedThrough };
+        var cursor = new SyncCursor(page.LastKey(after), firstSequence);
+        return this with { Cursor = cursor, CompactedThrough = compactedThrough };
     }
 
     /// <summary>
@@ -302,21 +379,28 @@ public sealed record StoreState(
     public StoreState? AfterChanges(long epoch, ChangePage page)
     {
         ArgumentNullException.ThrowIfNull(page);
-        return epoch < HighestEpoch ? null
-            : page.IsComplete
-                ? this with
-                {
-                    Applied = page.Applied,
-                    Epochs = page.Epochs,
-                    CompactedThrough = Math.Max(CompactedThrough, page.CompactedThrough),
-                    IsFullySynced = true,
-                    Cursor = null,
-                    SyncedThrough = null,
-                    Pending = PendingAfter(page.Applied),
-                    Idempotency = Idempotency with { ExpiredThrough = page.IdempotencyExpiredThrough },
-                    ShortIdempotency = ShortIdempotency with { ExpiredThrough = page.ShortIdempotencyExpiredThrough },
-                }
-            : this with { SyncedThrough = page.Epochs.PositionAt(page.Through) ?? SyncedThrough };
+        if (epoch < HighestEpoch)
+        {
+            return null;
+        }
+
+        if (!page.IsComplete)
+        {
+            return this with { SyncedThrough = page.Epochs.PositionAt(page.Through) ?? SyncedThrough };
+        }
+
+        return this with
+        {
+            Applied = page.Applied,
+            Epochs = page.Epochs,
+            CompactedThrough = Math.Max(CompactedThrough, page.CompactedThrough),
+            IsFullySynced = true,
+            Cursor = null,
+            SyncedThrough = null,
+            Pending = PendingAfter(page.Applied),
+            Idempotency = Idempotency with { ExpiredThrough = page.IdempotencyExpiredThrough },
+            ShortIdempotency = ShortIdempotency with { ExpiredThrough = page.ShortIdempotencyExpiredThrough },
+        };
     }
 
     /// <summary>
@@ -339,38 +423,44 @@ public sealed record StoreState(
         PurgeOf(ShortIdempotency, isShort: true) ?? PurgeOf(Idempotency, isShort: false);
 
     /// <summary>Returns the state after the records of a purge were removed up to a sequence.</summary>
-    public StoreState WithPurged(IdempotencyPurge purge, long through) =>
-        purge.IsShort
-            ? this with
-            {
-                ShortIdempotency = Purged(ShortIdempotency, through),
-            }
-            : this with
-            {
-                Idempotency = Purged(Idempotency, through),
-            };
-
-    private IdempotencyPurge? PurgeOf(IdempotencyRange records, bool isShort) =>
-        records.PurgedThrough < PurgesThrough(records)
-            ? new IdempotencyPurge(isShort, records.PurgedThrough, PurgesThrough(records), records.Count == 0)
-            : null;
-
-    private IdempotencyRange Purged(IdempotencyRange records, long through) =>
-        records with
+    public StoreState WithPurged(IdempotencyPurge purge, long through)
+    {
+        if (purge.IsShort)
         {
-            PurgedThrough = Math.Max(records.PurgedThrough, Math.Min(through, PurgesThrough(records))),
-        };
+            return this with { ShortIdempotency = AfterPurge(ShortIdempotency, through) };
+        }
 
-    // Zero during a full sync, because its pages may still bring older records.
-    private long PurgesThrough(IdempotencyRange records) =>
+        return this with
+        {
+            Idempotency = AfterPurge(Idempotency, through),
+        };
+    }
+
+    private IdempotencyPurge? PurgeOf(IdempotencyRange records, bool isShort)
+    {
+        long end = PurgeableThrough(records);
+        if (records.PurgedThrough >= end)
+        {
+            return null;
+        }
+
+        return new IdempotencyPurge(isShort, records.PurgedThrough, end, IsEmpty: records.Count == 0);
+    }
+
+    private IdempotencyRange AfterPurge(IdempotencyRange records, long through)
+    {
+        long purgedThrough = Math.Min(through, PurgeableThrough(records));
+        return records with { PurgedThrough = Math.Max(records.PurgedThrough, purgedThrough) };
+    }
+
+    // Returns the last sequence that a purge may remove. It is zero during a full sync, because its pages may still
+    // bring older records.
+    private long PurgeableThrough(IdempotencyRange records) =>
         IsFullySynced ? Math.Min(records.ExpiredThrough, Applied.Sequence) : 0;
 
     /// <summary>
     /// Returns the state in which the data is the start of another history. After an unfinished sync, the store may
-    /// hold entries beyond its applied position, and lack earlier ones. The applied position then becomes a new one
-    /// after the highest entry, in the epoch of the view. So no sequence is used twice, no node can sync from below it,
-    /// and no watcher continues: it may have seen what is missing. All idempotency records expire, because some of the
-    /// writes that they stand for may be missing.
+    /// hold entries beyond its applied position, and lack earlier ones.
     /// </summary>
     /// <param name="view">The first view of the new history.</param>
     /// <param name="highest">The highest version in the store.</param>
@@ -384,29 +474,34 @@ public sealed record StoreState(
             Cursor = null,
             SyncedThrough = null,
         };
-        ImmutableList<Batch> pending = PendingAfter(highest);
-
-        // Batches that follow the highest entry keep their positions, so a watcher that has seen one of them can
-        // continue.
-        LogPosition start = pending.Count > 0 ? highest : new LogPosition(view.Epoch, highest.Sequence + 1);
-        bool isIncomplete = !IsFullySynced || highest.Sequence > Applied.Sequence;
-        started =
-            highest.Sequence <= Applied.Sequence
-                ? started
-                : started with
-                {
-                    Epochs = Epochs.With(start.Epoch, start.Sequence),
-                    Applied = start,
-                    Pending = pending,
-                    CompactedThrough = Math.Max(CompactedThrough, start.Sequence),
-                };
-        return !isIncomplete
-            ? started
-            : started with
+        bool hasEntriesBeyondApplied = highest.Sequence > Applied.Sequence;
+        if (hasEntriesBeyondApplied)
+        {
+            // The log continues at a new position after the highest entry, so no sequence is used twice. Learners and
+            // watchers cannot continue from an earlier position, because changes may be missing. But pending batches
+            // that follow the highest entry keep their positions, so a watcher that has seen one can continue.
+            ImmutableList<Batch> pending = PendingAfter(highest);
+            LogPosition start = pending.Count > 0 ? highest : new LogPosition(view.Epoch, highest.Sequence + 1);
+            started = started with
             {
-                Idempotency = started.Idempotency with { ExpiredThrough = started.Last.Sequence },
-                ShortIdempotency = started.ShortIdempotency with { ExpiredThrough = started.Last.Sequence },
+                Epochs = Epochs.With(start.Epoch, start.Sequence),
+                Applied = start,
+                Pending = pending,
+                CompactedThrough = Math.Max(CompactedThrough, start.Sequence),
             };
+        }
+
+        if (IsFullySynced && !hasEntriesBeyondApplied)
+        {
+            return started;
+        }
+
+        // All idempotency records expire, because some of their writes may be missing.
+        return started with
+        {
+            Idempotency = started.Idempotency with { ExpiredThrough = started.Last.Sequence },
+            ShortIdempotency = started.ShortIdempotency with { ExpiredThrough = started.Last.Sequence },
+        };
     }
 
     /// <summary>
@@ -438,14 +533,14 @@ public sealed record StoreState(
 
     /// <summary>
     /// Describes the store that was built from what can be read of this one, and from other nodes. If it is complete,
-    /// it is this store. Otherwise it gets a new id and counts as not fully synced, so that it becomes the primary only
-    /// in a forced election.
+    /// it keeps the id of this store. Otherwise it gets a new id and counts as not fully synced, so that it becomes the
+    /// primary only in a forced election.
     /// </summary>
     /// <param name="id">The id of this store.</param>
     /// <param name="newId">A random id.</param>
     /// <param name="built">The counts and the digest of the new store.</param>
-    /// <param name="isLogIntact">Whether this state and its pending batches include the end of the log.</param>
-    /// <param name="isIndexIntact">Whether the current version of each key was found. If only tombstones are missing,
+    /// <param name="isLogIntact">True if this state and its pending batches include the end of the log.</param>
+    /// <param name="isIndexIntact">True if the current version of each key was found. If only tombstones are missing,
     /// the store is complete, but no node can sync only changes from it.</param>
     public RepairedStore Repaired(Guid id, Guid newId, StoreState built, bool isLogIntact, bool isIndexIntact)
     {
@@ -457,38 +552,43 @@ public sealed record StoreState(
             && built.Entries == Entries
             && built.Idempotency.Count == Idempotency.Count
             && built.ShortIdempotency.Count == ShortIdempotency.Count;
-        return new RepairedStore(
-            isComplete ? id : newId,
-            isComplete,
-            this with
-            {
-                CompactedThrough = isComplete && isIndexIntact ? CompactedThrough : Applied.Sequence,
-                IsFullySynced = isComplete,
-                Cursor = null,
-                SyncedThrough = null,
-                LocalEntries = 0,
-                LocalBytes = 0,
-                Digest = built.Digest,
-            }
-        );
+        bool hasAllTombstones = isComplete && isIndexIntact;
+        long compactedThrough = hasAllTombstones ? CompactedThrough : Applied.Sequence;
+        StoreState state = this with
+        {
+            CompactedThrough = compactedThrough,
+            IsFullySynced = isComplete,
+            Cursor = null,
+            SyncedThrough = null,
+            LocalEntries = 0,
+            LocalBytes = 0,
+            Digest = built.Digest,
+        };
+        return new RepairedStore(isComplete ? id : newId, isComplete, state);
     }
 
     /// <summary>
     /// Returns the state without the view, as a store of another cluster. A store without replicated data becomes like
     /// a new one. With data it skips epochs, because the former masters may have used the next ones.
     /// </summary>
-    /// <param name="epoch">The highest epoch that the caller knows. A higher one in the store wins.</param>
+    /// <param name="epoch">
+    /// The highest epoch that the caller knows. If the store has seen a higher one, nothing changes.
+    /// </param>
     /// <param name="cluster">The identity of the new cluster, or empty to join any.</param>
-    public StoreState WithoutView(long epoch, Guid cluster) =>
-        epoch < HighestEpoch ? this
-        : Last == LogPosition.Zero && Entries == 0
-            ? Empty with
-            {
-                LocalEntries = LocalEntries,
-                LocalBytes = LocalBytes,
-                ClusterIdentity = cluster,
-            }
-        : this with
+    public StoreState WithoutView(long epoch, Guid cluster)
+    {
+        if (epoch < HighestEpoch)
+        {
+            return this;
+        }
+
+        bool hasReplicatedData = Last != LogPosition.Zero || Entries != 0;
+        if (!hasReplicatedData)
+        {
+            return Empty with { LocalEntries = LocalEntries, LocalBytes = LocalBytes, ClusterIdentity = cluster };
+        }
+
+        return this with
         {
             HighestEpoch = HighestEpoch + EpochsSkipped,
             View = null,
@@ -496,6 +596,7 @@ public sealed record StoreState(
             CandidateEpoch = 0,
             ClusterIdentity = cluster,
         };
+    }
 
     // Returns the pending batches that continue at a new applied position. Others may have arrived during the sync.
     private ImmutableList<Batch> PendingAfter(LogPosition applied)
@@ -507,3 +608,13 @@ public sealed record StoreState(
 
 /// <summary>A store that was built from a damaged one, see <see cref="StoreState.Repaired"/>.</summary>
 public sealed record RepairedStore(Guid Id, bool IsComplete, StoreState State);
+
+/// <summary>The result of <see cref="StoreState.ApplyThrough"/>.</summary>
+/// <param name="Applied">The batches to apply, in log order.</param>
+/// <param name="Next">The state after they are applied.</param>
+public readonly record struct ApplyDecision(ImmutableList<Batch> Applied, StoreState Next);
+
+/// <summary>The result of <see cref="StoreState.EvaluatePage"/>.</summary>
+/// <param name="IsTaken">True if the store may write the page.</param>
+/// <param name="Otherwise">The state with which the store continues if it refuses the page.</param>
+public readonly record struct PageDecision(bool IsTaken, StoreState Otherwise);

@@ -17,33 +17,61 @@ internal static class ClusterIdentity
         IReadOnlyDictionary<string, PingReply> replies
     ) => replies.Where(reply => !Differ(cluster, reply.Value.ClusterIdentity)).ToDictionary(StringComparer.Ordinal);
 
-    /// <summary>
-    /// Finds the cluster that the nodes belong to while no view is stored. Running masters decide. Without masters, the
-    /// stores with replicated data decide; without those, all stores.
-    /// </summary>
+    /// <summary>Finds the cluster that the nodes belong to while no view is stored.</summary>
     /// <param name="replies">The replies of the live nodes.</param>
     /// <param name="conflict">The reason, if these nodes belong to several clusters.</param>
     /// <returns>The cluster's identity; empty if it is unknown or if there is a conflict.</returns>
     public static Guid Find(IReadOnlyCollection<PingReply> replies, out string? conflict)
     {
-        PingReply[] masters = [.. replies.Where(static reply => reply.Role != NodeRole.Copies)];
-        PingReply[] holders = [.. replies.Where(static reply => reply.HasReplicatedData)];
-        PingReply[][] clusters = [.. (
-                masters.Length > 0 ? masters
-                : holders.Length > 0 ? holders
-                : replies
-            ).Where(static reply => reply.ClusterIdentity != Guid.Empty).GroupBy(static reply => reply.ClusterIdentity).Select(static group => group.OrderBy(static reply => reply.Id.Name, StringComparer.Ordinal).ToArray()).OrderBy(static group => group[0].Id.Name, StringComparer.Ordinal)];
-        conflict =
-            clusters.Length < 2
-                ? null
-                : $"{string.Join(" and ", clusters.Select(Describe))} hold data of different clusters; "
-                    + "decide which data to keep, and empty the other nodes (diststore restore --empty)";
-        return clusters.Length == 1 ? clusters[0][0].ClusterIdentity : Guid.Empty;
+        PingReply[][] clusters = GroupByCluster(SelectDecidingNodes(replies));
+        if (clusters.Length > 1)
+        {
+            string nodes = string.Join(" and ", clusters.Select(DescribeCluster));
+            conflict =
+                $"{nodes} hold data of different clusters; "
+                + "decide which data to keep, and empty the other nodes (diststore restore --empty)";
+            return Guid.Empty;
+        }
+
+        conflict = null;
+        if (clusters.Length == 0)
+        {
+            return Guid.Empty;
+        }
+
+        PingReply[] members = clusters[0];
+        return members[0].ClusterIdentity;
     }
 
-    private static string Describe(PingReply[] nodes) =>
-        string.Join(
-            ", ",
-            nodes.Select(static node => $"{node.Id.Name} ({node.Keys} {(node.Keys == 1 ? "key" : "keys")})")
-        );
+    // Running masters decide. Without masters, the nodes with replicated data decide. Without those, all nodes do.
+    private static IReadOnlyCollection<PingReply> SelectDecidingNodes(IReadOnlyCollection<PingReply> replies)
+    {
+        PingReply[] masters = [.. replies.Where(static reply => reply.Role != NodeRole.Copies)];
+        if (masters.Length > 0)
+        {
+            return masters;
+        }
+
+        PingReply[] nodesWithData = [.. replies.Where(static reply => reply.HasReplicatedData)];
+        return nodesWithData.Length > 0 ? nodesWithData : replies;
+    }
+
+    // Returns the nodes of each cluster, sorted by name. The clusters are in the order of their first nodes.
+    private static PingReply[][] GroupByCluster(IEnumerable<PingReply> replies)
+    {
+        IEnumerable<PingReply[]> clusters = replies
+            .Where(static reply => reply.ClusterIdentity != Guid.Empty)
+            .OrderBy(static reply => reply.Id.Name, StringComparer.Ordinal)
+            .GroupBy(static reply => reply.ClusterIdentity)
+            .Select(static group => group.ToArray());
+        return [.. clusters];
+    }
+
+    private static string DescribeCluster(PingReply[] nodes) => string.Join(", ", nodes.Select(DescribeNode));
+
+    private static string DescribeNode(PingReply node)
+    {
+        string unit = node.Keys == 1 ? "key" : "keys";
+        return $"{node.Id.Name} ({node.Keys} {unit})";
+    }
 }

@@ -6,7 +6,7 @@ namespace Diststore.Core.Model.Views;
 /// <summary>
 /// The committed position that the registry knows and stores. Writes up to it may have been acknowledged, so every
 /// store in sync has them. If the log of such a store ends earlier, its disk has lost writes, and it must not become
-/// the primary. Positions count only if they were read before the log that is compared with them.
+/// the primary. A caller must read this position before it reads the log that it compares with it.
 /// </summary>
 /// <param name="History">The history that the position belongs to.</param>
 /// <param name="Position">The newest position that a node has reported as applied.</param>
@@ -21,10 +21,20 @@ public sealed record CommittedLog(
     /// <summary>
     /// Returns the known position if it is newer in that history than the stored one; otherwise the stored one.
     /// </summary>
-    internal static CommittedLog? Newest(Guid history, CommittedLog? stored, CommittedLog? known) =>
-        known?.History == history && !(stored?.History == history && stored.Position >= known.Position)
-            ? known
-            : stored;
+    internal static CommittedLog? Newest(Guid history, CommittedLog? stored, CommittedLog? known)
+    {
+        if (known is null || known.History != history)
+        {
+            return stored;
+        }
+
+        if (stored is null || stored.History != history)
+        {
+            return known;
+        }
+
+        return known.Position > stored.Position ? known : stored;
+    }
 
     /// <summary>Returns the newest position after a round of pings.</summary>
     internal static CommittedLog? After(
@@ -43,6 +53,13 @@ public sealed record CommittedLog(
     }
 
     /// <summary>Returns whether a store lacks writes of this view's history that may have been acknowledged.</summary>
-    internal bool IsMissingIn(PingReply store, MasterView view) =>
-        History == view.History && (store.History != History || store.Last < Position);
+    internal bool IsMissingIn(PingReply store, MasterView view)
+    {
+        if (History != view.History)
+        {
+            return false;
+        }
+
+        return store.History != History || store.Last < Position;
+    }
 }

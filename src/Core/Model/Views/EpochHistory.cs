@@ -7,7 +7,7 @@ namespace Diststore.Core.Model.Views;
 [GenerateSerializer, Immutable, Alias("diststore.epochstart")]
 public readonly record struct EpochStart([property: Id(0)] long Epoch, [property: Id(1)] long FirstSequence);
 
-/// <summary>Whether a log has a position.</summary>
+/// <summary>The result of looking for a position in a log.</summary>
 public enum LogPresence
 {
     /// <summary>The node cannot tell, because it is not the primary of that view, or not ready.</summary>
@@ -39,29 +39,50 @@ public sealed record EpochHistory([property: Id(0)] ImmutableArray<EpochStart> S
     public static EpochHistory Empty { get; } = new(ImmutableArray<EpochStart>.Empty);
 
     /// <summary>Returns this history after a batch of that epoch was appended.</summary>
-    public EpochHistory With(long epoch, long firstSequence) =>
-        Starts.Length > 0 && Starts[^1].Epoch == epoch
-            ? this
-            : new(
-                Starts
-                    .RemoveRange(0, Math.Max(0, Starts.Length + 1 - MaxEpochs))
-                    .Add(new EpochStart(epoch, firstSequence))
-            );
+    public EpochHistory With(long epoch, long firstSequence)
+    {
+        if (Starts.Length > 0 && Starts[^1].Epoch == epoch)
+        {
+            return this;
+        }
+
+        int excess = Math.Max(0, Starts.Length + 1 - MaxEpochs);
+        ImmutableArray<EpochStart> newest = Starts.RemoveRange(0, excess);
+        return new EpochHistory(newest.Add(new EpochStart(epoch, firstSequence)));
+    }
 
     /// <summary>Returns whether the log up to <paramref name="last"/> contains a position.</summary>
-    public bool Contains(LogPosition position, LogPosition last) =>
-        position == LogPosition.Zero
-        || (position.Sequence <= last.Sequence && PositionAt(position.Sequence) == position);
+    public bool Contains(LogPosition position, LogPosition last)
+    {
+        if (position == LogPosition.Zero)
+        {
+            return true;
+        }
+
+        return position.Sequence <= last.Sequence && PositionAt(position.Sequence) == position;
+    }
 
     /// <summary>
-    /// Decides whether the log up to <paramref name="last"/> has a position. Epochs that are not kept any more prove
-    /// nothing.
+    /// Decides whether the log up to <paramref name="last"/> has a position. Returns <see cref="LogPresence.TooOld"/>
+    /// if the position is from before the oldest epoch that is still kept.
     /// </summary>
-    public LogPresence Find(LogPosition position, LogPosition last) =>
-        Contains(position, last) ? LogPresence.Contained
-        : Starts.Length == MaxEpochs && position.Sequence < Starts[0].FirstSequence && position.Epoch < Starts[0].Epoch
-            ? LogPresence.TooOld
-        : LogPresence.Missing;
+    public LogPresence Find(LogPosition position, LogPosition last)
+    {
+        if (Contains(position, last))
+        {
+            return LogPresence.Contained;
+        }
+
+        bool mayHaveDroppedEpochs = Starts.Length == MaxEpochs;
+        if (!mayHaveDroppedEpochs)
+        {
+            return LogPresence.Missing;
+        }
+
+        EpochStart oldest = Starts[0];
+        bool isBeforeOldest = position.Sequence < oldest.FirstSequence && position.Epoch < oldest.Epoch;
+        return isBeforeOldest ? LogPresence.TooOld : LogPresence.Missing;
+    }
 
     /// <summary>Returns the log position of a sequence, if its epoch is still known.</summary>
     public LogPosition? PositionAt(long sequence)

@@ -28,10 +28,10 @@ public sealed record MasterId(
 /// <param name="History">A random id of this line of writes. A forced election starts a new history.</param>
 /// <param name="Primary">The master that orders all writes.</param>
 /// <param name="Other">The secondary or the learner; <see langword="null"/> if no node is eligible.</param>
-/// <param name="OtherInSync">Whether <paramref name="Other"/> is in the in-sync set.</param>
-/// <param name="IsForced">Whether an operator forced this history. Other histories are discarded.</param>
+/// <param name="OtherInSync">True if <paramref name="Other"/> is in the in-sync set.</param>
+/// <param name="IsForced">True if an operator forced this history. Other histories are discarded.</param>
 /// <param name="IsContested">
-/// Whether a store of another history replied that may hold acknowledged writes. Until an operator decides, no node
+/// True if a store of another history replied that may hold acknowledged writes. Until an operator decides, no node
 /// joins and no write is acknowledged.
 /// </param>
 /// <param name="Reservation">The restart reservation of a stopped master, if any.</param>
@@ -64,18 +64,34 @@ public sealed record MasterView(
         }
     }
 
-    /// <summary>Returns the role of a node in this view. It may have restarted since then.</summary>
-    public NodeRole RoleOf(string node) =>
-        node == Primary.Name ? RoleOf(Primary)
-        : node == Other?.Name ? RoleOf(Other)
-        : NodeRole.Copies;
+    /// <summary>
+    /// Returns the role of the node with this name, even if the node has restarted since the view was made.
+    /// </summary>
+    public NodeRole RoleOf(string node)
+    {
+        if (node == Primary.Name)
+        {
+            return NodeRole.Primary;
+        }
+
+        return node == Other?.Name ? RoleOf(Other) : NodeRole.Copies;
+    }
 
     /// <summary>Returns the role of that master in this view.</summary>
-    public NodeRole RoleOf(MasterId id) =>
-        id == Primary ? NodeRole.Primary
-        : id != Other ? NodeRole.Copies
-        : OtherInSync ? NodeRole.Secondary
-        : NodeRole.Learner;
+    public NodeRole RoleOf(MasterId id)
+    {
+        if (id == Primary)
+        {
+            return NodeRole.Primary;
+        }
+
+        if (id == Other)
+        {
+            return OtherInSync ? NodeRole.Secondary : NodeRole.Learner;
+        }
+
+        return NodeRole.Copies;
+    }
 
     /// <summary>
     /// Returns whether a master that remembers this view may hold acknowledged writes that the history of
@@ -92,13 +108,31 @@ public sealed record MasterView(
     }
 
     /// <inheritdoc/>
-    public override string ToString() =>
-        $"view {Epoch}: {Primary}{(Other is null ? "" : OtherInSync ? $" + {Other}" : $", learner {Other}")}"
-        + $"{(IsContested ? ", contested" : "")}{(Reservation is null ? "" : $", reserved for {Reservation.Name}")}";
+    public override string ToString()
+    {
+        string text = $"view {Epoch}: {Primary}";
+        if (Other is not null)
+        {
+            text += OtherInSync ? $" + {Other}" : $", learner {Other}";
+        }
+
+        if (IsContested)
+        {
+            text += ", contested";
+        }
+
+        if (Reservation is not null)
+        {
+            text += $", reserved for {Reservation.Name}";
+        }
+
+        return text;
+    }
 }
 
 /// <summary>
-/// The reserved place of a stopped master. No learner is chosen until it is back, or the time is over.
+/// Reserves the role of a stopped master. The registry chooses no learner until that master is back or the reservation
+/// expires.
 /// </summary>
 /// <param name="Name">The master's name, for messages.</param>
 /// <param name="StoreId">The master's store.</param>
@@ -126,9 +160,9 @@ public sealed record Maintenance(
     /// <summary>Returns the items of a list, which may be <see langword="null"/>.</summary>
     public static IEnumerable<Maintenance> All(Maintenance? list)
     {
-        for (; list is not null; list = list.Next)
+        for (Maintenance? item = list; item is not null; item = item.Next)
         {
-            yield return list;
+            yield return item;
         }
     }
 
@@ -136,9 +170,12 @@ public sealed record Maintenance(
     public static Maintenance? Where(Maintenance? list, Func<Maintenance, bool> matches)
     {
         ArgumentNullException.ThrowIfNull(matches);
-        return All(list)
-            .Where(matches)
-            .Reverse()
-            .Aggregate((Maintenance?)null, static (rest, one) => one with { Next = rest });
+        Maintenance? filtered = null;
+        foreach (Maintenance item in All(list).Where(matches).Reverse())
+        {
+            filtered = item with { Next = filtered };
+        }
+
+        return filtered;
     }
 }

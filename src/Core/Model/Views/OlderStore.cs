@@ -8,7 +8,7 @@ namespace Diststore.Core.Model.Views;
 /// <param name="Committed">The newest committed position.</param>
 /// <param name="Missing">The other master in sync, which may have the missing writes, if any.</param>
 /// <param name="IsBeingRepaired">
-/// Whether the store of that master is damaged, so that the nodes try to repair it.
+/// True if the store of that master is damaged, so that the nodes try to repair it.
 /// </param>
 [GenerateSerializer, Immutable, Alias("diststore.olderstore")]
 public sealed record OlderStore(
@@ -20,13 +20,17 @@ public sealed record OlderStore(
 )
 {
     /// <summary>Returns a sentence for operators, without a full stop.</summary>
-    public override string ToString()
+    public override string ToString() =>
+        $"the data of {Name} ends at {Last}, but writes up to {Committed} were acknowledged; {GetAdvice()}";
+
+    private string GetAdvice()
     {
-        string accept = $"or accept the loss with 'diststore force-election {Name}'";
-        string advice =
-            IsBeingRepaired ? $"wait, the nodes try to repair the data of {Missing}, which may have the rest"
-            : Missing is null ? $"restore a backup, {accept}"
-            : $"start {Missing}, which may have the rest, {accept}";
-        return $"the data of {Name} ends at {Last}, but writes up to {Committed} were acknowledged; {advice}";
+        if (IsBeingRepaired)
+        {
+            return $"wait, the nodes try to repair the data of {Missing}, which may have the rest";
+        }
+
+        string remedy = Missing is null ? "restore a backup" : $"start {Missing}, which may have the rest";
+        return $"{remedy}, or accept the loss with 'diststore force-election {Name}'";
     }
 }
