@@ -18,7 +18,7 @@ public sealed class DiststoreClient : IDisposable
 {
     private readonly DiststoreClientOptions _options;
     private readonly CallRunner _runner;
-    private readonly ClientInstruments? _instruments;
+    private readonly ClientInstruments? _instruments; // null in a session, which owns nothing to dispose
     private readonly Session? _session;
     private readonly EntryReads _reads;
     private readonly EntryWrites _writes;
@@ -40,17 +40,16 @@ public sealed class DiststoreClient : IDisposable
     )
     {
         ArgumentNullException.ThrowIfNull(options);
-        _options = options.Validated();
+        _options = options.CreateValidatedCopy();
         _instruments = new ClientInstruments(meterFactory, _options.TimeProvider);
         ILogger logger = (loggerFactory ?? NullLoggerFactory.Instance).CreateLogger<DiststoreClient>();
-        _runner = new CallRunner(
-            _options,
-            _options.CreateHandler?.Invoke() ?? CreateHandler(_options),
-            _instruments,
-            logger
-        );
+        HttpMessageHandler handler = _options.CreateHandler?.Invoke() ?? CreateHandler(_options);
+        _runner = new CallRunner(_options, handler, _instruments, logger);
         _leases = new Leases(this, _options.TimeProvider, _runner.Backoff);
-        (_reads, _writes, _listings, _watches) = CreateParts();
+        _reads = new EntryReads(_runner, session: null, _options.Timeout);
+        _writes = new EntryWrites(_runner, session: null);
+        _listings = new Listings(_runner, session: null);
+        _watches = new Watches(_runner, _listings, _options);
     }
 
     /// <summary>Creates a client for the servers at the given addresses.</summary>
@@ -64,7 +63,10 @@ public sealed class DiststoreClient : IDisposable
         _runner = client._runner;
         _session = session;
         _leases = client._leases;
-        (_reads, _writes, _listings, _watches) = CreateParts();
+        _reads = new EntryReads(_runner, session, _options.Timeout);
+        _writes = new EntryWrites(_runner, session);
+        _listings = new Listings(_runner, session);
+        _watches = new Watches(_runner, _listings, _options);
     }
 
     /// <summary>Operations on the cluster, for operators.</summary>
@@ -112,12 +114,14 @@ public sealed class DiststoreClient : IDisposable
         where T : notnull
     {
         ArgumentNullException.ThrowIfNull(type);
-        return await GetAsync(key, options, cancellationToken).ConfigureAwait(false) is { } entry
-            ? new DiststoreEntry<T>(
-                entry.Info,
-                entry.GetJson(type) ?? throw new JsonException($"The value of '{key}' is null.")
-            )
-            : null;
+        DiststoreEntry? entry = await GetAsync(key, options, cancellationToken).ConfigureAwait(false);
+        if (entry is null)
+        {
+            return null;
+        }
+
+        T value = entry.GetJson(type) ?? throw new JsonException($"The value of '{key}' is null.");
+        return new DiststoreEntry<T>(entry.Info, value);
     }
 
     /// <summary>Reads a key from the masters or, if it is local-only, from any node. May return null.</summary>
@@ -126,7 +130,7 @@ public sealed class DiststoreClient : IDisposable
         string key,
         ReadOptions? options = null,
         CancellationToken cancellationToken = default
-    ) => _reads.GetAsync("/get/", key, options, cancellationToken, "get_anywhere");
+    ) => _reads.GetAsync("/get/", key, options, cancellationToken, operation: "get_anywhere");
 
     /// <summary>Reads a key only if its version differs from a known one.</summary>
     /// <exception cref="DiststoreException">The read failed.</exception>
@@ -219,7 +223,7 @@ public sealed class DiststoreClient : IDisposable
             key,
             () => new ReadOnlyMemoryContent(value) { Headers = { ContentType = type } },
             hasSingleUseBody: false,
-            isLongRunning: value.Length > CallRunner.LongBody,
+            isLongRunning: value.Length > CallRunner.LargeBodyBytes,
             options,
             cancellationToken
         );
@@ -340,7 +344,7 @@ public sealed class DiststoreClient : IDisposable
     /// <returns>The number of deleted keys.</returns>
     /// <exception cref="DiststoreException">The operation failed. Some keys may remain.</exception>
     public Task<long> DeleteAllAsync(CancellationToken cancellationToken = default) =>
-        _writes.DeletePrefixAsync(null, cancellationToken);
+        _writes.DeletePrefixAsync(prefix: null, cancellationToken);
 
     /// <summary>Waits for a lease, a lock that other processes cannot have at the same time.</summary>
     /// <remarks>
@@ -389,9 +393,10 @@ public sealed class DiststoreClient : IDisposable
 
     /// <summary>Streams the current entries and then all changes, for example to maintain a local copy.</summary>
     /// <remarks>
-    /// The order is <see cref="ChangeKind.Reset"/>, a put per entry, <see cref="ChangeKind.Ready"/>, changes. If the
-    /// position is lost, the stream starts over with a reset. With <see cref="WatchOptions.Since"/> it begins with the
-    /// changes after that id, if they are still available. It goes on while the cluster does not respond, for up to
+    /// The stream begins with <see cref="ChangeKind.Reset"/>, a put for each entry, and <see cref="ChangeKind.Ready"/>.
+    /// Changes follow. If the position is lost, the stream starts over with a reset. With
+    /// <see cref="WatchOptions.Since"/> it begins with the changes after that id, if they are still available. It
+    /// continues while the cluster does not respond, for up to
     /// <see cref="DiststoreClientOptions.WatchTimeout"/>.
     /// </remarks>
     /// <exception cref="DiststoreException">The watch failed.</exception>
@@ -403,7 +408,7 @@ public sealed class DiststoreClient : IDisposable
     /// <summary>Returns the id of the latest change, for <see cref="WatchOptions.Since"/>.</summary>
     /// <exception cref="DiststoreException">The read failed.</exception>
     public Task<string> GetPositionAsync(CancellationToken cancellationToken = default) =>
-        _listings.PositionAsync(cancellationToken);
+        _listings.GetPositionAsync(cancellationToken);
 
     /// <summary>Checks whether the changes after an id are still available.</summary>
     /// <exception cref="DiststoreException">The read failed.</exception>
@@ -423,11 +428,11 @@ public sealed class DiststoreClient : IDisposable
         }
     }
 
-    private static PutOptions WithDefaultType(PutOptions? options, string contentType) =>
-        (options ?? new PutOptions()) with
-        {
-            ContentType = options?.ContentType ?? contentType,
-        };
+    private static PutOptions WithDefaultType(PutOptions? options, string contentType)
+    {
+        options ??= new PutOptions();
+        return options with { ContentType = options.ContentType ?? contentType };
+    }
 
     private static SocketsHttpHandler CreateHandler(DiststoreClientOptions options)
     {
@@ -446,12 +451,5 @@ public sealed class DiststoreClient : IDisposable
         handler.AllowAutoRedirect = false;
         handler.UseCookies = false;
         return handler;
-    }
-
-    private (EntryReads Reads, EntryWrites Writes, Listings Listings, Watches Watches) CreateParts()
-    {
-        var listings = new Listings(_runner, _session);
-        var reads = new EntryReads(_runner, _session, _options.Timeout);
-        return (reads, new EntryWrites(_runner, _session), listings, new Watches(_runner, listings, _options));
     }
 }

@@ -31,7 +31,7 @@ public sealed class DiststoreClientOptions
     /// The time to wait for the start of a response before the client tries another address. The default is 2 seconds.
     /// </summary>
     /// <remarks>
-    /// With several addresses it is at most half of a call's time. It doubles whenever it has passed.
+    /// With several addresses it is at most half of a call's time. It doubles after each attempt that times out.
     /// </remarks>
     public TimeSpan AttemptTimeout { get; set; } = TimeSpan.FromSeconds(2);
 
@@ -110,7 +110,7 @@ public sealed class DiststoreClientOptions
 
     /// <summary>Returns a validated copy.</summary>
     /// <exception cref="ArgumentException">An option is invalid. The message lists all invalid options.</exception>
-    internal DiststoreClientOptions Validated()
+    internal DiststoreClientOptions CreateValidatedCopy()
     {
         string[] problems = [.. ValidationErrors()];
         if (problems.Length > 0)
@@ -137,38 +137,24 @@ public sealed class DiststoreClientOptions
             string shown = address is { IsAbsoluteUri: true }
                 ? address.GetComponents(UriComponents.HttpRequestUrl, UriFormat.UriEscaped)
                 : $"{address}";
-            yield return $"{nameof(Addresses)}: '{shown}' must look like http://host:port, without user, query and fragment.";
+            yield return $"{nameof(Addresses)}: '{shown}' must look like http://host:port, "
+                + "without user, query and fragment.";
         }
 
-        // Not LINQ over tuples: its generic code would be compiled at startup.
-        (string Name, TimeSpan Value, TimeSpan Max)[] times =
-        [
-            (nameof(Timeout), Timeout, MaxTimeout),
-            (nameof(AttemptTimeout), AttemptTimeout, MaxTimeout),
-            (nameof(ConnectTimeout), ConnectTimeout, MaxTimeout),
-            (nameof(FirstRetryDelay), FirstRetryDelay, MaxTimeout),
-            (nameof(MaxRetryDelay), MaxRetryDelay, MaxTimeout),
-            (nameof(WatchIdleTimeout), WatchIdleTimeout, MaxTimeout),
-            (
-                nameof(WatchTimeout),
-                WatchTimeout == System.Threading.Timeout.InfiniteTimeSpan ? MaxTimeout : WatchTimeout,
-                TimeSpan.FromDays(1)
-            ),
-        ];
-        foreach ((string name, TimeSpan value, TimeSpan max) in times)
+        foreach (TimeOption time in TimeOptions())
         {
-            if (value <= TimeSpan.Zero || value > max)
+            if (time.Value <= TimeSpan.Zero || time.Value > time.Max)
             {
-                yield return $"{name} must be above zero and at most {max}, but is {value}.";
+                yield return $"{time.Name} must be above zero and at most {time.Max}, but is {time.Value}.";
             }
         }
 
-        (string Name, int Value)[] bounds =
+        (string Name, int Value)[] sizes =
         [
             (nameof(MaxResponseBytes), MaxResponseBytes),
             (nameof(MaxChangeBytes), MaxChangeBytes),
         ];
-        foreach ((string name, int value) in bounds)
+        foreach ((string name, int value) in sizes)
         {
             if (value is < MinBytes or > MaxBytes)
             {
@@ -181,7 +167,7 @@ public sealed class DiststoreClientOptions
             yield return $"{nameof(MaxConnectionsPerAddress)} must be at least 1, but is {MaxConnectionsPerAddress}.";
         }
 
-        if (Token is not null && (Token.Length == 0 || !Token.All(static c => c is > ' ' and <= '~')))
+        if (Token is not null && !IsToken(Token))
         {
             yield return $"{nameof(Token)} must consist of printable ASCII characters without spaces.";
         }
@@ -192,7 +178,25 @@ public sealed class DiststoreClientOptions
         }
     }
 
+    private IEnumerable<TimeOption> TimeOptions()
+    {
+        yield return new(nameof(Timeout), Timeout, MaxTimeout);
+        yield return new(nameof(AttemptTimeout), AttemptTimeout, MaxTimeout);
+        yield return new(nameof(ConnectTimeout), ConnectTimeout, MaxTimeout);
+        yield return new(nameof(FirstRetryDelay), FirstRetryDelay, MaxTimeout);
+        yield return new(nameof(MaxRetryDelay), MaxRetryDelay, MaxTimeout);
+        yield return new(nameof(WatchIdleTimeout), WatchIdleTimeout, MaxTimeout);
+        if (WatchTimeout != System.Threading.Timeout.InfiniteTimeSpan)
+        {
+            yield return new(nameof(WatchTimeout), WatchTimeout, TimeSpan.FromDays(1));
+        }
+    }
+
+    private static bool IsToken(string token) => token.Length > 0 && token.All(static c => c is > ' ' and <= '~');
+
     private static bool IsAddress(Uri? address) =>
         address is { IsAbsoluteUri: true, UserInfo: "", Query: "", Fragment: "" }
         && (address.Scheme == Uri.UriSchemeHttp || address.Scheme == Uri.UriSchemeHttps);
+
+    private sealed record TimeOption(string Name, TimeSpan Value, TimeSpan Max);
 }

@@ -28,7 +28,7 @@ internal sealed record ConditionBody(
     ReadOnlyMemory<byte>? Value = null
 );
 
-// Exactly one of the first four members has the key. Ttl is a number of seconds, or "none".
+// Exactly one of Put, Delete, Add and Touch is set, to the key. Ttl is a number of seconds, or "none".
 internal sealed record OperationBody(
     string? Put = null,
     string? Delete = null,
@@ -49,7 +49,7 @@ internal sealed record ResultBody(
     [property: JsonNumberHandling(JsonNumberHandling.AllowReadingFromString)] long? Number = null
 );
 
-/// <summary>An entry in a response, or a line of a watch. Only such a line has the last three members.</summary>
+/// <summary>An entry in a response, or a line of a watch. Only a watch sends Id, Deleted and Gone.</summary>
 internal sealed record EntryBody(
     string? Key = null,
     string? Version = null,
@@ -67,7 +67,7 @@ internal sealed record EntryBody(
         new()
         {
             Key = Key ?? throw Missing("key"),
-            Version = EntryVersion.OfText(Version),
+            Version = EntryVersion.ParseOrNull(Version),
             ContentType = ContentType ?? throw Missing("contentType"),
             Size = Size,
             ExpiresAt = ExpiresAt,

@@ -31,10 +31,15 @@ internal sealed partial class ApiJson : JsonSerializerContext
     public static T Parse<T>(ReadOnlySpan<byte> json, JsonTypeInfo<T> type) =>
         JsonSerializer.Deserialize(json, type) ?? throw new JsonException("The body is null.");
 
-    /// <summary>Refuses null in an array. The serializer checks only members.</summary>
+    /// <summary>Throws if an array contains null. The serializer checks only members for null.</summary>
     /// <exception cref="JsonException">An element is null.</exception>
-    public static IReadOnlyList<T> WithoutNull<T>(IReadOnlyList<T> array) =>
-        array.Any(static element => element is null) ? throw new JsonException("An array contains null.") : array;
+    public static void CheckNoNulls<T>(IReadOnlyList<T> array)
+    {
+        if (array.Any(static element => element is null))
+        {
+            throw new JsonException("An array contains null.");
+        }
+    }
 
     /// <summary>Creates the content of a request.</summary>
     public static HttpContent Content(byte[] json) =>

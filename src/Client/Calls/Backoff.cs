@@ -12,9 +12,20 @@ internal sealed class Backoff(TimeSpan first, TimeSpan max, Func<double> random)
     /// <summary>Returns the next delay. A <c>Retry-After</c> counts only after all addresses were tried.</summary>
     public TimeSpan GetDelay(int attempt, int addresses, TimeSpan? retryAfter)
     {
-        double doubled = first.Ticks * Math.Pow(2, Math.Min(attempt - 1, MaxDoublings));
-        TimeSpan delay = TimeSpan.FromTicks((long)(Math.Min(doubled, max.Ticks) * (0.5 + (random() / 2))));
-        delay = delay < Min ? Min : delay;
-        return attempt % addresses == 0 && retryAfter > delay ? (retryAfter < max ? retryAfter.Value : max) : delay;
+        double doubledTicks = first.Ticks * Math.Pow(2, Math.Min(attempt - 1, MaxDoublings));
+        double jitter = 0.5 + (random() / 2);
+        TimeSpan delay = TimeSpan.FromTicks((long)(Math.Min(doubledTicks, max.Ticks) * jitter));
+        if (delay < Min)
+        {
+            delay = Min;
+        }
+
+        bool triedAllAddresses = attempt % addresses == 0;
+        if (triedAllAddresses && retryAfter is { } requested && requested > delay)
+        {
+            return requested < max ? requested : max;
+        }
+
+        return delay;
     }
 }

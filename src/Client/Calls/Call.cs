@@ -38,11 +38,11 @@ internal sealed record Call(string Operation, HttpMethod Method, string Target, 
 
     /// <summary>
     /// Indicates that the cluster may forget the idempotency key after the call's timeout. The caller does not learn
-    /// the key, so that it cannot repeat the call later.
+    /// the key, and therefore cannot repeat the call later.
     /// </summary>
     public bool HasShortLivedKey { get; init; }
 
-    /// <summary>The position of a write that the client may repeat. <see cref="CallRunner"/> sets it.</summary>
+    /// <summary>The log position that goes with the idempotency key. <see cref="CallRunner"/> sets it.</summary>
     public CallPosition? Position { get; init; }
 
     public TimeSpan? Timeout { get; init; }

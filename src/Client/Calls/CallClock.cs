@@ -3,8 +3,8 @@ namespace Diststore.Client;
 /// <summary>Measures the time since the start of a call.</summary>
 /// <param name="time">The clock.</param>
 /// <param name="includesSleep">
-/// Whether time counts during which the machine was suspended. The monotonic clock stands still then, but the cluster
-/// forgets a short-lived key meanwhile.
+/// True to include the time during which the machine was suspended. The monotonic clock stops during that time, but the
+/// cluster may still forget a short-lived idempotency key.
 /// </param>
 internal readonly struct CallClock(TimeProvider time, bool includesSleep)
 {

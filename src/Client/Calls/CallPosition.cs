@@ -2,13 +2,16 @@ namespace Diststore.Client;
 
 /// <summary>
 /// The <c>Idempotency-Position</c> of one write: a position of the log from before its first attempt. With it, the
-/// primary refuses an attempt that arrives after the write is forgotten. Not thread-safe.
+/// primary refuses an attempt that arrives after the write's idempotency record has expired. Not thread-safe.
 /// </summary>
 internal sealed class CallPosition(RecentPosition recent)
 {
     private const string Header = "Idempotency-Position";
 
-    private string? _value = recent.Value; // the primary refuses each attempt without one
+    // Null if the client has no recent position. The primary then refuses the attempt, and responds with a position.
+    private string? _value = recent.Value;
+
+    // True if an earlier attempt may have been applied.
     private bool _isRepeat;
 
     public void AddTo(HttpRequestMessage request)
@@ -21,11 +24,15 @@ internal sealed class CallPosition(RecentPosition recent)
     }
 
     /// <summary>Records that the outcome of an attempt is unknown.</summary>
-    public void OnUnknown() => _isRepeat = _value is not null;
+    public void OnUnknownOutcome()
+    {
+        // An attempt without a position cannot have been applied.
+        _isRepeat = _value is not null;
+    }
 
     /// <summary>
-    /// Takes the position of a response. Returns whether the write can be sent again with it: the primary has refused
-    /// the former position, and all earlier attempts.
+    /// Records the position in a response. Returns true if the write can be sent again with that position. This
+    /// requires that the primary has refused the old one as outdated, and has refused all earlier attempts.
     /// </summary>
     public bool TryRenew(ServerResponse response, Problem? problem)
     {
@@ -48,7 +55,8 @@ internal sealed class CallPosition(RecentPosition recent)
 /// <summary>Keeps the position in the last response to a write of this client. Thread-safe.</summary>
 internal sealed class RecentPosition(TimeProvider time)
 {
-    // The cluster remembers a write for 15 s more than a call may take. An older position could get outdated meanwhile.
+    // The cluster keeps an idempotency record 15 s longer than a call may take. A position that is older than that
+    // margin could become outdated during the call.
     private static readonly TimeSpan MaxAge = TimeSpan.FromSeconds(10);
 
     private volatile Received? _last;

@@ -6,11 +6,15 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Client;
 
 /// <summary>The result that a call parsed from a response, or none if the response is a failure.</summary>
-// Not a struct: generic async methods would then be compiled for each result type at startup.
+// This is a class, because a struct would make the runtime compile the generic async methods for each result type.
 internal sealed class ParsedResponse<T>
 {
-    // No implicit conversion: it would turn "no result" into the result null.
-    public ParsedResponse(T value) => (IsResult, Value) = (true, value);
+    // There is no implicit conversion from T, because it could turn "no result" into the valid result null.
+    public ParsedResponse(T value)
+    {
+        IsResult = true;
+        Value = value;
+    }
 
     private ParsedResponse() => Value = default!;
 
@@ -22,14 +26,17 @@ internal sealed class ParsedResponse<T>
 }
 
 /// <summary>The outcome of one attempt: a result or a failure.</summary>
-internal sealed record Attempt<T>(ParsedResponse<T> Result, Failure? Failure, int Status);
+/// <param name="Result">The result, if the attempt succeeded.</param>
+/// <param name="Failure">The failure, or null if the attempt succeeded.</param>
+/// <param name="Status">The HTTP status, or null if the attempt ended with an exception.</param>
+internal sealed record Attempt<T>(ParsedResponse<T> Result, Failure? Failure, int? Status);
 
 /// <summary>Sends a call to one address after the other until it succeeds, cannot be retried or times out.</summary>
 internal sealed partial class CallRunner : IDisposable
 {
     // Larger bodies are sent with Expect: 100-continue (RFC 9110, section 10.1.1). Otherwise a server that rejects the
     // request closes the connection during the upload, and its response is lost.
-    public const int LongBody = 1 << 20;
+    public const int LargeBodyBytes = 1 << 20;
 
     private readonly HttpMessageInvoker _http;
     private readonly DiststoreClientOptions _options;
@@ -80,105 +87,85 @@ internal sealed partial class CallRunner : IDisposable
         DiststoreClientOptions.CheckTimeout(timeout);
         call = WithPosition(call);
         ClientInstruments.Operation operation = _instruments.Start(call.Operation);
-        int address = _endpoints.Next();
+        var state = new RetryState(call, timeout, _endpoints.Next());
         try
         {
-            var clock = new CallClock(Time, call.HasShortLivedKey);
-            bool mayBeApplied = false;
-            (Failure Failure, Uri Address)? lastReason = null;
-            var token = new CallToken();
-            TimeSpan remaining = timeout;
-            TimeSpan attemptTime = GetAttemptTime(call, timeout);
-            for (int attempt = 1; ; attempt++)
+            var clock = new CallClock(Time, includesSleep: call.HasShortLivedKey);
+            var token = new CallBearerToken();
+            state.AttemptTimeout = GetAttemptTimeout(call, timeout);
+            while (true)
             {
-                int current = address;
-                TimeSpan limit = remaining < attemptTime ? remaining : attemptTime;
-                (ParsedResponse<T> result, Failure? failure, int status) = await TryAsync(
-                        call,
-                        token,
-                        current,
-                        limit,
-                        parse,
-                        cancellationToken,
-                        remaining - limit
-                    )
+                int address = state.NextAddress;
+                TimeSpan limit = state.BeginAttempt();
+                TimeSpan bodyTime = state.Remaining - limit;
+                Attempt<T> attempt = await TryAsync(call, token, address, limit, parse, cancellationToken, bodyTime)
                     .ConfigureAwait(false);
-                if (failure is null)
+                if (attempt.Failure is not { } failure)
                 {
-                    _endpoints.Succeeded(current);
-                    operation.Ended(_endpoints[current], status, null);
-                    return result.Value;
+                    _endpoints.Succeeded(address);
+                    operation.Ended(_endpoints[address], attempt.Status, errorType: null);
+                    return attempt.Result.Value;
                 }
 
-                if (call.RetryCondition != RetryCondition.Always && failure.MayBeApplied)
+                state.RecordFailure(failure, _endpoints[address]);
+                if (IsTransient(failure.Kind))
                 {
-                    mayBeApplied = true;
-                    call.Position?.OnUnknown();
+                    state.NextAddress = _endpoints.MoveOn(address);
                 }
 
-                // A server has said why.
-                bool isOutweighed = failure.Kind == FailureKind.NotSent && lastReason?.Failure.Status is not null;
-                lastReason = failure.IsLate || isOutweighed ? lastReason : (failure, _endpoints[current]);
-                address = IsTransient(failure.Kind) ? _endpoints.MoveOn(current) : current;
-                TimeSpan delay = _backoff.GetDelay(attempt, _endpoints.Count, failure.RetryAfter);
-                if (CanRetry(call, failure.Kind) && clock.Elapsed + delay < timeout)
+                TimeSpan delay = _backoff.GetDelay(state.Attempts, _endpoints.Count, failure.RetryAfter);
+                if (!CanRetry(call, failure.Kind) || clock.Elapsed + delay >= timeout)
                 {
-                    operation.Retried(failure);
-                    long elapsed = (long)clock.Elapsed.TotalMilliseconds;
-                    LogRetry(
-                        call.Operation,
-                        (long)delay.TotalMilliseconds,
-                        attempt,
-                        _endpoints[current],
-                        elapsed,
-                        failure.Text
-                    );
-                    _options.OnRetry?.Invoke(new RetryInfo { Elapsed = clock.Elapsed, Reason = failure.Text });
-                    await Task.Delay(delay, Time, CancellationToken.None)
-                        .WaitAsync(cancellationToken)
-                        .ConfigureAwait(false); // ends on the canceling thread
-                    remaining = timeout - clock.Elapsed;
+                    throw Fail(call, state, operation);
+                }
 
+                operation.Retried(failure);
+                long elapsedMs = (long)clock.Elapsed.TotalMilliseconds;
+                long delayMs = (long)delay.TotalMilliseconds;
+                LogRetry(call.Operation, delayMs, state.Attempts, _endpoints[address], elapsedMs, failure.Text);
+                _options.OnRetry?.Invoke(new RetryInfo { Elapsed = clock.Elapsed, Reason = failure.Text });
+
+                // With WaitAsync, a canceled call ends on the thread that cancels it. Task.Delay would use another one.
+                await Task.Delay(delay, Time, CancellationToken.None)
+                    .WaitAsync(cancellationToken)
+                    .ConfigureAwait(false);
+                state.Remaining = timeout - clock.Elapsed;
+                if (failure.IsTimeout)
+                {
                     // The request may be slow at every address.
-                    attemptTime *= failure.IsLate ? 2 : 1;
-
-                    // A shorter attempt would time out at once, and the outcome of a write would be unknown.
-                    if (remaining >= Backoff.Min)
-                    {
-                        continue;
-                    }
+                    state.AttemptTimeout *= 2;
                 }
 
-                // The last attempt gets only the remaining time. If it timed out, an earlier failure says more.
-                bool isCutShort = limit < attemptTime && failure.IsLate;
-                (failure, Uri failedAt) =
-                    (isCutShort || isOutweighed) && lastReason is { } earlier
-                        ? earlier
-                        : (failure, _endpoints[current]);
-                LogFailure(call.Operation, attempt, failedAt, failure.Text);
-                operation.Ended(failedAt, failure.Status, failure.ErrorType, failure.Text);
-                throw CreateException(call, failure, mayBeApplied, attempt, failedAt);
+                // A shorter attempt would time out at once, and the outcome of a write would be unknown.
+                if (state.Remaining < Backoff.Min)
+                {
+                    throw Fail(call, state, operation);
+                }
             }
         }
         catch (Exception e) when (e is not DiststoreException)
         {
             // The caller canceled the call, or an argument is invalid.
-            operation.Ended(
-                _endpoints[address],
-                null,
-                e is OperationCanceledException ? "cancelled" : e.GetType().FullName,
-                e.Message
-            );
+            string? errorType = e is OperationCanceledException ? "cancelled" : e.GetType().FullName;
+            operation.Ended(_endpoints[state.NextAddress], status: null, errorType, e.Message);
             throw;
         }
     }
+
+    /// <summary>Runs a call whose result is in the status and the headers of the response, with retries.</summary>
+    /// <exception cref="DiststoreException">The call failed.</exception>
+    public Task<T> RunAsync<T>(
+        Call call,
+        Func<ServerResponse, Problem?, ParsedResponse<T>> parse,
+        CancellationToken cancellationToken
+    ) => RunAsync(call, (response, problem, _) => ValueTask.FromResult(parse(response, problem)), cancellationToken);
 
     /// <summary>
     /// Sends a call once, to one address. Once the response has begun, <c>bodyTime</c> is added to the limit.
     /// </summary>
     public async Task<Attempt<T>> TryAsync<T>(
         Call call,
-        CallToken token,
+        CallBearerToken token,
         int address,
         TimeSpan limit,
         Func<ServerResponse, Problem?, CancellationToken, ValueTask<ParsedResponse<T>>> parse,
@@ -193,41 +180,45 @@ internal sealed partial class CallRunner : IDisposable
         using var linked = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
         bool isSent = false;
         SendTrackingContent? body = null;
+        bool hasRenewedPosition = false;
         try
         {
-            // A write whose position was outdated is sent once more, within the same attempt.
-            for (bool mayRenew = true; ; mayRenew = false)
+            while (true)
             {
                 using HttpRequestMessage request = await CreateRequestAsync(call, token, address, linked.Token)
                     .ConfigureAwait(false);
-                (isSent, body) = (true, request.Content as SendTrackingContent);
+                isSent = true;
+                body = request.Content as SendTrackingContent;
                 HttpResponseMessage message = await _http.SendAsync(request, linked.Token).ConfigureAwait(false);
                 var response = new ServerResponse(message, _options.MaxResponseBytes);
                 try
                 {
-                    Problem? problem =
-                        response.Status >= 400
-                            ? await response.ReadProblemAsync(linked.Token).ConfigureAwait(false)
-                            : null;
-                    if (call.Position?.TryRenew(response, problem) == true && mayRenew)
+                    Problem? problem = null;
+                    if (response.Status >= 400)
                     {
+                        problem = await response.ReadProblemAsync(linked.Token).ConfigureAwait(false);
+                    }
+
+                    // A write whose position was outdated is sent once more, within the same attempt.
+                    bool isRenewed = call.Position?.TryRenew(response, problem) == true;
+                    if (isRenewed && !hasRenewedPosition)
+                    {
+                        hasRenewedPosition = true;
                         continue;
                     }
 
-                    if (
-                        bodyTime > TimeSpan.Zero
-                        && limit + bodyTime - Time.GetElapsedTime(began) is { Ticks: > 0 } left
-                    )
+                    if (bodyTime > TimeSpan.Zero)
                     {
-                        deadline.CancelAfter(left);
+                        TimeSpan remaining = limit + bodyTime - Time.GetElapsedTime(began);
+                        if (remaining > TimeSpan.Zero)
+                        {
+                            deadline.CancelAfter(remaining);
+                        }
                     }
 
                     ParsedResponse<T> result = await parse(response, problem, linked.Token).ConfigureAwait(false);
-                    return new Attempt<T>(
-                        result,
-                        result.IsResult ? null : Failure.Of(response, problem),
-                        response.Status
-                    );
+                    Failure? failure = result.IsResult ? null : Failure.Of(response, problem);
+                    return new Attempt<T>(result, failure, response.Status);
                 }
                 finally
                 {
@@ -243,11 +234,10 @@ internal sealed partial class CallRunner : IDisposable
                 throw new OperationCanceledException("The operation was canceled.", e, cancellationToken);
             }
 
-            return new Attempt<T>(
-                ParsedResponse<T>.None,
-                Failure.Of(e, isSent && body?.IsBegun != false, deadline.IsCancellationRequested),
-                0
-            );
+            // The server cannot have applied a request whose body the client has not begun to send.
+            bool mayHaveArrived = isSent && (body is null || body.HasBegun);
+            Failure failure = Failure.Of(e, mayHaveArrived, isTimeout: deadline.IsCancellationRequested);
+            return new Attempt<T>(ParsedResponse<T>.None, failure, Status: null);
         }
     }
 
@@ -261,30 +251,53 @@ internal sealed partial class CallRunner : IDisposable
     private static bool IsTransient(FailureKind kind) =>
         kind is FailureKind.NotSent or FailureKind.NothingDone or FailureKind.Unknown;
 
-    // A body that can be sent only once cannot be sent again with a new position. The server then sets the position.
-    private Call WithPosition(Call call) =>
-        call.IdempotencyKey is null || call.HasSingleUseBody
-            ? call
-            : call with
-            {
-                Position = new CallPosition(_position),
-            };
+    private Call WithPosition(Call call)
+    {
+        // A single-use body cannot be sent again with a new position. The server then sets the position.
+        if (call.IdempotencyKey is null || call.HasSingleUseBody)
+        {
+            return call;
+        }
 
-    // An early end helps only if the call can then go to another address.
-    private TimeSpan GetAttemptTime(Call call, TimeSpan timeout) =>
-        call.IsLongRunning || !CanRetry(call, FailureKind.Unknown) ? timeout
-        : _endpoints.Count > 1 && timeout / 2 < _options.AttemptTimeout ? timeout / 2
-        : _options.AttemptTimeout;
+        var position = new CallPosition(_position);
+        return call with { Position = position };
+    }
+
+    private TimeSpan GetAttemptTimeout(Call call, TimeSpan timeout)
+    {
+        // Ending an attempt early helps only if the call can then be retried.
+        if (call.IsLongRunning || !CanRetry(call, FailureKind.Unknown))
+        {
+            return timeout;
+        }
+
+        // Leaves time for a second address.
+        if (_endpoints.Count > 1 && timeout / 2 < _options.AttemptTimeout)
+        {
+            return timeout / 2;
+        }
+
+        return _options.AttemptTimeout;
+    }
 
     private static bool CanRetry(Call call, FailureKind kind) =>
         kind switch
         {
             FailureKind.NotSent => true,
-            FailureKind.NothingDone => call.RetryCondition != RetryCondition.IfNotSent && !call.HasSingleUseBody,
-            FailureKind.Unknown => call.RetryCondition is RetryCondition.Always or RetryCondition.WithKey
-                && !call.HasSingleUseBody,
+            _ when call.HasSingleUseBody => false,
+            FailureKind.NothingDone => call.RetryCondition != RetryCondition.IfNotSent,
+            FailureKind.Unknown => call.RetryCondition is RetryCondition.Always or RetryCondition.WithKey,
             _ => false,
         };
+
+    // Logs and measures the failure of a call, and returns the exception to throw.
+    private DiststoreException Fail(Call call, RetryState state, ClientInstruments.Operation operation)
+    {
+        (Failure failure, Uri address) = state.GetFailureToReport();
+        LogFailure(call.Operation, state.Attempts, address, failure.Text);
+        operation.Ended(address, failure.Status, failure.ErrorType, failure.Text);
+        return CreateException(call, failure, state.MayBeApplied, state.Attempts, address);
+    }
 
     private static DiststoreException CreateException(
         Call call,
@@ -312,7 +325,9 @@ internal sealed partial class CallRunner : IDisposable
             ),
             _ => new DiststoreUnavailableException(message, failure.Cause),
         };
-        (exception.Failure, exception.Address, exception.Attempts) = (failure, address, attempts);
+        exception.Failure = failure;
+        exception.Address = address;
+        exception.Attempts = attempts;
         return exception;
     }
 
@@ -323,22 +338,28 @@ internal sealed partial class CallRunner : IDisposable
     )]
     private async ValueTask<HttpRequestMessage> CreateRequestAsync(
         Call call,
-        CallToken token,
+        CallBearerToken token,
         int address,
         CancellationToken cancellationToken
     )
     {
-        // SocketsHttpHandler resends a request without a body when a pooled connection breaks, whatever the method. An
-        // empty body prevents that for writes.
-        HttpContent? content = call.Content?.Invoke()
-            ?? (call.RetryCondition == RetryCondition.Always ? null : new ByteArrayContent([]));
+        HttpContent? content = call.Content?.Invoke();
+        if (content is null && call.RetryCondition != RetryCondition.Always)
+        {
+            // SocketsHttpHandler resends a request without a body when a pooled connection breaks, whatever the method.
+            // An empty body prevents that for writes.
+            content = new ByteArrayContent([]);
+        }
+
         var request = new HttpRequestMessage(call.Method, _endpoints.Resolve(address, call.Target))
         {
             Version = HttpVersion.Version11,
             VersionPolicy = HttpVersionPolicy.RequestVersionOrHigher,
             Content = content is null ? null : new SendTrackingContent(content),
         };
-        if (request.Content is { } body && (body.Headers.ContentLength ?? long.MaxValue) > LongBody)
+        long? length = request.Content?.Headers.ContentLength;
+        bool mayBeLarge = length is null || length > LargeBodyBytes;
+        if (request.Content is not null && mayBeLarge)
         {
             request.Headers.ExpectContinue = true;
         }

@@ -7,10 +7,10 @@ namespace Diststore.Client;
 internal sealed class ClientInstruments : IDisposable
 {
     public const string Name = "Diststore.Client";
-    private const string System = "diststore";
+    private const string SystemName = "diststore";
 
     // False if the application sets MetricsSupport to false. Short-lived programs then start faster.
-    private static readonly bool IsMeasured =
+    private static readonly bool AreMetricsSupported =
         !AppContext.TryGetSwitch("System.Diagnostics.Metrics.Meter.IsSupported", out bool isSupported) || isSupported;
 
     private readonly ActivitySource _activities = new(Name);
@@ -24,19 +24,21 @@ internal sealed class ClientInstruments : IDisposable
     {
         _time = time;
         _ownsMeter = meters is null;
-        if (!IsMeasured)
+        if (!AreMetricsSupported)
         {
             return;
         }
 
         _meter = meters?.Create(Name) ?? new Meter(Name);
+
+        // The conventions also define the buckets.
         _duration = _meter.CreateHistogram(
             "db.client.operation.duration",
             "s",
             "Duration of database client operations, including retries.",
             tags: null,
             new InstrumentAdvice<double> { HistogramBucketBoundaries = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10] }
-        ); // by the conventions
+        );
         _retries = _meter.CreateCounter<long>(
             "diststore.client.retries",
             "{retry}",
@@ -47,7 +49,7 @@ internal sealed class ClientInstruments : IDisposable
     public Operation Start(string name)
     {
         Activity? activity = _activities.StartActivity(name, ActivityKind.Client);
-        activity?.SetTag("db.system.name", System).SetTag("db.operation.name", name);
+        activity?.SetTag("db.system.name", SystemName).SetTag("db.operation.name", name);
         return new Operation(this, name, activity, _time.GetTimestamp());
     }
 
@@ -68,7 +70,7 @@ internal sealed class ClientInstruments : IDisposable
         {
             instruments._retries?.Add(
                 1,
-                new("db.system.name", System),
+                new("db.system.name", SystemName),
                 new("db.operation.name", name),
                 new("error.type", failure.ErrorType)
             );
@@ -86,7 +88,7 @@ internal sealed class ClientInstruments : IDisposable
 
             var tags = new TagList
             {
-                { "db.system.name", System },
+                { "db.system.name", SystemName },
                 { "db.operation.name", name },
                 { "server.address", address.IdnHost },
                 { "server.port", address.Port },

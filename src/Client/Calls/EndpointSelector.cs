@@ -13,7 +13,7 @@ internal sealed class EndpointSelector
     private readonly TimeProvider _time;
 
     private int _current;
-    private long _firstFailed; // timestamp of the last failure or retry of the first address
+    private long _firstFailedAt; // timestamp of the last failure or retry of the first address
 
     public EndpointSelector(DiststoreClientOptions options)
     {
@@ -34,13 +34,16 @@ internal sealed class EndpointSelector
     public int Next()
     {
         int current = Current;
-        long failed = Volatile.Read(ref _firstFailed);
-        bool isDue = _prefersFirst && current != 0 && _time.GetElapsedTime(failed) >= ReturnDelay;
+        long failedAt = Volatile.Read(ref _firstFailedAt);
+        bool shouldRetryFirst = _prefersFirst && current != 0 && _time.GetElapsedTime(failedAt) >= ReturnDelay;
+        if (!shouldRetryFirst)
+        {
+            return current;
+        }
 
-        // Only one call may wait for the first address. The others continue with the current one.
-        return isDue && Interlocked.CompareExchange(ref _firstFailed, _time.GetTimestamp(), failed) == failed
-            ? 0
-            : current;
+        // Only the call that updates the timestamp tries the first address. The others continue with the current one.
+        long previous = Interlocked.CompareExchange(ref _firstFailedAt, _time.GetTimestamp(), failedAt);
+        return previous == failedAt ? 0 : current;
     }
 
     /// <summary>Reports that an address responded.</summary>
@@ -57,10 +60,12 @@ internal sealed class EndpointSelector
     {
         if (failed == 0)
         {
-            Volatile.Write(ref _firstFailed, _time.GetTimestamp());
+            Volatile.Write(ref _firstFailedAt, _time.GetTimestamp());
         }
 
         int next = (failed + 1) % _addresses.Length;
+
+        // If another call has already moved on, this call uses the address that the other one chose.
         int current = Interlocked.CompareExchange(ref _current, next, failed);
         return current == failed ? next : current;
     }

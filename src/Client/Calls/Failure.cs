@@ -31,7 +31,7 @@ internal enum FailureKind
 /// <summary>The reason why an attempt failed.</summary>
 internal sealed record Failure(FailureKind Kind, string Text)
 {
-    private const string TimedOut = "The response timed out.";
+    private const string TimeoutText = "The response timed out.";
 
     public string? Problem { get; init; }
 
@@ -42,7 +42,7 @@ internal sealed record Failure(FailureKind Kind, string Text)
     public Exception? Cause { get; init; }
 
     /// <summary>Indicates whether the attempt timed out, so that the failure does not tell the reason.</summary>
-    public bool IsLate { get; init; }
+    public bool IsTimeout { get; init; }
 
     public TimeSpan? RetryAfter { get; init; }
 
@@ -51,7 +51,23 @@ internal sealed record Failure(FailureKind Kind, string Text)
         Kind is FailureKind.Unknown or FailureKind.InvalidResponse or FailureKind.ResponseTooLarge;
 
     /// <summary>A value of low cardinality for the <c>error.type</c> tag.</summary>
-    public string ErrorType => Problem ?? Status?.ToString(provider: null) ?? Cause?.GetType().FullName ?? "lost";
+    public string ErrorType
+    {
+        get
+        {
+            if (Problem is not null)
+            {
+                return Problem;
+            }
+
+            if (Status is { } status)
+            {
+                return status.ToString(provider: null);
+            }
+
+            return Cause?.GetType().FullName ?? "lost";
+        }
+    }
 
     /// <summary>Classifies a response that is not a result of the call.</summary>
     public static Failure Of(ServerResponse response, Problem? problem)
@@ -65,22 +81,22 @@ internal sealed record Failure(FailureKind Kind, string Text)
             or DiststoreProblem.NoSuchKey
             or DiststoreProblem.Conflict
             or DiststoreProblem.OverQuota => FailureKind.RejectedByPrimary,
-            // Includes key-reused: an earlier attempt may have been applied, if its stream has changed since.
+            // Includes key-reused. If the caller's stream changed between attempts, an earlier one may be applied.
             not null => FailureKind.NotEvaluated,
-            // A proxy responded, or a node responded to HEAD. If a node sends Retry-After, it applied nothing.
-            null when response.Status >= 500 && response.Node is not null && response.RetryAfter is not null =>
+            // A response without a problem comes from a proxy, or answers HEAD.
+            // A node sends Retry-After only if it has applied nothing.
+            null when response.Status >= 500 && response.IsFromNode && response.RetryAfter is not null =>
                 FailureKind.NothingDone,
             null when response.Status is >= 500 or < 300 => FailureKind.Unknown,
             null => FailureKind.NotEvaluated,
         };
-        string detail = problem is { Detail.Length: > 0 } ? $": {problem.Detail}" : "";
-        return new Failure(
-            kind,
-            $"{response.Status} {problem?.Code ?? ((HttpStatusCode)response.Status).ToString()}{detail}"
-        )
+        string code = problem?.Code ?? ((HttpStatusCode)response.Status).ToString();
+        string? detail = string.IsNullOrEmpty(problem?.Detail) ? null : problem.Detail;
+        string text = detail is null ? $"{response.Status} {code}" : $"{response.Status} {code}: {detail}";
+        return new Failure(kind, text)
         {
             Problem = problem?.Code,
-            Detail = problem is { Detail.Length: > 0 } ? problem.Detail : null,
+            Detail = detail,
             Status = response.Status,
             RetryAfter = response.RetryAfter,
         };
@@ -89,61 +105,58 @@ internal sealed record Failure(FailureKind Kind, string Text)
     /// <summary>Classifies an exception.</summary>
     /// <param name="error">The exception.</param>
     /// <param name="isSent">Indicates whether the request may have been sent.</param>
-    /// <param name="isLate">Indicates whether the attempt timed out.</param>
-    public static Failure Of(Exception error, bool isSent, bool isLate) =>
-        Classify(error, isSent, isLate) with
+    /// <param name="isTimeout">Indicates whether the attempt timed out.</param>
+    public static Failure Of(Exception error, bool isSent, bool isTimeout)
+    {
+        if (error is ResponseTooLargeException)
         {
-            IsLate = isLate,
-        };
+            return Create(FailureKind.ResponseTooLarge, error.Message, error);
+        }
 
-    private static Failure Classify(Exception error, bool isSent, bool isLate) =>
-        error switch
+        if (!isSent)
         {
-            ResponseTooLargeException => new Failure(FailureKind.ResponseTooLarge, error.Message) { Cause = error },
-            _ when !isSent => new Failure(
-                FailureKind.NotSent,
-                isLate ? "The request could not be sent in time." : TextOf(error)
-            )
-            {
-                Cause = error,
-            },
-            _ when isLate => new Failure(FailureKind.Unknown, TimedOut)
-            {
-                Cause = new TimeoutException(TimedOut, error),
-            },
-            // SocketsHttpHandler throws this when its ConnectTimeout expires.
-            OperationCanceledException { InnerException: TimeoutException late } => new Failure(
-                FailureKind.NotSent,
-                late.Message
-            )
-            {
-                Cause = error,
-            },
-            HttpRequestException
-            {
-                HttpRequestError: HttpRequestError.ConnectionError
-                    or HttpRequestError.NameResolutionError
-                    or HttpRequestError.SecureConnectionError
-                    or HttpRequestError.ProxyTunnelError
-            } => new Failure(FailureKind.NotSent, TextOf(error)) { Cause = error },
-            JsonException or FormatException => new Failure(
-                FailureKind.InvalidResponse,
-                $"The response is not valid: {error.Message}"
-            )
-            {
-                Cause = error,
-            },
-            _ => new Failure(FailureKind.Unknown, error.Message) { Cause = error },
-        };
+            string text = isTimeout ? "The request could not be sent in time." : TextOf(error);
+            return Create(FailureKind.NotSent, text, error);
+        }
 
-    // The message of a failed TLS handshake only refers to the inner exception.
-    private static string TextOf(Exception error) =>
+        if (isTimeout)
+        {
+            return Create(FailureKind.Unknown, TimeoutText, new TimeoutException(TimeoutText, error));
+        }
+
+        // SocketsHttpHandler throws this when its ConnectTimeout expires.
+        if (error is OperationCanceledException { InnerException: TimeoutException connectTimeout })
+        {
+            return Create(FailureKind.NotSent, connectTimeout.Message, error);
+        }
+
+        if (error is HttpRequestException http && IsConnectError(http.HttpRequestError))
+        {
+            return Create(FailureKind.NotSent, TextOf(error), error);
+        }
+
+        if (error is JsonException or FormatException)
+        {
+            return Create(FailureKind.InvalidResponse, $"The response is not valid: {error.Message}", error);
+        }
+
+        return Create(FailureKind.Unknown, error.Message, error);
+
+        Failure Create(FailureKind kind, string text, Exception cause) =>
+            new(kind, text) { Cause = cause, IsTimeout = isTimeout };
+    }
+
+    private static bool IsConnectError(HttpRequestError error) =>
         error
-            is HttpRequestException
-            {
-                HttpRequestError: HttpRequestError.SecureConnectionError,
-                InnerException: { } inner
-            }
-            ? inner.Message
-            : error.Message;
+            is HttpRequestError.ConnectionError
+                or HttpRequestError.NameResolutionError
+                or HttpRequestError.SecureConnectionError
+                or HttpRequestError.ProxyTunnelError;
+
+    private static string TextOf(Exception error)
+    {
+        // The message of a failed TLS handshake only refers to the inner exception.
+        bool isTlsError = error is HttpRequestException { HttpRequestError: HttpRequestError.SecureConnectionError };
+        return isTlsError && error.InnerException is { } inner ? inner.Message : error.Message;
+    }
 }

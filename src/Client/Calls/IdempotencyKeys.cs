@@ -13,9 +13,8 @@ internal static class IdempotencyKeys
     {
         if (options?.IdempotencyKey is not { } key)
         {
-            return options?.IsRetryable is false
-                ? null
-                : Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(RandomBytes));
+            bool isRetryable = options?.IsRetryable ?? true;
+            return isRetryable ? Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(RandomBytes)) : null;
         }
 
         if (!options.IsRetryable)
@@ -26,15 +25,22 @@ internal static class IdempotencyKeys
             );
         }
 
-        return key.Length is > 0 and <= MaxCharacters && key.All(static c => c is >= ' ' and <= '~')
-            ? key
-            : throw new ArgumentException(
+        if (key.Length is 0 or > MaxCharacters || key.AsSpan().ContainsAnyExceptInRange(' ', '~'))
+        {
+            throw new ArgumentException(
                 $"The idempotency key must be 1 to {MaxCharacters} printable ASCII characters.",
                 nameof(options)
             );
+        }
+
+        return key;
     }
 
     /// <summary>Formats the key as a string of RFC 9651, section 4.1.6.</summary>
-    public static string Quote(string key) =>
-        $"\"{key.Replace("\\", "\\\\", StringComparison.Ordinal).Replace("\"", "\\\"", StringComparison.Ordinal)}\"";
+    public static string Quote(string key)
+    {
+        string escaped = key.Replace("\\", "\\\\", StringComparison.Ordinal)
+            .Replace("\"", "\\\"", StringComparison.Ordinal);
+        return $"\"{escaped}\"";
+    }
 }

@@ -34,7 +34,7 @@ internal static class Keys
     public static void CheckPrefix(string prefix)
     {
         ArgumentNullException.ThrowIfNull(prefix);
-        _ = CountBytes(prefix, nameof(prefix));
+        _ = CountBytes(prefix, nameof(prefix)); // throws on an unpaired surrogate
         CheckNoNul(prefix, nameof(prefix));
     }
 
@@ -59,14 +59,14 @@ internal static class Keys
             }
             else
             {
-                escaped.Append('%').Append(Digit(value >> 4)).Append(Digit(value & 15));
+                escaped.Append('%').Append(HexDigit(value >> 4)).Append(HexDigit(value & 0xF));
             }
         }
 
         return escaped.ToString();
     }
 
-    private static char Digit(int value) => (char)(value < 10 ? '0' + value : 'A' + value - 10);
+    private static char HexDigit(int value) => "0123456789ABCDEF"[value];
 
     private static int CountBytes(string text, string name)
     {

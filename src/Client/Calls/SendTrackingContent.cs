@@ -6,7 +6,7 @@ namespace Diststore.Client;
 internal sealed class SendTrackingContent : HttpContent
 {
     private readonly HttpContent _body;
-    private volatile bool _isBegun;
+    private volatile bool _hasBegun;
 
     public SendTrackingContent(HttpContent body)
     {
@@ -17,7 +17,7 @@ internal sealed class SendTrackingContent : HttpContent
         }
     }
 
-    public bool IsBegun => _isBegun;
+    public bool HasBegun => _hasBegun;
 
     protected override Task SerializeToStreamAsync(Stream stream, TransportContext? context) =>
         SerializeToStreamAsync(stream, context, default);
@@ -28,7 +28,7 @@ internal sealed class SendTrackingContent : HttpContent
         CancellationToken cancellationToken
     )
     {
-        _isBegun = true;
+        _hasBegun = true;
         return _body.CopyToAsync(stream, context, cancellationToken);
     }
 

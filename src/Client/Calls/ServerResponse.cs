@@ -30,17 +30,20 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
 
     public string? Node => Header("Diststore-Node");
 
-    public EntryVersion? Version => EntryVersion.OfEntityTag(Header("ETag"));
+    /// <summary>True if a node has responded, and not a proxy.</summary>
+    public bool IsFromNode => Node is not null;
 
-    public long? Sequence => Number("Diststore-Sequence");
+    public EntryVersion? Version => EntryVersion.FromEntityTag(Header("ETag"));
+
+    public long? Sequence => NumberHeader("Diststore-Sequence");
 
     public bool IsReplayed => Header("Idempotency-Replayed") == "true";
 
-    public TimeSpan? RetryAfter => Seconds("Retry-After");
+    public TimeSpan? RetryAfter => SecondsHeader("Retry-After");
 
-    public TimeSpan? Age => Seconds("Age");
+    public TimeSpan? Age => SecondsHeader("Age");
 
-    public TimeSpan? ExpiresIn => Seconds("Diststore-Expires-In");
+    public TimeSpan? ExpiresIn => SecondsHeader("Diststore-Expires-In");
 
     public string? ContentType => Header("Content-Type");
 
@@ -49,22 +52,30 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
     public ContentRangeHeaderValue? Range => response.Content.Headers.ContentRange;
 
     /// <summary>Returns the first value of a header, or null.</summary>
-    public string? Header(string name) =>
-        response.Headers.NonValidated.TryGetValues(name, out HeaderStringValues values)
-        || response.Content.Headers.NonValidated.TryGetValues(name, out values)
-            ? values.First()
-            : null;
+    public string? Header(string name)
+    {
+        if (response.Headers.NonValidated.TryGetValues(name, out HeaderStringValues values))
+        {
+            return values.First();
+        }
+
+        return response.Content.Headers.NonValidated.TryGetValues(name, out values) ? values.First() : null;
+    }
 
     /// <summary>Reads the whole body.</summary>
     /// <exception cref="ResponseTooLargeException">The body is larger than the client accepts.</exception>
     public async ValueTask<byte[]> ReadAsync(CancellationToken cancellationToken)
     {
-        (byte[] body, bool isComplete) = await ReadAsync(maxBytes, cancellationToken).ConfigureAwait(false);
-        return isComplete
-            ? body
-            : throw new ResponseTooLargeException(
-                $"The response exceeds {nameof(DiststoreClientOptions.MaxResponseBytes)} ({maxBytes} bytes). Read a large value as a stream."
+        byte[]? body = await ReadUpToAsync(maxBytes, cancellationToken).ConfigureAwait(false);
+        if (body is null)
+        {
+            throw new ResponseTooLargeException(
+                $"The response exceeds {nameof(DiststoreClientOptions.MaxResponseBytes)} ({maxBytes} bytes). "
+                    + "Read a large value as a stream."
             );
+        }
+
+        return body;
     }
 
     /// <summary>Reads the body as JSON.</summary>
@@ -82,13 +93,13 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
             return null;
         }
 
-        (byte[] body, bool isComplete) = await ReadAsync(MaxProblemBytes, cancellationToken).ConfigureAwait(false);
+        byte[] body = await ReadUpToAsync(MaxProblemBytes, cancellationToken).ConfigureAwait(false) ?? [];
         if (code is not null)
         {
             return new Problem(code, Encoding.UTF8.GetString(body).TrimEnd(), []);
         }
 
-        return isComplete && body.Length > 0 ? OfJson(body) : null;
+        return body.Length > 0 ? ParseProblem(body) : null;
     }
 
     /// <summary>Returns the body as a stream. The caller must then dispose this response.</summary>
@@ -110,37 +121,42 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
 
     public void Dispose() => response.Dispose();
 
-    private static Problem? OfJson(byte[] body)
+    private static Problem? ParseProblem(byte[] body)
     {
         ProblemResponse? problem = JsonSerializer.Deserialize(body, ApiJson.Default.ProblemResponse);
-        return problem?.Type?.StartsWith(Problem.Namespace, StringComparison.Ordinal) is true
-            ? new Problem(problem.Type[Problem.Namespace.Length..], problem.Detail, problem.Failed ?? [])
-            : null;
+        if (problem?.Type is not { } type || !type.StartsWith(Problem.Namespace, StringComparison.Ordinal))
+        {
+            return null;
+        }
+
+        return new Problem(type[Problem.Namespace.Length..], problem.Detail, problem.Failed ?? []);
     }
 
-    private async ValueTask<(byte[] Body, bool IsComplete)> ReadAsync(int max, CancellationToken cancellationToken)
+    // Returns the body, or null if it has more than max bytes.
+    private async ValueTask<byte[]?> ReadUpToAsync(int max, CancellationToken cancellationToken)
     {
         if (Length > max)
         {
-            return ([], false);
+            return null;
         }
 
         Stream stream = await response.Content.ReadAsStreamAsync(cancellationToken).ConfigureAwait(false);
         await using var _ = stream.ConfigureAwait(false);
         // One extra byte, to see the end of the stream without another buffer.
         byte[] body = new byte[Length is { } length ? length + 1 : InitialBufferBytes];
-        for (int filled = 0; ; )
+        int filled = 0;
+        while (true)
         {
             int read = await stream.ReadAsync(body.AsMemory(filled), cancellationToken).ConfigureAwait(false);
             filled += read;
             if (read == 0)
             {
-                return (body.AsSpan(0, filled).ToArray(), true);
+                return body.AsSpan(0, filled).ToArray();
             }
 
             if (filled > max)
             {
-                return ([], false);
+                return null;
             }
 
             if (filled == body.Length)
@@ -150,9 +166,9 @@ internal sealed class ServerResponse(HttpResponseMessage response, int maxBytes)
         }
     }
 
-    private long? Number(string name) =>
+    private long? NumberHeader(string name) =>
         long.TryParse(Header(name), NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : null;
 
-    private TimeSpan? Seconds(string name) =>
-        Number(name) is { } seconds and < int.MaxValue ? TimeSpan.FromSeconds(seconds) : null;
+    private TimeSpan? SecondsHeader(string name) =>
+        NumberHeader(name) is { } seconds && seconds < int.MaxValue ? TimeSpan.FromSeconds(seconds) : null;
 }

@@ -12,7 +12,7 @@ internal static class TlsFiles
     /// <exception cref="IOException">A file cannot be read.</exception>
     public static void Apply(DiststoreClientOptions options, SslClientAuthenticationOptions tls)
     {
-        if (options.CaFile is { } authorities)
+        if (options.CaFile is { } caFile)
         {
             var policy = new X509ChainPolicy
             {
@@ -20,16 +20,16 @@ internal static class TlsFiles
                 RevocationMode = X509RevocationMode.NoCheck,
                 DisableCertificateDownloads = true,
             };
-            policy.CustomTrustStore.AddRange(ReadCertificates(nameof(options.CaFile), authorities));
+            policy.CustomTrustStore.AddRange(ReadCertificates(nameof(options.CaFile), caFile));
             tls.CertificateChainPolicy = policy;
         }
 
         if (options.CertificateFile is { } certificate)
         {
             X509Certificate2Collection chain = ReadCertificates(nameof(options.CertificateFile), certificate);
-            chain.RemoveAt(0);
+            chain.RemoveAt(0); // the client's own certificate; the rest are intermediate CAs
             tls.ClientCertificateContext = SslStreamCertificateContext.Create(
-                ReadOwn(certificate, options.KeyFile ?? certificate),
+                ReadCertificateWithKey(certificate, options.KeyFile ?? certificate),
                 chain,
                 offline: true
             );
@@ -48,12 +48,15 @@ internal static class TlsFiles
             throw new ArgumentException($"{option} names {path}, which has a damaged certificate.", exception);
         }
 
-        return certificates.Count > 0
-            ? certificates
-            : throw new ArgumentException($"{option} names {path}, which has no certificate in PEM format.");
+        if (certificates.Count == 0)
+        {
+            throw new ArgumentException($"{option} names {path}, which has no certificate in PEM format.");
+        }
+
+        return certificates;
     }
 
-    private static X509Certificate2 ReadOwn(string certificate, string key)
+    private static X509Certificate2 ReadCertificateWithKey(string certificate, string key)
     {
         try
         {

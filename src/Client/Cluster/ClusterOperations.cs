@@ -10,8 +10,11 @@ public sealed class ClusterOperations
     private readonly CallRunner _runner;
     private readonly TimeSpan _readTimeout;
 
-    internal ClusterOperations(CallRunner runner, TimeSpan readTimeout) =>
-        (_runner, _readTimeout) = (runner, readTimeout);
+    internal ClusterOperations(CallRunner runner, TimeSpan readTimeout)
+    {
+        _runner = runner;
+        _readTimeout = readTimeout;
+    }
 
     /// <summary>Returns the masters and all live nodes.</summary>
     /// <exception cref="DiststoreException">No node responded.</exception>
@@ -20,28 +23,29 @@ public sealed class ClusterOperations
 
     /// <summary>Checks whether any of the addresses can serve reads.</summary>
     /// <exception cref="DiststoreException">No node responded.</exception>
-    public Task<bool> IsReadyAsync(CancellationToken cancellationToken = default) =>
-        _runner.RunAsync<bool>(
-            new Call("ready", HttpMethod.Get, "/health/ready", RetryCondition.Always),
-            static (response, problem, _) =>
-                new(
-                    response.Status == 200 || problem?.Code == DiststoreProblem.NotKnown
-                        ? new ParsedResponse<bool>(response.Status == 200)
-                        : ParsedResponse<bool>.None
-                ),
-            cancellationToken
-        );
+    public Task<bool> IsReadyAsync(CancellationToken cancellationToken = default)
+    {
+        var call = new Call("ready", HttpMethod.Get, "/health/ready", RetryCondition.Always);
+        return _runner.RunAsync(call, Parse, cancellationToken);
+
+        static ParsedResponse<bool> Parse(ServerResponse response, Problem? problem) =>
+            response.Status switch
+            {
+                200 => new(true),
+                _ when problem?.Code == DiststoreProblem.NotKnown => new(false),
+                _ => ParsedResponse<bool>.None,
+            };
+    }
 
     /// <summary>Moves the role of a master to another node.</summary>
     /// <param name="node">The master's name, or null for the node that responds.</param>
     /// <param name="cancellationToken">Cancels the wait, but not the operation.</param>
     /// <exception cref="DiststoreRequestException">It is not a master, or no node can take its role.</exception>
-    public Task<ClusterState> StepDownAsync(string? node = null, CancellationToken cancellationToken = default) =>
-        ChangeAsync(
-            "step_down",
-            $"{Path}/step-down{(node is null ? "" : $"?node={Keys.Escape(node)}")}",
-            cancellationToken
-        );
+    public Task<ClusterState> StepDownAsync(string? node = null, CancellationToken cancellationToken = default)
+    {
+        string query = node is null ? "" : $"?node={Keys.Escape(node)}";
+        return ChangeAsync("step_down", $"{Path}/step-down{query}", cancellationToken);
+    }
 
     /// <summary>Reserves the role of a master that will be stopped, so that no other node replaces it.</summary>
     /// <param name="node">The master's name.</param>
@@ -86,69 +90,75 @@ public sealed class ClusterOperations
     /// <summary>Streams a consistent backup from a master. An incomplete backup cannot be restored.</summary>
     /// <returns>A stream that the caller must dispose.</returns>
     /// <exception cref="DiststoreException">No master can create a backup.</exception>
-    public Task<Stream> OpenBackupAsync(CancellationToken cancellationToken = default) =>
-        _runner.RunAsync<Stream>(
-            new Call("backup", HttpMethod.Post, $"{Path}/backup", RetryCondition.Always), // changes nothing
-            async (response, _, token) =>
-                response.Status != 200
-                    ? ParsedResponse<Stream>.None
-                    : new(
-                        new TimedStream(
-                            await response.OpenAsync(token).ConfigureAwait(false),
-                            _readTimeout,
-                            _runner.Time
-                        )
-                    ),
-            cancellationToken
-        );
+    public Task<Stream> OpenBackupAsync(CancellationToken cancellationToken = default)
+    {
+        // A backup changes nothing, so the request can always be retried.
+        var call = new Call("backup", HttpMethod.Post, $"{Path}/backup", RetryCondition.Always);
+        return _runner.RunAsync(call, ParseAsync, cancellationToken);
+
+        async ValueTask<ParsedResponse<Stream>> ParseAsync(
+            ServerResponse response,
+            Problem? problem,
+            CancellationToken token
+        )
+        {
+            if (response.Status != 200)
+            {
+                return ParsedResponse<Stream>.None;
+            }
+
+            Stream body = await response.OpenAsync(token).ConfigureAwait(false);
+            return new(new TimedStream(body, _readTimeout, _runner.Time));
+        }
+    }
 
     /// <summary>Returns the latest events, the newest first. For the command line.</summary>
-    internal Task<ClusterEvent[]> GetEventsAsync(int limit, CancellationToken cancellationToken) =>
-        _runner.RunAsync<ClusterEvent[]>(
-            new Call(
-                "events",
-                HttpMethod.Get,
-                string.Create(CultureInfo.InvariantCulture, $"/v1/events?limit={limit}"),
-                RetryCondition.Always
-            ),
-            static async (response, _, token) =>
-            {
-                if (response.Status != 200)
-                {
-                    return ParsedResponse<ClusterEvent[]>.None;
-                }
+    internal Task<ClusterEvent[]> GetEventsAsync(int limit, CancellationToken cancellationToken)
+    {
+        string target = string.Create(CultureInfo.InvariantCulture, $"/v1/events?limit={limit}");
+        var call = new Call("events", HttpMethod.Get, target, RetryCondition.Always);
+        return _runner.RunAsync(call, ParseEventsAsync, cancellationToken);
+    }
 
-                EventsResponse body = await response
-                    .ReadJsonAsync(ApiJson.Default.EventsResponse, token)
-                    .ConfigureAwait(false);
-                return new([.. ApiJson.WithoutNull(body.Events)]);
-            },
-            cancellationToken
-        );
-
-    private Task<ClusterState> ChangeAsync(string operation, string target, CancellationToken cancellationToken) =>
-        RunAsync(
-            new Call(operation, HttpMethod.Post, target, RetryCondition.IfNothingDone) { IsLongRunning = true },
-            cancellationToken
-        );
+    private Task<ClusterState> ChangeAsync(string operation, string target, CancellationToken cancellationToken)
+    {
+        var call = new Call(operation, HttpMethod.Post, target, RetryCondition.IfNothingDone) { IsLongRunning = true };
+        return RunAsync(call, cancellationToken);
+    }
 
     private Task<ClusterState> RunAsync(Call call, CancellationToken cancellationToken) =>
-        _runner.RunAsync<ClusterState>(
-            call,
-            async (response, _, token) =>
-            {
-                if (response.Status != 200)
-                {
-                    return ParsedResponse<ClusterState>.None;
-                }
+        _runner.RunAsync(call, ParseStateAsync, cancellationToken);
 
-                ClusterState state = await response
-                    .ReadJsonAsync(ApiJson.Default.ClusterState, token)
-                    .ConfigureAwait(false);
-                ApiJson.WithoutNull(state.Nodes);
-                ApiJson.WithoutNull(state.Masters?.Missing ?? []);
-                return new(state);
-            },
-            cancellationToken
-        );
+    private static async ValueTask<ParsedResponse<ClusterEvent[]>> ParseEventsAsync(
+        ServerResponse response,
+        Problem? problem,
+        CancellationToken token
+    )
+    {
+        if (response.Status != 200)
+        {
+            return ParsedResponse<ClusterEvent[]>.None;
+        }
+
+        EventsResponse body = await response.ReadJsonAsync(ApiJson.Default.EventsResponse, token).ConfigureAwait(false);
+        ApiJson.CheckNoNulls(body.Events);
+        return new(body.Events);
+    }
+
+    private static async ValueTask<ParsedResponse<ClusterState>> ParseStateAsync(
+        ServerResponse response,
+        Problem? problem,
+        CancellationToken token
+    )
+    {
+        if (response.Status != 200)
+        {
+            return ParsedResponse<ClusterState>.None;
+        }
+
+        ClusterState state = await response.ReadJsonAsync(ApiJson.Default.ClusterState, token).ConfigureAwait(false);
+        ApiJson.CheckNoNulls(state.Nodes);
+        ApiJson.CheckNoNulls(state.Masters?.Missing ?? []);
+        return new(state);
+    }
 }

@@ -26,7 +26,7 @@ public sealed class NodeOperations
     /// <summary>Reads a master's entry, a copy or a local-only entry, or returns null.</summary>
     /// <exception cref="DiststoreException">The node is unknown or did not respond.</exception>
     public Task<DiststoreEntry?> GetAsync(string key, CancellationToken cancellationToken = default) =>
-        _reads.GetAsync("/getlocal/", key, null, cancellationToken, "get_local", _query);
+        _reads.GetAsync("/getlocal/", key, options: null, cancellationToken, operation: "get_local", _query);
 
     /// <summary>Stores bytes as a local-only entry. See <see cref="DiststoreClient.GetAnywhereAsync"/>.</summary>
     /// <exception cref="DiststoreOutcomeUnknownException">The write may have been applied.</exception>
@@ -47,16 +47,10 @@ public sealed class NodeOperations
         {
             Content = () => new ReadOnlyMemoryContent(value) { Headers = { ContentType = type } },
         };
-        return _runner.RunAsync<bool>(
-            call,
-            static (response, _, _) =>
-                new(
-                    response is { Status: 200, Node: not null }
-                        ? new ParsedResponse<bool>(true)
-                        : ParsedResponse<bool>.None
-                ),
-            cancellationToken
-        );
+        return _runner.RunAsync(call, Parse, cancellationToken);
+
+        static ParsedResponse<bool> Parse(ServerResponse response, Problem? problem) =>
+            response.Status == 200 && response.IsFromNode ? new(true) : ParsedResponse<bool>.None;
     }
 
     /// <summary>Stores text as a local-only entry.</summary>
@@ -75,22 +69,20 @@ public sealed class NodeOperations
     /// <summary>Deletes a local-only entry.</summary>
     /// <returns>True if the entry existed.</returns>
     /// <exception cref="DiststoreOutcomeUnknownException">The delete may have been applied.</exception>
-    public Task<bool> DeleteAsync(string key, CancellationToken cancellationToken = default) =>
-        _runner.RunAsync<bool>(
-            new Call(
-                "delete_local",
-                HttpMethod.Delete,
-                $"/local/{Keys.ToSegment(key)}{_query}",
-                RetryCondition.IfNotSent
-            ),
-            static (response, problem, _) =>
-                new(
-                    response is { Status: 204, Node: not null } ? new ParsedResponse<bool>(true)
-                    : problem?.Code == DiststoreProblem.NoSuchKey ? new ParsedResponse<bool>(false)
-                    : ParsedResponse<bool>.None
-                ),
-            cancellationToken
-        );
+    public Task<bool> DeleteAsync(string key, CancellationToken cancellationToken = default)
+    {
+        string target = $"/local/{Keys.ToSegment(key)}{_query}";
+        var call = new Call("delete_local", HttpMethod.Delete, target, RetryCondition.IfNotSent);
+        return _runner.RunAsync(call, Parse, cancellationToken);
+
+        static ParsedResponse<bool> Parse(ServerResponse response, Problem? problem) =>
+            response.Status switch
+            {
+                204 when response.IsFromNode => new(true),
+                _ when problem?.Code == DiststoreProblem.NoSuchKey => new(false),
+                _ => ParsedResponse<bool>.None,
+            };
+    }
 
     /// <summary>Streams the keys of the node in order.</summary>
     /// <exception cref="DiststoreException">The node did not respond, or the list is incomplete.</exception>
@@ -98,48 +90,49 @@ public sealed class NodeOperations
         [EnumeratorCancellation] CancellationToken cancellationToken = default
     )
     {
-        ServerResponse? listing = null;
         var call = new Call("list_local", HttpMethod.Get, $"/list{_query}", RetryCondition.Always);
-        Stream stream = await _runner
-            .RunAsync<Stream>(
-                call,
-                async (response, _, token) =>
-                {
-                    listing = response;
-                    return response.Status != 200
-                        ? ParsedResponse<Stream>.None
-                        : new(
-                            new TimedStream(
-                                await response.OpenAsync(token).ConfigureAwait(false),
-                                _readTimeout,
-                                _runner.Time
-                            )
-                        );
-                },
-                cancellationToken
-            )
-            .ConfigureAwait(false);
-        using ServerResponse? ended = listing;
-        await using var _ = stream.ConfigureAwait(false);
-        var lines = new LineReader(stream, MaxLineBytes);
-        while (await NextAsync(lines, cancellationToken).ConfigureAwait(false) is { } line)
+        OpenedListing listing = await _runner.RunAsync(call, OpenListingAsync, cancellationToken).ConfigureAwait(false);
+        using ServerResponse response = listing.Response;
+        await using var _ = listing.Body.ConfigureAwait(false);
+        var lines = new LineReader(listing.Body, MaxLineBytes);
+        while (await ReadKeyAsync(lines, cancellationToken).ConfigureAwait(false) is { } key)
         {
-            yield return line;
+            yield return key;
         }
     }
 
-    private static async ValueTask<string?> NextAsync(LineReader lines, CancellationToken cancellationToken)
+    private async ValueTask<ParsedResponse<OpenedListing>> OpenListingAsync(
+        ServerResponse response,
+        Problem? problem,
+        CancellationToken cancellationToken
+    )
+    {
+        if (response.Status != 200)
+        {
+            return ParsedResponse<OpenedListing>.None;
+        }
+
+        Stream body = await response.OpenAsync(cancellationToken).ConfigureAwait(false);
+        return new(new OpenedListing(response, new TimedStream(body, _readTimeout, _runner.Time)));
+    }
+
+    private static async ValueTask<string?> ReadKeyAsync(LineReader lines, CancellationToken cancellationToken)
     {
         try
         {
+            if (await lines.ReadAsync(cancellationToken).ConfigureAwait(false) is not { } line)
+            {
+                return null;
+            }
+
             // Only line feeds, carriage returns and percent signs are encoded.
-            return await lines.ReadAsync(cancellationToken).ConfigureAwait(false) is { } line
-                ? Uri.UnescapeDataString(Encoding.UTF8.GetString(line.Span))
-                : null;
+            return Uri.UnescapeDataString(Encoding.UTF8.GetString(line.Span));
         }
         catch (IOException e)
         {
             throw new DiststoreUnavailableException($"The list of keys is incomplete: {e.Message}", e);
         }
     }
+
+    private sealed record OpenedListing(ServerResponse Response, Stream Body);
 }

@@ -15,9 +15,8 @@ internal static class ConfigurationValues
         var values = new Dictionary<string, string?>(StringComparer.OrdinalIgnoreCase);
         foreach (DiststoreEntry entry in entries)
         {
-            string key = entry
-                .Key[prefix.Length..]
-                .Replace("/", ConfigurationPath.KeyDelimiter, StringComparison.Ordinal);
+            string path = entry.Key[prefix.Length..];
+            string key = path.Replace("/", ConfigurationPath.KeyDelimiter, StringComparison.Ordinal);
 
             // Editors on Windows begin a file with a byte order mark.
             ReadOnlyMemory<byte> value = entry.Value.Span.StartsWith(Encoding.UTF8.Preamble)
@@ -39,9 +38,10 @@ internal static class ConfigurationValues
             }
             catch (Exception e) when (e is JsonException or InvalidOperationException)
             {
-                // The latter means a text with half of a surrogate pair.
+                // InvalidOperationException means that a string has an unpaired surrogate.
                 throw new FormatException(
-                    $"The value of '{entry.Key}' has the media type {entry.ContentType}, but is not valid JSON: {e.Message}",
+                    $"The value of '{entry.Key}' has the media type {entry.ContentType}, "
+                        + $"but is not valid JSON: {e.Message}",
                     e
                 );
             }
@@ -50,19 +50,23 @@ internal static class ConfigurationValues
         return values;
     }
 
-    // Not a prefix: application/jsonl is another type.
-    private static bool IsJson(string contentType) =>
-        MediaTypeHeaderValue.TryParse(contentType, out MediaTypeHeaderValue? type)
-        && (
-            string.Equals(type.MediaType, "application/json", StringComparison.OrdinalIgnoreCase)
-            || type.MediaType!.EndsWith("+json", StringComparison.OrdinalIgnoreCase)
-        );
+    private static bool IsJson(string contentType)
+    {
+        if (!MediaTypeHeaderValue.TryParse(contentType, out MediaTypeHeaderValue? type))
+        {
+            return false;
+        }
+
+        // Compares the whole name, because application/jsonl is another type.
+        return string.Equals(type.MediaType, "application/json", StringComparison.OrdinalIgnoreCase)
+            || type.MediaType!.EndsWith("+json", StringComparison.OrdinalIgnoreCase);
+    }
 
     private static void Add(Dictionary<string, string?> values, string key, JsonElement json)
     {
         switch (json.ValueKind)
         {
-            // As in appsettings.json: the key exists, and the binder makes an empty array of an empty text.
+            // As in appsettings.json, an empty object or array still has a key. The binder reads "" as an empty array.
             case JsonValueKind.Object when json.GetPropertyCount() == 0 && key.Length > 0:
                 values[key] = null;
                 break;
@@ -80,7 +84,8 @@ internal static class ConfigurationValues
                 int index = 0;
                 foreach (JsonElement element in json.EnumerateArray())
                 {
-                    Add(values, Child(key, $"{index++}"), element);
+                    Add(values, Child(key, $"{index}"), element);
+                    index++;
                 }
 
                 break;
@@ -90,7 +95,7 @@ internal static class ConfigurationValues
         }
     }
 
-    // The key that equals the prefix holds the members at the top.
+    // The key is empty if the entry's key equals the prefix. Its members then become top-level keys.
     private static string Child(string key, string name) =>
         key.Length == 0 ? name : ConfigurationPath.Combine(key, name);
 }

@@ -16,8 +16,8 @@ public static class DiststoreConfigurationExtensions
     /// <param name="builder">The configuration. Sources that are added later override the values.</param>
     /// <param name="prefix">The prefix. It must end with a slash.</param>
     /// <param name="configure">
-    /// Changes the options. By default the client has the addresses, the token and the files of certificates of the
-    /// section <c>Diststore</c> in the sources that were added before.
+    /// Changes the options. By default the addresses, the token and the certificate files come from the section
+    /// <c>Diststore</c> of the sources that were added before.
     /// </param>
     /// <exception cref="ArgumentException">The prefix or an option is invalid.</exception>
     /// <exception cref="InvalidOperationException">
@@ -58,7 +58,7 @@ public static class DiststoreConfigurationExtensions
         return builder.Add(new DiststoreConfigurationSource(prefix, options));
     }
 
-    // Not the binder: it needs reflection.
+    // Does not use the configuration binder, because that needs reflection.
     private static void Read(IConfigurationSection section, DiststoreClientOptions client)
     {
         foreach (IConfigurationSection address in section.GetSection(nameof(client.Addresses)).GetChildren())

@@ -4,7 +4,7 @@ using Microsoft.Extensions.Configuration;
 namespace Diststore.Client;
 
 /// <summary>
-/// Follows the keys with a prefix. Readers always see a whole state: each change replaces all values at once.
+/// Follows the keys with a prefix. Readers always see a complete state: each change replaces all values at once.
 /// </summary>
 internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, IDisposable
 {
@@ -24,11 +24,13 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
     private readonly TaskCompletionSource _started = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Lock _lock = new();
     private Task? _following;
-    private bool _isCurrent; // Guarded by _lock.
+    private bool _hasLiveValues; // Guarded by _lock.
 
     public DiststoreConfigurationProvider(string prefix, DiststoreConfigurationOptions options)
     {
-        (_prefix, _options, _time) = (prefix, options, options.Client.TimeProvider);
+        _prefix = prefix;
+        _options = options;
+        _time = options.Client.TimeProvider;
         _client = new DiststoreClient(options.Client);
     }
 
@@ -52,7 +54,10 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
             lock (_lock)
             {
                 // The current values can arrive in the meantime.
-                Data = _isCurrent ? Data : values;
+                if (!_hasLiveValues)
+                {
+                    Data = values;
+                }
             }
         }
         catch (Exception e)
@@ -60,8 +65,8 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
             Dispose();
             string addresses = string.Join(", ", _options.Client.Addresses);
             throw new InvalidOperationException(
-                $"The configuration '{_prefix}' could not be read from {addresses} within {_options.StartTimeout}: {e.Message} "
-                    + $"To start without it, set {nameof(_options.Optional)}.",
+                $"The configuration '{_prefix}' could not be read from {addresses} within {_options.StartTimeout}: "
+                    + $"{e.Message} To start without it, set {nameof(_options.Optional)}.",
                 e
             );
         }
@@ -73,7 +78,7 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
         _client.Dispose();
     }
 
-    // A configuration exists before the application's loggers do.
+    // Cannot use a logger, because the configuration is built before the application's loggers.
     private void Report(Exception error)
     {
         if (_options.OnError is { } onError)
@@ -114,7 +119,7 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
             }
             catch (Exception e)
             {
-                // If the cluster does not respond, the start waits longer. Other failures would stay.
+                // An unavailable cluster may come back, so Load keeps waiting. Any other failure ends its wait.
                 if (e is not DiststoreUnavailableException)
                 {
                     _started.TrySetException(e);
@@ -130,20 +135,21 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
     {
         // The order decides which key counts if two differ only in their case.
         var entries = new SortedDictionary<string, DiststoreEntry>(StringComparer.Ordinal);
-        bool isWhole = false;
-        long? changed = null;
+        bool hasAllEntries = false;
+        long? unpublishedSince = null; // the timestamp of the oldest change that is not published
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(_stop.Token);
         IAsyncEnumerator<Change> changes = _client
             .FollowAsync(new WatchOptions { Prefix = _prefix }, stop.Token)
             .GetAsyncEnumerator();
         await using var _ = changes.ConfigureAwait(false);
-        for (; ; )
+        while (true)
         {
             Task<bool> next = changes.MoveNextAsync().AsTask();
-            if (isWhole && changed is { } since)
+            if (hasAllEntries && unpublishedSince is { } since)
             {
                 await ((Task)next).WaitAsync(QuietTime, _time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                if (!next.IsCompleted || _time.GetElapsedTime(since) >= MaxReloadDelay)
+                bool isQuiet = !next.IsCompleted;
+                if (isQuiet || _time.GetElapsedTime(since) >= MaxReloadDelay)
                 {
                     try
                     {
@@ -151,13 +157,13 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
                     }
                     catch
                     {
-                        // The watch cannot be closed before this step ends.
+                        // The enumerator cannot be disposed while its MoveNextAsync is pending.
                         await stop.CancelAsync().ConfigureAwait(false);
                         await ((Task)next).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                         throw;
                     }
 
-                    changed = null;
+                    unpublishedSince = null;
                 }
             }
 
@@ -167,12 +173,12 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
             }
 
             Change change = changes.Current;
-            changed ??= _time.GetTimestamp();
+            unpublishedSince ??= _time.GetTimestamp();
             switch (change.Kind)
             {
                 case ChangeKind.Reset:
                     entries.Clear();
-                    isWhole = false;
+                    hasAllEntries = false;
                     break;
                 case ChangeKind.Put:
                     entries[change.Key] = change.Entry!;
@@ -181,7 +187,7 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
                     entries.Remove(change.Key);
                     break;
                 case ChangeKind.Ready:
-                    isWhole = true;
+                    hasAllEntries = true;
                     break;
             }
         }
@@ -204,13 +210,15 @@ internal sealed class DiststoreConfigurationProvider : ConfigurationProvider, ID
 
         lock (_lock)
         {
-            // For example, only an expiry has changed.
-            if (_isCurrent && Data.Count == values.Count && !values.Except(Data).Any())
+            // A change can leave all values as they are, for example if it only sets an expiry.
+            bool isUnchanged = _hasLiveValues && Data.Count == values.Count && !values.Except(Data).Any();
+            if (isUnchanged)
             {
                 return;
             }
 
-            (Data, _isCurrent) = (values, true);
+            Data = values;
+            _hasLiveValues = true;
         }
 
         _started.TrySetResult();

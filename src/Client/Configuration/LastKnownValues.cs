@@ -34,10 +34,11 @@ internal static partial class LastKnownValues
         }
 
         using FileStream file = File.OpenRead(path);
-        return new(
-            JsonSerializer.Deserialize(file, ValuesContext.Default.DictionaryStringString) ?? [],
-            StringComparer.OrdinalIgnoreCase
+        Dictionary<string, string?>? values = JsonSerializer.Deserialize(
+            file,
+            ValuesContext.Default.DictionaryStringString
         );
+        return new Dictionary<string, string?>(values ?? [], StringComparer.OrdinalIgnoreCase);
     }
 
     [JsonSerializable(typeof(Dictionary<string, string?>))]

@@ -19,21 +19,20 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
         string query = ""
     )
     {
-        Call call = new Call(operation, HttpMethod.Get, path + Keys.ToSegment(key) + query, RetryCondition.Always)
-        {
-            Timeout = options?.Timeout,
-        }.WithConsistency(options, session);
-        return runner.RunAsync<DiststoreEntry?>(
-            call,
-            async (response, problem, token) =>
-                response.Status switch
-                {
-                    200 => new(await ReadAsync(response, key, token).ConfigureAwait(false)),
-                    404 when problem?.Code == DiststoreProblem.NoSuchKey => new(null),
-                    _ => ParsedResponse<DiststoreEntry?>.None,
-                },
-            cancellationToken
-        );
+        Call call = CreateCall(operation, HttpMethod.Get, path + Keys.ToSegment(key) + query, options);
+        return runner.RunAsync(call, ParseAsync, cancellationToken);
+
+        async ValueTask<ParsedResponse<DiststoreEntry?>> ParseAsync(
+            ServerResponse response,
+            Problem? problem,
+            CancellationToken token
+        ) =>
+            response.Status switch
+            {
+                200 => new(await ReadEntryAsync(response, key, token).ConfigureAwait(false)),
+                404 when problem?.Code == DiststoreProblem.NoSuchKey => new(null),
+                _ => ParsedResponse<DiststoreEntry?>.None,
+            };
     }
 
     public Task<ConditionalReadResult> GetIfChangedAsync(
@@ -43,54 +42,44 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
         CancellationToken cancellationToken
     )
     {
-        Call call = new Call("get", HttpMethod.Get, KeyPath + Keys.ToSegment(key), RetryCondition.Always)
-        {
-            Timeout = options?.Timeout,
-        }
-            .WithConsistency(options, session)
+        Call call = CreateCall("get", HttpMethod.Get, KeyPath + Keys.ToSegment(key), options)
             .WithHeader("If-None-Match", knownVersion.ToEntityTag());
-        return runner.RunAsync<ConditionalReadResult>(
-            call,
-            async (response, problem, token) =>
-                response.Status switch
-                {
-                    200 => new(
-                        new ConditionalReadResult(
-                            ConditionalReadStatus.Changed,
-                            await ReadAsync(response, key, token).ConfigureAwait(false)
-                        )
-                    ),
-                    304 => new(new ConditionalReadResult(ConditionalReadStatus.Unchanged, null)),
-                    404 when problem?.Code == DiststoreProblem.NoSuchKey => new(
-                        new ConditionalReadResult(ConditionalReadStatus.NotFound, null)
-                    ),
-                    _ => ParsedResponse<ConditionalReadResult>.None,
-                },
-            cancellationToken
-        );
+        return runner.RunAsync(call, ParseAsync, cancellationToken);
+
+        async ValueTask<ParsedResponse<ConditionalReadResult>> ParseAsync(
+            ServerResponse response,
+            Problem? problem,
+            CancellationToken token
+        )
+        {
+            switch (response.Status)
+            {
+                case 200:
+                    DiststoreEntry entry = await ReadEntryAsync(response, key, token).ConfigureAwait(false);
+                    return new(new ConditionalReadResult(ConditionalReadStatus.Changed, entry));
+                case 304:
+                    return new(new ConditionalReadResult(ConditionalReadStatus.Unchanged, Entry: null));
+                case 404 when problem?.Code == DiststoreProblem.NoSuchKey:
+                    return new(new ConditionalReadResult(ConditionalReadStatus.NotFound, Entry: null));
+                default:
+                    return ParsedResponse<ConditionalReadResult>.None;
+            }
+        }
     }
 
     public Task<EntryInfo?> GetInfoAsync(string key, ReadOptions? options, CancellationToken cancellationToken)
     {
-        Call call = new Call("head", HttpMethod.Head, KeyPath + Keys.ToSegment(key), RetryCondition.Always)
-        {
-            Timeout = options?.Timeout,
-        }.WithConsistency(options, session);
-        return runner.RunAsync<EntryInfo?>(
-            call,
-            (response, _, _) =>
-                new(
-                    response.Status switch
-                    {
-                        200 => new ParsedResponse<EntryInfo?>(Info(response, key, response.Length)),
-                        // A response to HEAD has no problem body. On this route a node sends 404 only for a missing
-                        // key.
-                        404 when response.Node is not null => new ParsedResponse<EntryInfo?>(null),
-                        _ => ParsedResponse<EntryInfo?>.None,
-                    }
-                ),
-            cancellationToken
-        );
+        Call call = CreateCall("head", HttpMethod.Head, KeyPath + Keys.ToSegment(key), options);
+        return runner.RunAsync(call, Parse, cancellationToken);
+
+        // A response to HEAD has no problem body. On this route a node sends 404 only for a missing key.
+        ParsedResponse<EntryInfo?> Parse(ServerResponse response, Problem? problem) =>
+            response.Status switch
+            {
+                200 => new(InfoFromHeaders(response, key, response.Length)),
+                404 when response.IsFromNode => new(null),
+                _ => ParsedResponse<EntryInfo?>.None,
+            };
     }
 
     public Task<OpenedEntry?> OpenAsync(
@@ -100,37 +89,35 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
         CancellationToken cancellationToken
     )
     {
-        Call call = new Call("get", HttpMethod.Get, KeyPath + Keys.ToSegment(key), RetryCondition.Always)
-        {
-            Timeout = options?.Timeout,
-        }
-            .WithConsistency(options, session)
+        Call call = CreateCall("get", HttpMethod.Get, KeyPath + Keys.ToSegment(key), options)
             .WithHeader("Range", range?.ToHeader())
             .WithHeader("If-Range", range?.IfVersion?.ToEntityTag());
-        return runner.RunAsync<OpenedEntry?>(
-            call,
-            async (response, problem, token) =>
-            {
-                if (response.Status is not (200 or 206))
-                {
-                    return problem?.Code == DiststoreProblem.NoSuchKey ? new(null) : ParsedResponse<OpenedEntry?>.None;
-                }
+        return runner.RunAsync(call, ParseAsync, cancellationToken);
 
-                Stream content = await response.OpenAsync(token).ConfigureAwait(false);
-                return new(
-                    new OpenedEntry(
-                        Info(response, key, response.Length),
-                        new TimedStream(content, readTimeout, runner.Time),
-                        response.Status == 206
-                            ? response.Range?.From ?? throw new FormatException("206 without Content-Range")
-                            : 0,
-                        response.Status == 206 ? response.Range?.Length : response.Length,
-                        response
-                    )
-                );
-            },
-            cancellationToken
-        );
+        async ValueTask<ParsedResponse<OpenedEntry?>> ParseAsync(
+            ServerResponse response,
+            Problem? problem,
+            CancellationToken token
+        )
+        {
+            if (response.Status is not (200 or 206))
+            {
+                return problem?.Code == DiststoreProblem.NoSuchKey ? new(null) : ParsedResponse<OpenedEntry?>.None;
+            }
+
+            Stream body = await response.OpenAsync(token).ConfigureAwait(false);
+            EntryInfo info = InfoFromHeaders(response, key, response.Length);
+            long offset = 0;
+            long? totalSize = response.Length;
+            if (response.Status == 206)
+            {
+                offset = response.Range?.From ?? throw new FormatException("206 without Content-Range");
+                totalSize = response.Range?.Length;
+            }
+
+            var content = new TimedStream(body, readTimeout, runner.Time);
+            return new(new OpenedEntry(info, content, offset, totalSize, response));
+        }
     }
 
     /// <summary>Reads any number of keys, in requests of the maximum size.</summary>
@@ -142,13 +129,16 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
     {
         foreach (string[] chunk in keys.Chunk(MaxKeysPerRequest))
         {
-            for (int done = 0; done < chunk.Length; )
+            // A response may have only the first of the requested entries.
+            int done = 0;
+            while (done < chunk.Length)
             {
                 MultiGetPage page = await ReadManyAsync(chunk[done..], options, cancellationToken)
                     .ConfigureAwait(false);
                 foreach (DiststoreEntry? entry in page.Entries)
                 {
-                    yield return new(chunk[done++], entry);
+                    yield return new(chunk[done], entry);
+                    done++;
                 }
             }
         }
@@ -176,61 +166,76 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
 
         options = (options ?? new ReadOptions()) with { Consistency = Consistency.Strong };
         MultiGetPage page = await ReadManyAsync([.. keys], options, cancellationToken).ConfigureAwait(false);
-        return page.Entries.Count == keys.Count
-            ? page.Entries
-            : throw new DiststoreResponseException(
-                $"The values of the {keys.Count} keys are too large for one snapshot. Only {page.Entries.Count} of them fit."
+        if (page.Entries.Count != keys.Count)
+        {
+            throw new DiststoreResponseException(
+                $"The values of the {keys.Count} keys are too large for one snapshot. "
+                    + $"Only {page.Entries.Count} of them fit."
             );
+        }
+
+        return page.Entries;
+    }
+
+    private Call CreateCall(string operation, HttpMethod method, string target, ReadOptions? options)
+    {
+        var call = new Call(operation, method, target, RetryCondition.Always) { Timeout = options?.Timeout };
+        return call.WithConsistency(options, session);
     }
 
     private Task<MultiGetPage> ReadManyAsync(string[] keys, ReadOptions? options, CancellationToken cancellationToken)
     {
         Array.ForEach(keys, Keys.Check);
         byte[] body = JsonSerializer.SerializeToUtf8Bytes(new ReadRequest(keys), ApiJson.Default.ReadRequest);
-        Call call = new Call("get_many", HttpMethod.Post, "/v1/read", RetryCondition.Always)
+        Call call = CreateCall("get_many", HttpMethod.Post, "/v1/read", options) with
         {
-            Timeout = options?.Timeout,
             Content = () => ApiJson.Content(body),
-        }.WithConsistency(options, session);
-        return runner.RunAsync<MultiGetPage>(
-            call,
-            async (response, _, token) =>
-            {
-                if (response.Status != 200)
-                {
-                    return ParsedResponse<MultiGetPage>.None;
-                }
+        };
+        return runner.RunAsync(call, ParseAsync, cancellationToken);
 
-                ReadResponse page = await response
-                    .ReadJsonAsync(ApiJson.Default.ReadResponse, token)
-                    .ConfigureAwait(false);
-                DiststoreEntry?[] entries =
-                [
-                    .. page.Entries.Select(entry => entry?.ToEntry(response.Node, response.Age)),
-                ];
-                long next = page.Next ?? keys.Length;
-                return entries.Length == next && entries.Length is > 0 && entries.Length <= keys.Length
-                    ? new(new MultiGetPage(entries))
-                    : throw new FormatException(
-                        $"The server sent {entries.Length} entries for {keys.Length} keys, with {next} as the next."
-                    );
-            },
-            cancellationToken
-        );
+        async ValueTask<ParsedResponse<MultiGetPage>> ParseAsync(
+            ServerResponse response,
+            Problem? problem,
+            CancellationToken token
+        )
+        {
+            if (response.Status != 200)
+            {
+                return ParsedResponse<MultiGetPage>.None;
+            }
+
+            ReadResponse page = await response.ReadJsonAsync(ApiJson.Default.ReadResponse, token).ConfigureAwait(false);
+            DiststoreEntry?[] entries = [.. page.Entries.Select(entry => entry?.ToEntry(response.Node, response.Age))];
+            long next = page.Next ?? keys.Length;
+            if (entries.Length != next || entries.Length == 0 || entries.Length > keys.Length)
+            {
+                throw new FormatException(
+                    $"The server sent {entries.Length} entries for {keys.Length} keys, with {next} as the next."
+                );
+            }
+
+            return new(new MultiGetPage(entries));
+        }
     }
 
-    private static async ValueTask<DiststoreEntry?> ReadAsync(
+    private static async ValueTask<DiststoreEntry> ReadEntryAsync(
         ServerResponse response,
         string key,
         CancellationToken cancellationToken
     )
     {
         byte[] value = await response.ReadAsync(cancellationToken).ConfigureAwait(false);
-        return new DiststoreEntry(Info(response, key, value.Length), value);
+        return new DiststoreEntry(InfoFromHeaders(response, key, value.Length), value);
     }
 
-    private static EntryInfo Info(ServerResponse response, string key, long? size) =>
-        new()
+    private static EntryInfo InfoFromHeaders(ServerResponse response, string key, long? size)
+    {
+        if (!response.IsFromNode)
+        {
+            throw new FormatException($"The response {(HttpStatusCode)response.Status} has no Diststore-Node header.");
+        }
+
+        return new EntryInfo
         {
             Key = key,
             Version = response.Version,
@@ -238,12 +243,9 @@ internal sealed class EntryReads(CallRunner runner, Session? session, TimeSpan r
             Size = size,
             ExpiresIn = response.ExpiresIn,
             Age = response.Age,
-            // Trust only a node. A proxy may have responded.
-            Node = response.Node
-                ?? throw new FormatException(
-                    $"The response {(HttpStatusCode)response.Status} has no Diststore-Node header."
-                ),
+            Node = response.Node,
         };
+    }
 
     private sealed record MultiGetPage(IReadOnlyList<DiststoreEntry?> Entries);
 }

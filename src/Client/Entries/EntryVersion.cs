@@ -12,7 +12,7 @@ public readonly record struct EntryVersion
 
     private EntryVersion(string text) => _text = text;
 
-    // The version of a node is a log position. A later release may have others.
+    // Servers use a log position as the version. Null for any other form, which a later release may introduce.
     internal (long Epoch, long Sequence)? Position
     {
         get
@@ -32,10 +32,15 @@ public readonly record struct EntryVersion
 
     /// <summary>Parses the result of <see cref="ToString"/>.</summary>
     /// <exception cref="FormatException">The text is not a version.</exception>
-    public static EntryVersion Parse(string text) =>
-        TryParse(text, out EntryVersion version)
-            ? version
-            : throw new FormatException($"'{text}' is not a valid version.");
+    public static EntryVersion Parse(string text)
+    {
+        if (!TryParse(text, out EntryVersion version))
+        {
+            throw new FormatException($"'{text}' is not a valid version.");
+        }
+
+        return version;
+    }
 
     /// <summary>Tries to parse the result of <see cref="ToString"/>.</summary>
     public static bool TryParse(string? text, out EntryVersion version)
@@ -51,11 +56,23 @@ public readonly record struct EntryVersion
     public override string ToString() => _text ?? "";
 
     // RFC 9110, section 8.8.3.
-    internal string ToEntityTag() =>
-        _text is null ? throw new ArgumentException("The default value is not a valid version.") : $"\"{_text}\"";
+    internal string ToEntityTag()
+    {
+        ThrowIfDefault();
+        return $"\"{_text}\"";
+    }
 
-    internal static EntryVersion? OfText(string? text) => TryParse(text, out EntryVersion version) ? version : null;
+    internal void ThrowIfDefault()
+    {
+        if (_text is null)
+        {
+            throw new ArgumentException("The default value is not a valid version.");
+        }
+    }
 
-    internal static EntryVersion? OfEntityTag(string? tag) =>
-        tag is { Length: > 2 } && tag[0] == '"' && tag[^1] == '"' ? OfText(tag[1..^1]) : null;
+    internal static EntryVersion? ParseOrNull(string? text) =>
+        TryParse(text, out EntryVersion version) ? version : null;
+
+    internal static EntryVersion? FromEntityTag(string? tag) =>
+        tag is { Length: > 2 } && tag[0] == '"' && tag[^1] == '"' ? ParseOrNull(tag[1..^1]) : null;
 }

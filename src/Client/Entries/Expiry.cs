@@ -10,23 +10,32 @@ public readonly record struct Expiry
     private readonly TimeSpan? _after;
     private readonly DateTimeOffset? _at;
 
-    private Expiry(TimeSpan? after, DateTimeOffset? at) => (_after, _at) = (after, at);
+    private Expiry(TimeSpan? after, DateTimeOffset? at)
+    {
+        _after = after;
+        _at = at;
+    }
 
     /// <summary>The value does not expire.</summary>
     public static Expiry Never => default;
 
     /// <summary>Expires a value some time after the write is applied, up to 100 years of 365 days.</summary>
-    public static Expiry After(TimeSpan timeToLive) =>
-        timeToLive > TimeSpan.Zero && timeToLive <= MaxTimeToLive
-            ? new Expiry(timeToLive, null)
-            : throw new ArgumentOutOfRangeException(
+    public static Expiry After(TimeSpan timeToLive)
+    {
+        if (timeToLive <= TimeSpan.Zero || timeToLive > MaxTimeToLive)
+        {
+            throw new ArgumentOutOfRangeException(
                 nameof(timeToLive),
                 timeToLive,
                 "The time to live must be above zero and at most 100 years."
             );
+        }
+
+        return new Expiry(after: timeToLive, at: null);
+    }
 
     /// <summary>Expires a value at a time of the primary's clock.</summary>
-    public static Expiry At(DateTimeOffset time) => new(null, time);
+    public static Expiry At(DateTimeOffset time) => new(after: null, at: time);
 
     /// <summary>Converts a time to live, like <see cref="After"/>.</summary>
     public static implicit operator Expiry(TimeSpan timeToLive) => After(timeToLive);

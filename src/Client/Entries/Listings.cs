@@ -15,114 +15,142 @@ internal sealed class Listings(CallRunner runner, Session? session)
         string prefix,
         ListOptions? options,
         CancellationToken cancellationToken
-    ) => ListPagesAsync(prefix, options, "", static (entry, node) => entry.ToInfo(node), cancellationToken);
+    ) => ListPagesAsync(prefix, options, includeValues: false, ToInfo, cancellationToken);
 
     public IAsyncEnumerable<DiststoreEntry> ListEntriesAsync(
         string prefix,
         ListOptions? options,
         CancellationToken cancellationToken
-    ) =>
-        ListPagesAsync(prefix, options, "&values=true", static (entry, node) => entry.ToEntry(node), cancellationToken);
+    ) => ListPagesAsync(prefix, options, includeValues: true, ToEntry, cancellationToken);
 
     /// <summary>Reads one page of the entries that a watch selects, as puts.</summary>
-    public async Task<ListPage<Change>> PageAsync(
+    public async Task<ListPage<Change>> ReadPageAsync(
         WatchOptions watch,
         string? after,
         TimeSpan timeout,
         CancellationToken cancellationToken
     )
     {
-        // In the order of a listing, a key comes before all longer keys that begin with it.
+        // For a single key, a page of one entry is enough: the key sorts before all longer keys that begin with it.
         var options = new ListOptions { PageSize = watch.Key is null ? ListOptions.MaxPageSize : 1, Timeout = timeout };
-        ListPage<Change> page = await PageAsync(
-                watch.Key ?? watch.Prefix ?? "",
+        string? keyOrPrefix = watch.Key ?? watch.Prefix;
+        string prefix = keyOrPrefix ?? "";
+        ListPage<Change> page = await ReadPageAsync(
+                prefix,
                 after,
                 options,
-                watch.IncludeValues ? "&values=true" : "",
-                static (entry, node) => entry.ToPut(node),
+                watch.IncludeValues,
+                ToPut,
                 cancellationToken
             )
             .ConfigureAwait(false);
-        return watch.Key is null
-            ? page
-            : page with
-            {
-                Entries = [.. page.Entries.Where(entry => entry.Key == watch.Key)],
-                Next = null,
-            };
+        if (watch.Key is null)
+        {
+            return page;
+        }
+
+        return page with
+        {
+            Entries = [.. page.Entries.Where(entry => entry.Key == watch.Key)],
+            Next = null,
+        };
     }
 
     /// <summary>Returns the id of the latest change.</summary>
-    public async Task<string> PositionAsync(CancellationToken cancellationToken)
+    public async Task<string> GetPositionAsync(CancellationToken cancellationToken)
     {
         var options = new ListOptions { PageSize = 1, Consistency = Consistency.Strong };
-        return (
-            await PageAsync("", null, options, "", static (entry, node) => entry.ToInfo(node), cancellationToken)
-                .ConfigureAwait(false)
-        ).Id;
+        ListPage<EntryInfo> page = await ReadPageAsync(
+                prefix: "",
+                after: null,
+                options,
+                includeValues: false,
+                ToInfo,
+                cancellationToken
+            )
+            .ConfigureAwait(false);
+        return page.Id;
     }
 
     public async Task<KeyCount> CountAsync(string prefix, ReadOptions? options, CancellationToken cancellationToken)
     {
         Keys.CheckPrefix(prefix);
-        var total = new KeyCount(0, 0);
-        for (string? after = null; ; )
+        var total = new KeyCount(Keys: 0, Bytes: 0);
+        string? after = null;
+        do
         {
-            string target = $"/v1/kv?count=true{Range(prefix, after)}";
-            Call call = new Call("count", HttpMethod.Get, target, RetryCondition.Always)
-            {
-                Timeout = options?.Timeout,
-            }.WithConsistency(options, session);
-            (KeyCount page, string? next) = await runner
-                .RunAsync<(KeyCount, string?)>(
-                    call,
-                    async (response, _, token) =>
-                    {
-                        if (response.Status != 200)
-                        {
-                            return ParsedResponse<(KeyCount, string?)>.None;
-                        }
+            CountResponse page = await CountPageAsync(prefix, after, options, cancellationToken).ConfigureAwait(false);
+            total = new KeyCount(total.Keys + page.Count, total.Bytes + page.Bytes);
+            after = page.Next;
+        } while (after is not null);
 
-                        CountResponse body = await response
-                            .ReadJsonAsync(ApiJson.Default.CountResponse, token)
-                            .ConfigureAwait(false);
-                        return new((new KeyCount(body.Count, body.Bytes), Next(body.Next, after)));
-                    },
-                    cancellationToken
-                )
-                .ConfigureAwait(false);
-            total = new KeyCount(total.Keys + page.Keys, total.Bytes + page.Bytes);
-            if (next is null)
+        return total;
+    }
+
+    private Task<CountResponse> CountPageAsync(
+        string prefix,
+        string? after,
+        ReadOptions? options,
+        CancellationToken cancellationToken
+    )
+    {
+        string target = $"/v1/kv?count=true{RangeQuery(prefix, after)}";
+        var call = new Call("count", HttpMethod.Get, target, RetryCondition.Always) { Timeout = options?.Timeout };
+        return runner.RunAsync(call.WithConsistency(options, session), ParseAsync, cancellationToken);
+
+        async ValueTask<ParsedResponse<CountResponse>> ParseAsync(
+            ServerResponse response,
+            Problem? problem,
+            CancellationToken token
+        )
+        {
+            if (response.Status != 200)
             {
-                return total;
+                return ParsedResponse<CountResponse>.None;
             }
 
-            after = next;
+            CountResponse body = await response
+                .ReadJsonAsync(ApiJson.Default.CountResponse, token)
+                .ConfigureAwait(false);
+            CheckAdvances(body.Next, after);
+            return new(body);
         }
     }
 
-    private static string Range(string prefix, string? after) =>
-        (prefix.Length > 0 ? $"&prefix={Keys.Escape(prefix)}" : "")
-        + (after is null ? "" : $"&after={Keys.Escape(after)}");
+    private static EntryInfo ToInfo(EntryBody entry, string? node) => entry.ToInfo(node);
+
+    private static DiststoreEntry ToEntry(EntryBody entry, string? node) => entry.ToEntry(node);
+
+    private static Change ToPut(EntryBody entry, string? node) => entry.ToPut(node);
+
+    private static string RangeQuery(string prefix, string? after)
+    {
+        string prefixQuery = prefix.Length > 0 ? $"&prefix={Keys.Escape(prefix)}" : "";
+        string afterQuery = after is null ? "" : $"&after={Keys.Escape(after)}";
+        return prefixQuery + afterQuery;
+    }
 
     // Prevents an endless loop if a server repeats a page.
-    private static string? Next(string? next, string? after) =>
-        next is not null && next == after
-            ? throw new FormatException($"The page after '{after}' does not advance.")
-            : next;
+    private static void CheckAdvances(string? next, string? after)
+    {
+        if (next is not null && next == after)
+        {
+            throw new FormatException($"The page after '{after}' does not advance.");
+        }
+    }
 
     private async IAsyncEnumerable<T> ListPagesAsync<T>(
         string prefix,
         ListOptions? options,
-        string query,
-        Func<EntryBody, string?, T> read,
+        bool includeValues,
+        Func<EntryBody, string?, T> convert,
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
         string? after = options?.After;
         do
         {
-            ListPage<T> page = await PageAsync(prefix, after, options, query, read, cancellationToken)
+            ListPage<T> page = await ReadPageAsync(prefix, after, options, includeValues, convert, cancellationToken)
                 .ConfigureAwait(false);
             foreach (T entry in page.Entries)
             {
@@ -133,12 +161,12 @@ internal sealed class Listings(CallRunner runner, Session? session)
         } while (after is not null);
     }
 
-    private Task<ListPage<T>> PageAsync<T>(
+    private Task<ListPage<T>> ReadPageAsync<T>(
         string prefix,
         string? after,
         ListOptions? options,
-        string query,
-        Func<EntryBody, string?, T> read,
+        bool includeValues,
+        Func<EntryBody, string?, T> convert,
         CancellationToken cancellationToken
     )
     {
@@ -153,27 +181,27 @@ internal sealed class Listings(CallRunner runner, Session? session)
         }
 
         ReadOptions? consistency = options?.Consistency == Consistency.Strong ? ReadOptions.Strong : null;
-        string target = $"/v1/kv?limit={limit}{query}{Range(prefix, after)}";
-        Call call = new Call("list", HttpMethod.Get, target, RetryCondition.Always)
-        {
-            Timeout = options?.Timeout,
-        }.WithConsistency(consistency, session);
-        return runner.RunAsync<ListPage<T>>(
-            call,
-            async (response, _, token) =>
-            {
-                if (response.Status != 200)
-                {
-                    return ParsedResponse<ListPage<T>>.None;
-                }
+        string valuesQuery = includeValues ? "&values=true" : "";
+        string target = $"/v1/kv?limit={limit}{valuesQuery}{RangeQuery(prefix, after)}";
+        var call = new Call("list", HttpMethod.Get, target, RetryCondition.Always) { Timeout = options?.Timeout };
+        return runner.RunAsync(call.WithConsistency(consistency, session), ParseAsync, cancellationToken);
 
-                ListResponse body = await response
-                    .ReadJsonAsync(ApiJson.Default.ListResponse, token)
-                    .ConfigureAwait(false);
-                T[] entries = [.. ApiJson.WithoutNull(body.Keys).Select(entry => read(entry, response.Node))];
-                return new(new ListPage<T>(entries, Next(body.Next, after), body.Id));
-            },
-            cancellationToken
-        );
+        async ValueTask<ParsedResponse<ListPage<T>>> ParseAsync(
+            ServerResponse response,
+            Problem? problem,
+            CancellationToken token
+        )
+        {
+            if (response.Status != 200)
+            {
+                return ParsedResponse<ListPage<T>>.None;
+            }
+
+            ListResponse body = await response.ReadJsonAsync(ApiJson.Default.ListResponse, token).ConfigureAwait(false);
+            ApiJson.CheckNoNulls(body.Keys);
+            T[] entries = [.. body.Keys.Select(entry => convert(entry, response.Node))];
+            CheckAdvances(body.Next, after);
+            return new(new ListPage<T>(entries, body.Next, body.Id));
+        }
     }
 }

@@ -7,8 +7,14 @@ internal static class ReadHeaders
 {
     public static Call WithConsistency(this Call call, ReadOptions? options, Session? session)
     {
-        long? sequence =
-            session is { Sequence: > 0 and var own } && !(options?.MinSequence > own) ? own : options?.MinSequence;
+        // The read must show both the write that the options name and the last write of the session.
+        long? sequence = options?.MinSequence;
+        long sessionSequence = session?.Sequence ?? 0;
+        if (sessionSequence > 0)
+        {
+            sequence = Math.Max(sessionSequence, sequence ?? 0);
+        }
+
         return call.WithHeader("Cache-Control", options is null ? null : Directives(options))
             .WithHeader("Diststore-Min-Sequence", sequence?.ToString(CultureInfo.InvariantCulture));
     }
@@ -44,10 +50,15 @@ internal static class ReadHeaders
         return directives.Count == 0 ? null : string.Join(", ", directives);
     }
 
-    private static string Seconds(TimeSpan time) =>
-        time >= TimeSpan.Zero
-            ? ((long)time.TotalSeconds).ToString(CultureInfo.InvariantCulture)
-            : throw new ArgumentException(
+    private static string Seconds(TimeSpan time)
+    {
+        if (time < TimeSpan.Zero)
+        {
+            throw new ArgumentException(
                 $"The {nameof(ReadOptions.MaxAge)} and {nameof(ReadOptions.MaxStale)} of a read must not be negative."
             );
+        }
+
+        return ((long)time.TotalSeconds).ToString(CultureInfo.InvariantCulture);
+    }
 }

@@ -1,6 +1,6 @@
 namespace Diststore.Client;
 
-/// <summary>What streams that can only be read, from their beginning to their end, have in common.</summary>
+/// <summary>The base class of streams that can neither write nor seek.</summary>
 internal abstract class ReadOnlyStream : Stream
 {
     public override bool CanRead => true;

@@ -53,8 +53,8 @@ public sealed class DiststoreOutcomeUnknownException : DiststoreException
 
     /// <summary>
     /// The idempotency key with which the call can be repeated, or null. The client's own keys cannot be used again,
-    /// because the cluster soon forgets them. The exception is a put from a stream that the client could send only
-    /// once.
+    /// because the cluster soon forgets them. If a put read a stream that cannot seek, the client's own key stays
+    /// valid and is returned here.
     /// </summary>
     public string? IdempotencyKey { get; }
 }
@@ -73,7 +73,7 @@ public sealed class DiststoreResponseException : DiststoreException
 public sealed class DiststoreChangesGoneException : DiststoreException
 {
     internal DiststoreChangesGoneException(string message, string? id)
-        : base(message, null)
+        : base(message, cause: null)
     {
         Id = id;
         Failure = new Failure(FailureKind.NotEvaluated, message) { Problem = DiststoreProblem.Gone, Status = 410 };

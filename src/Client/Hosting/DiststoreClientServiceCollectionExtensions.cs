@@ -18,8 +18,8 @@ public static class DiststoreClientServiceCollectionExtensions
     )
     {
         ArgumentNullException.ThrowIfNull(services);
-        services.TryAddSingleton(static provider => Make(provider, Options.Options.DefaultName));
-        return Configured(services, Options.Options.DefaultName, configure);
+        services.TryAddSingleton(static provider => CreateClient(provider, Options.Options.DefaultName));
+        return AddClientOptions(services, Options.Options.DefaultName, configure);
     }
 
     /// <summary>Adds a keyed singleton client. The key is also the name of its options.</summary>
@@ -32,11 +32,11 @@ public static class DiststoreClientServiceCollectionExtensions
     {
         ArgumentNullException.ThrowIfNull(services);
         ArgumentException.ThrowIfNullOrEmpty(serviceKey);
-        services.TryAddKeyedSingleton(serviceKey, static (provider, key) => Make(provider, (string)key!));
-        return Configured(services, serviceKey, configure);
+        services.TryAddKeyedSingleton(serviceKey, static (provider, key) => CreateClient(provider, (string)key!));
+        return AddClientOptions(services, serviceKey, configure);
     }
 
-    private static OptionsBuilder<DiststoreClientOptions> Configured(
+    private static OptionsBuilder<DiststoreClientOptions> AddClientOptions(
         IServiceCollection services,
         string name,
         Action<DiststoreClientOptions>? configure
@@ -56,7 +56,7 @@ public static class DiststoreClientServiceCollectionExtensions
         "CA2000:Dispose objects before losing scope",
         Justification = "The provider disposes of its services."
     )]
-    private static DiststoreClient Make(IServiceProvider provider, string name) =>
+    private static DiststoreClient CreateClient(IServiceProvider provider, string name) =>
         new(
             provider.GetRequiredService<IOptionsMonitor<DiststoreClientOptions>>().Get(name),
             provider.GetService<ILoggerFactory>(),

@@ -5,9 +5,9 @@ namespace Diststore.Client;
 /// <summary>Checks whether the cluster can serve strong reads and acknowledge writes now.</summary>
 internal sealed class DiststoreHealthCheck(DiststoreClient client, string key, TimeProvider time) : IHealthCheck
 {
-    // Both calls together take less time than the whole check. Otherwise its result would not have the reason.
+    // Both calls together must end before the check times out. Otherwise its result would not name the reason.
     private static readonly TimeSpan MaxCallTime = TimeSpan.FromSeconds(2);
-    private static readonly ReadOptions Read = ReadOptions.Strong with { Timeout = MaxCallTime };
+    private static readonly ReadOptions StrongRead = ReadOptions.Strong with { Timeout = MaxCallTime };
 
     public async Task<HealthCheckResult> CheckHealthAsync(
         HealthCheckContext context,
@@ -17,7 +17,7 @@ internal sealed class DiststoreHealthCheck(DiststoreClient client, string key, T
         ArgumentNullException.ThrowIfNull(context);
         try
         {
-            await client.GetAsync(key, Read, cancellationToken).ConfigureAwait(false);
+            await client.GetAsync(key, StrongRead, cancellationToken).ConfigureAwait(false);
         }
         catch (DiststoreException e)
         {
@@ -29,22 +29,22 @@ internal sealed class DiststoreHealthCheck(DiststoreClient client, string key, T
         }
 
         using var deadline = new CancellationTokenSource(MaxCallTime, time);
-        using var end = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
+        using var linked = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
         try
         {
-            ClusterState cluster = await client.Cluster.GetAsync(end.Token).ConfigureAwait(false);
+            ClusterState cluster = await client.Cluster.GetAsync(linked.Token).ConfigureAwait(false);
             return cluster.WritesRefused is null
                 ? HealthCheckResult.Healthy("Reads and writes work.")
                 : HealthCheckResult.Degraded(
                     $"Reads work, but writes are refused ({cluster.WritesRefused}): {cluster.WritesRefusedBecause}."
                 );
         }
-        catch (Exception e)
-            when (e is DiststoreException
-                || (e is OperationCanceledException && !cancellationToken.IsCancellationRequested)
-            )
+        catch (Exception e) when (e is DiststoreException || IsTimeout(e, cancellationToken))
         {
             return HealthCheckResult.Degraded($"Reads work, but it is unknown whether writes do: {e.Message}", e);
         }
     }
+
+    private static bool IsTimeout(Exception error, CancellationToken cancellationToken) =>
+        error is OperationCanceledException && !cancellationToken.IsCancellationRequested;
 }

@@ -1,14 +1,15 @@
 namespace Diststore.Client;
 
 /// <summary>
-/// Lets one contender per key ask the cluster. The others of this client wait here, in their order. Thread-safe.
+/// Queues the callers of this client that wait for the same lease (its contenders), so that only the first one sends
+/// requests. Thread-safe.
 /// </summary>
 internal sealed class ContenderQueues
 {
     private readonly Dictionary<string, Queue> _queues = new(StringComparer.Ordinal); // Guarded by itself.
 
     /// <summary>
-    /// Waits until no other contender of this client asks for the key. The caller disposes of the result.
+    /// Waits until the caller is the first in the queue of the key. Disposing the result leaves the queue.
     /// </summary>
     public async Task<IDisposable> EnterAsync(string key, CancellationToken cancellationToken)
     {
@@ -17,7 +18,8 @@ internal sealed class ContenderQueues
         {
             if (!_queues.TryGetValue(key, out queue))
             {
-                _queues[key] = queue = new Queue(this, key);
+                queue = new Queue(this, key);
+                _queues[key] = queue;
             }
 
             queue.Contenders++;
@@ -25,7 +27,7 @@ internal sealed class ContenderQueues
 
         try
         {
-            await queue.First.WaitAsync(cancellationToken).ConfigureAwait(false);
+            await queue.Semaphore.WaitAsync(cancellationToken).ConfigureAwait(false);
             return queue;
         }
         catch
@@ -39,10 +41,11 @@ internal sealed class ContenderQueues
     {
         lock (_queues)
         {
-            if (--queue.Contenders == 0)
+            queue.Contenders--;
+            if (queue.Contenders == 0)
             {
                 _queues.Remove(queue.Key);
-                queue.First.Dispose();
+                queue.Semaphore.Dispose();
             }
         }
     }
@@ -51,13 +54,13 @@ internal sealed class ContenderQueues
     {
         public string Key => key;
 
-        public SemaphoreSlim First { get; } = new(1, 1);
+        public SemaphoreSlim Semaphore { get; } = new(initialCount: 1, maxCount: 1);
 
         public int Contenders { get; set; }
 
         public void Dispose()
         {
-            First.Release();
+            Semaphore.Release();
             queues.Leave(this);
         }
     }

@@ -17,9 +17,9 @@ public sealed class DiststoreLease : IAsyncDisposable
     private readonly TaskCompletionSource _released = new();
     private readonly Task _renewing;
 
-    // Only touched by the renewal and, after its end, by the release. Null after a write with an unknown outcome.
+    // Only RenewAsync uses it, and DisposeAsync after that has ended. Null after a write with an unknown outcome.
     private EntryVersion? _version;
-    private long _renewed;
+    private long _renewedAt; // the timestamp at which the last successful write was sent
     private int _isDisposed;
 
     internal DiststoreLease(
@@ -27,10 +27,14 @@ public sealed class DiststoreLease : IAsyncDisposable
         TimeProvider time,
         LeaseValue value,
         EntryVersion version,
-        long sent
+        long sentAt
     )
     {
-        (_client, _time, _value, _version, _renewed) = (client, time, value, version, sent);
+        _client = client;
+        _time = time;
+        _value = value;
+        _version = version;
+        _renewedAt = sentAt;
         FencingToken = FencingToken.Of(version);
         _lost = new CancellationTokenSource(Remaining, time);
         Lost = _lost.Token;
@@ -58,11 +62,15 @@ public sealed class DiststoreLease : IAsyncDisposable
     /// </summary>
     public bool IsHeld => !Lost.IsCancellationRequested && Remaining > TimeSpan.Zero;
 
+    private TimeSpan RenewalInterval => _value.Term / 3;
+
+    private TimeSpan RetryDelay => _value.Term / 20;
+
     private TimeSpan Remaining
     {
         get
         {
-            TimeSpan remaining = (_value.Term * HeldShare) - _time.GetElapsedTime(Volatile.Read(ref _renewed));
+            TimeSpan remaining = (_value.Term * HeldShare) - _time.GetElapsedTime(Volatile.Read(ref _renewedAt));
             return remaining > TimeSpan.Zero ? remaining : TimeSpan.Zero;
         }
     }
@@ -86,7 +94,9 @@ public sealed class DiststoreLease : IAsyncDisposable
         finally
         {
             _released.SetResult();
-            await _renewing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing); // a callback may have thrown there
+
+            // The renewal fails if it cancels Lost and a callback throws.
+            await _renewing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             _lost.Dispose();
             await _value.TryDeleteAsync(_client, _version).ConfigureAwait(false);
         }
@@ -94,8 +104,8 @@ public sealed class DiststoreLease : IAsyncDisposable
 
     private async Task RenewAsync()
     {
-        TimeSpan wait = _value.Term / 3;
-        for (; ; )
+        TimeSpan wait = RenewalInterval;
+        while (true)
         {
             await _released.Task.WaitAsync(wait, _time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (Lost.IsCancellationRequested)
@@ -105,12 +115,13 @@ public sealed class DiststoreLease : IAsyncDisposable
 
             try
             {
-                wait = await TryRenewAsync().ConfigureAwait(false) ? _value.Term / 3 : _value.Term / 20;
+                bool isRenewed = await TryRenewAsync().ConfigureAwait(false);
+                wait = isRenewed ? RenewalInterval : RetryDelay;
             }
             catch (Exception e) when (e is DiststoreException or ArgumentException)
             {
-                // An argument can only be wrong if the provider of the token says so.
-                wait = _value.Term / 20;
+                // An ArgumentException can come only from the application's TokenProvider.
+                wait = RetryDelay;
             }
             catch (OperationCanceledException) when (Lost.IsCancellationRequested)
             {
@@ -127,14 +138,15 @@ public sealed class DiststoreLease : IAsyncDisposable
 
     private async Task<bool> TryRenewAsync()
     {
-        if ((_version ??= await _value.ReadVersionAsync(_client, Lost).ConfigureAwait(false)) is not { } version)
+        _version ??= await _value.ReadVersionAsync(_client, Lost).ConfigureAwait(false);
+        if (_version is not { } version)
         {
             _lost.Cancel();
             return false;
         }
 
         _version = null;
-        long sent = _time.GetTimestamp();
+        long sentAt = _time.GetTimestamp();
         var options = new PutOptions
         {
             Condition = WriteCondition.IfVersion(version),
@@ -148,7 +160,7 @@ public sealed class DiststoreLease : IAsyncDisposable
         }
 
         _version = result.Version;
-        Volatile.Write(ref _renewed, sent);
+        Volatile.Write(ref _renewedAt, sentAt);
         // Has no effect if the time is already over.
         _lost.CancelAfter(Remaining);
         return true;

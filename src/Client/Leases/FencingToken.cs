@@ -31,8 +31,13 @@ public readonly record struct FencingToken(long Epoch, long Sequence) : ICompara
     public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"{Epoch:D19}{Sequence:D19}");
 
     /// <summary>Reads the token from the version of the write that acquired the lease.</summary>
-    internal static FencingToken Of(EntryVersion version) =>
-        version.Position is { } position
-            ? new FencingToken(position.Epoch, position.Sequence)
-            : throw new DiststoreResponseException($"The version '{version}' is not an epoch and a sequence.");
+    internal static FencingToken Of(EntryVersion version)
+    {
+        if (version.Position is not { } position)
+        {
+            throw new DiststoreResponseException($"The version '{version}' is not an epoch and a sequence.");
+        }
+
+        return new FencingToken(position.Epoch, position.Sequence);
+    }
 }

@@ -10,12 +10,12 @@ internal sealed class KeySignal : IAsyncDisposable
     private readonly CancellationTokenSource _stop = new();
     private readonly TimeProvider _time;
     private readonly IAsyncEnumerator<Change>? _changes;
-    private Task<bool>? _next;
+    private Task<bool>? _nextChange;
 
     /// <summary>Creates a signal.</summary>
     /// <param name="client">The client.</param>
     /// <param name="key">The key.</param>
-    /// <param name="position">The position from which on changes count.</param>
+    /// <param name="position">The log position after which the watch begins.</param>
     /// <param name="time">The clock.</param>
     /// <param name="isWatched">Indicates whether to watch the key.</param>
     public KeySignal(DiststoreClient client, string key, string position, TimeProvider time, bool isWatched)
@@ -23,36 +23,35 @@ internal sealed class KeySignal : IAsyncDisposable
         _time = time;
         if (isWatched)
         {
-            _changes = client
-                .WatchAsync(
-                    new WatchOptions
-                    {
-                        Key = key,
-                        Since = position,
-                        IncludeValues = false,
-                    },
-                    _stop.Token
-                )
-                .GetAsyncEnumerator(CancellationToken.None);
-            _next = _changes.MoveNextAsync().AsTask();
+            var options = new WatchOptions
+            {
+                Key = key,
+                Since = position,
+                IncludeValues = false,
+            };
+            _changes = client.WatchAsync(options, _stop.Token).GetAsyncEnumerator(CancellationToken.None);
+            _nextChange = _changes.MoveNextAsync().AsTask();
         }
     }
 
     /// <summary>Waits until the key has changed, at most for the given time.</summary>
     public async Task WaitAsync(TimeSpan max, CancellationToken cancellationToken)
     {
-        if (_next is { IsFaulted: false })
+        if (_nextChange is { IsFaulted: false })
         {
-            await ((Task)_next)
+            await ((Task)_nextChange)
                 .WaitAsync(max, _time, cancellationToken)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellationToken.ThrowIfCancellationRequested();
-            _next = _next.IsCompletedSuccessfully ? _changes!.MoveNextAsync().AsTask() : _next;
+            if (_nextChange.IsCompletedSuccessfully)
+            {
+                _nextChange = _changes!.MoveNextAsync().AsTask();
+            }
         }
         else
         {
-            // There is no watch, or it failed, for example because the server has too many. Reads report lasting
-            // failures.
+            // There is no watch, or it failed, for example because the server has too many. If the failure
+            // lasts, the contender's next read reports it.
             await Task.Delay(max < PollInterval ? max : PollInterval, _time, cancellationToken).ConfigureAwait(false);
         }
     }
@@ -62,7 +61,7 @@ internal sealed class KeySignal : IAsyncDisposable
         if (_changes is not null)
         {
             _stop.Cancel();
-            await ((Task)_next!).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await ((Task)_nextChange!).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await _changes.DisposeAsync().ConfigureAwait(false);
         }
 

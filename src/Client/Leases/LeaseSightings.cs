@@ -1,10 +1,10 @@
 namespace Diststore.Client;
 
-/// <summary>The time for which this client has seen the leases of others unchanged. Thread-safe.</summary>
-/// <remarks>Only this time allows to take a lease over. It does not depend on the clock of any other machine.</remarks>
+/// <summary>Measures how long this client has seen the lease of another holder unchanged. Thread-safe.</summary>
+/// <remarks>A takeover depends only on this time, and not on the clock of any other machine.</remarks>
 internal sealed class LeaseSightings(TimeProvider time, int maxKeys = LeaseSightings.MaxKeys)
 {
-    /// <summary>The number of keys. Beyond it, the client forgets the one that it saw longest ago.</summary>
+    /// <summary>The maximum number of keys. Beyond it, the client forgets the one that it saw longest ago.</summary>
     public const int MaxKeys = 10_000;
 
     private readonly Dictionary<string, Sighting> _seen = new(StringComparer.Ordinal); // Guarded by itself.
@@ -14,7 +14,7 @@ internal sealed class LeaseSightings(TimeProvider time, int maxKeys = LeaseSight
     /// </summary>
     public TimeSpan RemainingTerm(DiststoreEntry entry)
     {
-        TimeSpan term = LeaseValue.TermIn(entry);
+        TimeSpan term = LeaseValue.ReadTerm(entry);
         long now = time.GetTimestamp();
         lock (_seen)
         {
@@ -22,14 +22,15 @@ internal sealed class LeaseSightings(TimeProvider time, int maxKeys = LeaseSight
             {
                 if (sighting is null && _seen.Count == maxKeys)
                 {
-                    _seen.Remove(_seen.MinBy(static seen => seen.Value.Last).Key);
+                    _seen.Remove(_seen.MinBy(static seen => seen.Value.LastSeenAt).Key);
                 }
 
-                _seen[entry.Key] = sighting = new Sighting(entry.Version, now);
+                sighting = new Sighting(entry.Version, now);
+                _seen[entry.Key] = sighting;
             }
 
-            sighting.Last = now;
-            return term - time.GetElapsedTime(sighting.First, now);
+            sighting.LastSeenAt = now;
+            return term - time.GetElapsedTime(sighting.FirstSeenAt, now);
         }
     }
 
@@ -41,12 +42,12 @@ internal sealed class LeaseSightings(TimeProvider time, int maxKeys = LeaseSight
         }
     }
 
-    private sealed class Sighting(EntryVersion? version, long first)
+    private sealed class Sighting(EntryVersion? version, long firstSeenAt)
     {
         public EntryVersion? Version { get; } = version;
 
-        public long First { get; } = first;
+        public long FirstSeenAt { get; } = firstSeenAt;
 
-        public long Last { get; set; }
+        public long LastSeenAt { get; set; }
     }
 }

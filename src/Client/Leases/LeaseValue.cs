@@ -24,7 +24,8 @@ internal sealed class LeaseValue
             );
         }
 
-        (Key, Term) = (key, term);
+        Key = key;
+        Term = term;
         var body = new LeaseBody
         {
             Lease = Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(RandomBytes)),
@@ -41,15 +42,15 @@ internal sealed class LeaseValue
     public ReadOnlyMemory<byte> Bytes { get; }
 
     /// <summary>
-    /// The limit of each write. A server that does not respond leaves time for an attempt at another one.
+    /// The timeout of each write. If a server does not respond, the term leaves time to try another one.
     /// </summary>
     public TimeSpan WriteTimeout => Term / 3;
 
-    public bool IsIn(DiststoreEntry entry) => entry.Value.Span.SequenceEqual(Bytes.Span);
+    public bool IsValueOf(DiststoreEntry entry) => entry.Value.Span.SequenceEqual(Bytes.Span);
 
     /// <summary>Reads the term of another holder.</summary>
     /// <exception cref="InvalidOperationException">The value was not written by a lease.</exception>
-    public static TimeSpan TermIn(DiststoreEntry entry)
+    public static TimeSpan ReadTerm(DiststoreEntry entry)
     {
         try
         {
@@ -69,10 +70,10 @@ internal sealed class LeaseValue
     {
         ReadOptions options = ReadOptions.Strong with { Timeout = WriteTimeout };
         DiststoreEntry? entry = await client.GetAsync(Key, options, cancellationToken).ConfigureAwait(false);
-        return entry is not null && IsIn(entry) ? entry.Version : null;
+        return entry is not null && IsValueOf(entry) ? entry.Version : null;
     }
 
-    /// <summary>Deletes this value, so that another contender can begin. Another value stays.</summary>
+    /// <summary>Deletes this value, so that another contender can begin. Keeps the value of any other.</summary>
     /// <remarks>
     /// If the cluster does not respond, this does not throw. Another contender can then begin after the term.
     /// </remarks>
@@ -85,18 +86,19 @@ internal sealed class LeaseValue
             // A write that was canceled can still change the version.
             for (int attempt = 0; attempt < MaxDeleteAttempts; attempt++)
             {
-                if (
-                    (version ??= await ReadVersionAsync(client, CancellationToken.None).ConfigureAwait(false))
-                    is not { } own
-                )
+                version ??= await ReadVersionAsync(client, CancellationToken.None).ConfigureAwait(false);
+                if (version is not { } ownVersion)
                 {
                     return;
                 }
 
-                var options = new WriteOptions { Condition = WriteCondition.IfVersion(own), Timeout = WriteTimeout };
-                if (
-                    (await client.DeleteAsync(Key, options).ConfigureAwait(false)).Status != WriteStatus.ConditionFailed
-                )
+                var options = new WriteOptions
+                {
+                    Condition = WriteCondition.IfVersion(ownVersion),
+                    Timeout = WriteTimeout,
+                };
+                WriteResult result = await client.DeleteAsync(Key, options).ConfigureAwait(false);
+                if (result.Status != WriteStatus.ConditionFailed)
                 {
                     return;
                 }

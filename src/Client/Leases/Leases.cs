@@ -7,7 +7,7 @@ namespace Diststore.Client;
 /// </remarks>
 internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff backoff)
 {
-    /// <summary>The number of keys that a client watches for contenders. For further keys they poll.</summary>
+    /// <summary>The maximum number of keys that a client watches. Contenders for further keys poll.</summary>
     private const int MaxWatches = 32;
 
     // Timers treat a shorter delay as zero.
@@ -15,14 +15,19 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
 
     private readonly ContenderQueues _queues = new();
     private readonly LeaseSightings _sightings = new(time);
-    private int _signals;
+    private int _signalCount;
 
     /// <summary>Acquires a lease if no other holder has it.</summary>
     public async Task<DiststoreLease?> TryAcquireAsync(string key, TimeSpan term, CancellationToken cancellationToken)
     {
         var value = new LeaseValue(key, term);
         (WriteCondition? condition, _) = await ReadAsync(value, cancellationToken).ConfigureAwait(false);
-        return condition is null ? null : await WriteAsync(value, condition, cancellationToken).ConfigureAwait(false);
+        if (condition is null)
+        {
+            return null;
+        }
+
+        return await WriteAsync(value, condition, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Waits until the lease is acquired, also while the cluster does not respond.</summary>
@@ -39,8 +44,8 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
             catch (DiststoreException e) when (e is DiststoreOutcomeUnknownException or DiststoreUnavailableException)
             {
                 // The next read shows the outcome of a write.
-                await Task.Delay(backoff.GetDelay(attempt, addresses: 1, retryAfter: null), time, cancellationToken)
-                    .ConfigureAwait(false);
+                TimeSpan delay = backoff.GetDelay(attempt, addresses: 1, retryAfter: null);
+                await Task.Delay(delay, time, cancellationToken).ConfigureAwait(false);
             }
         }
     }
@@ -50,7 +55,7 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
         KeySignal? signal = null;
         try
         {
-            for (; ; )
+            while (true)
             {
                 (WriteCondition? condition, TimeSpan wait) = await ReadAsync(value, cancellationToken)
                     .ConfigureAwait(false);
@@ -64,14 +69,10 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
                 else if (signal is null)
                 {
                     string position = await client.GetPositionAsync(cancellationToken).ConfigureAwait(false);
+                    int signalCount = Interlocked.Increment(ref _signalCount);
+
                     // The next read shows what changed before this position.
-                    signal = new KeySignal(
-                        client,
-                        value.Key,
-                        position,
-                        time,
-                        isWatched: Interlocked.Increment(ref _signals) <= MaxWatches
-                    );
+                    signal = new KeySignal(client, value.Key, position, time, isWatched: signalCount <= MaxWatches);
                 }
                 else
                 {
@@ -83,7 +84,7 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
         {
             if (signal is not null)
             {
-                Interlocked.Decrement(ref _signals);
+                Interlocked.Decrement(ref _signalCount);
                 await signal.DisposeAsync().ConfigureAwait(false);
             }
         }
@@ -100,13 +101,18 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
             .ConfigureAwait(false);
         if (entry is null)
         {
-            return (WriteCondition.IfAbsent, default);
+            return (WriteCondition.IfAbsent, Wait: TimeSpan.Zero);
         }
 
-        // An earlier write of this contender was applied, but its response was lost.
-        bool isOwn = value.IsIn(entry);
+        // The value is this contender's own if an earlier write was applied, but its response was lost.
+        bool isOwn = value.IsValueOf(entry);
         TimeSpan wait = isOwn ? TimeSpan.Zero : _sightings.RemainingTerm(entry);
-        return wait > TimeSpan.Zero ? (null, wait) : (WriteCondition.IfVersion(entry.Version!.Value), default);
+        if (wait > TimeSpan.Zero)
+        {
+            return (Condition: null, wait);
+        }
+
+        return (WriteCondition.IfVersion(entry.Version!.Value), Wait: TimeSpan.Zero);
     }
 
     private async Task<DiststoreLease?> WriteAsync(
@@ -115,7 +121,7 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
         CancellationToken cancellationToken
     )
     {
-        long sent = time.GetTimestamp();
+        long sentAt = time.GetTimestamp();
         var options = new PutOptions
         {
             Condition = condition,
@@ -129,7 +135,7 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
         }
         catch (OperationCanceledException)
         {
-            // The write may have been applied. Without a holder, the next contender would wait for the whole term.
+            // The write may have been applied. If its value stayed, the next contender would wait for the whole term.
             _ = value.TryDeleteAsync(client, version: null);
             throw;
         }
@@ -140,6 +146,6 @@ internal sealed class Leases(DiststoreClient client, TimeProvider time, Backoff 
         }
 
         _sightings.Forget(value.Key);
-        return new DiststoreLease(client, time, value, result.Version!.Value, sent);
+        return new DiststoreLease(client, time, value, result.Version!.Value, sentAt);
     }
 }

@@ -25,7 +25,9 @@ public sealed record Change
     /// <summary>The kind of change.</summary>
     public required ChangeKind Kind { get; init; }
 
-    /// <summary>The id to resume after, or null in the events from <see cref="ChangeKind.Reset"/> on.</summary>
+    /// <summary>
+    /// The id to resume after. Null for a <see cref="ChangeKind.Reset"/> and the entries that follow it.
+    /// </summary>
     public string? Id { get; init; }
 
     /// <summary>The key, or an empty string if the event has none.</summary>

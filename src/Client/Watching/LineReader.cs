@@ -17,13 +17,14 @@ internal sealed class LineReader(Stream stream, int maxBytes)
     /// <exception cref="LineTooLongException">The line exceeds the maximum length.</exception>
     public async ValueTask<ReadOnlyMemory<byte>?> ReadAsync(CancellationToken cancellationToken)
     {
-        for (int seen = _start; ; )
+        int searchFrom = _start;
+        while (true)
         {
-            int length = _buffer.AsSpan(seen, _end - seen).IndexOf((byte)'\n');
-            if (length >= 0)
+            int lineFeed = Array.IndexOf(_buffer, (byte)'\n', searchFrom, _end - searchFrom);
+            if (lineFeed >= 0)
             {
-                ReadOnlyMemory<byte> line = _buffer.AsMemory(_start, seen + length - _start);
-                _start = seen + length + 1;
+                ReadOnlyMemory<byte> line = _buffer.AsMemory(_start, lineFeed - _start);
+                _start = lineFeed + 1;
                 return line;
             }
 
@@ -35,11 +36,16 @@ internal sealed class LineReader(Stream stream, int maxBytes)
             }
 
             EnsureSpace();
-            seen = _end;
+            searchFrom = _end;
             int read = await stream.ReadAsync(_buffer.AsMemory(_end), cancellationToken).ConfigureAwait(false);
             if (read == 0)
             {
-                return _start == _end ? null : throw new EndOfStreamException("The response ends within a line.");
+                if (_start != _end)
+                {
+                    throw new EndOfStreamException("The response ends within a line.");
+                }
+
+                return null;
             }
 
             _end += read;
@@ -52,12 +58,12 @@ internal sealed class LineReader(Stream stream, int maxBytes)
         if (_start > 0)
         {
             // Releases the large buffer of a long line.
-            byte[] to =
-                buffered < InitialBufferBytes && _buffer.Length > InitialBufferBytes
-                    ? new byte[InitialBufferBytes]
-                    : _buffer;
-            _buffer.AsSpan(_start, buffered).CopyTo(to);
-            (_buffer, _start, _end) = (to, 0, buffered);
+            bool canShrink = buffered < InitialBufferBytes && _buffer.Length > InitialBufferBytes;
+            byte[] target = canShrink ? new byte[InitialBufferBytes] : _buffer;
+            _buffer.AsSpan(_start, buffered).CopyTo(target);
+            _buffer = target;
+            _start = 0;
+            _end = buffered;
         }
 
         if (_end == _buffer.Length)

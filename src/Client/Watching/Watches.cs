@@ -7,6 +7,7 @@ namespace Diststore.Client;
 internal sealed class Watches(CallRunner runner, Listings listings, DiststoreClientOptions options)
 {
     private const string Path = "/v1/changes";
+    private const int MaxTimeoutFactor = 1_000; // prevents an overflow
 
     private enum LineKind
     {
@@ -32,45 +33,44 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         long lastReceived = runner.Time.GetTimestamp();
         for (int attempt = 1; ; attempt++)
         {
-            (Connection? opened, Failure? failure) = await ConnectAsync(
-                    query,
-                    since,
-                    address,
-                    attempt,
-                    cancellationToken
-                )
+            Attempt<Connection> connecting = await ConnectAsync(query, since, address, attempt, cancellationToken)
                 .ConfigureAwait(false);
-            if (opened is { } connection)
+            Failure? failure = connecting.Failure;
+            if (connecting.Result.IsResult)
             {
+                Connection connection = connecting.Result.Value;
                 await using var _ = connection.ConfigureAwait(false);
-                for (LineKind kind = default; kind is not (LineKind.End or LineKind.Broken); )
+                while (true)
                 {
-                    (kind, Change? change, failure) = await connection
-                        .NextAsync(since, cancellationToken)
-                        .ConfigureAwait(false);
-                    if (kind is LineKind.End && !watch.Live)
+                    Line line = await connection.NextAsync(since, cancellationToken).ConfigureAwait(false);
+                    if (line.Kind is LineKind.End && !watch.Live)
                     {
                         yield break;
                     }
 
-                    if (kind is LineKind.End or LineKind.Broken)
+                    if (line.Kind is LineKind.End or LineKind.Broken)
                     {
-                        continue;
+                        failure = line.Failure;
+                        break;
                     }
 
-                    // The server is alive. Reset this before the yield, because the caller may take any time.
+                    // The server has responded, so the backoff starts over.
                     attempt = 0;
-                    if (kind == LineKind.Gone)
+                    if (line.Kind == LineKind.Gone)
                     {
-                        throw Gone(since);
+                        throw ChangesGoneError(since);
                     }
 
-                    since = change?.Id ?? since;
-                    if (change is not null && (kind == LineKind.Change || watch.ReportPositions))
+                    if (line.Change is { } change)
                     {
-                        yield return change;
+                        since = change.Id;
+                        if (line.Kind == LineKind.Change || watch.ReportPositions)
+                        {
+                            yield return change;
+                        }
                     }
 
+                    // This comes after the yield, so that the time that the caller takes does not count as silence.
                     lastReceived = runner.Time.GetTimestamp();
                 }
             }
@@ -80,7 +80,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
             TimeSpan silence = runner.Time.GetElapsedTime(lastReceived) + delay;
             if (silence >= WatchTimeout)
             {
-                throw Silent(silence, failure, runner.Endpoints[address], attempt);
+                throw SilenceError(silence, failure, runner.Endpoints[address], attempt);
             }
 
             await Task.Delay(delay, runner.Time, cancellationToken).ConfigureAwait(false);
@@ -108,7 +108,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
                 string? after = null;
                 do
                 {
-                    ListPage<Change> page = await ListAsync(watch, after, cancellationToken).ConfigureAwait(false);
+                    ListPage<Change> page = await ReadPageAsync(watch, after, cancellationToken).ConfigureAwait(false);
                     // The changes after the first page's id include all changes made while later pages are read.
                     since ??= page.Id;
                     foreach (Change put in page.Entries)
@@ -124,7 +124,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
             IAsyncEnumerator<Change> changes = WatchAsync(watch with { Since = since }, cancellationToken)
                 .GetAsyncEnumerator(cancellationToken);
             await using var _ = changes.ConfigureAwait(false);
-            while (await HasNextAsync(changes).ConfigureAwait(false))
+            while (await TryMoveNextAsync(changes).ConfigureAwait(false))
             {
                 attempt = 0;
                 yield return changes.Current;
@@ -136,26 +136,29 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         }
     }
 
-    public Task<bool> CanResumeAsync(string id, CancellationToken cancellationToken) =>
-        runner.RunAsync<bool>(
-            new Call("head_changes", HttpMethod.Head, $"{Path}?since={Keys.Escape(id)}", RetryCondition.Always),
-            // A response to HEAD has no body with a problem, only a status.
-            static (response, _, _) =>
-                new(
-                    response is { Status: 200 or 410, Node: not null }
-                        ? new ParsedResponse<bool>(response.Status == 200)
-                        : ParsedResponse<bool>.None
-                ),
-            cancellationToken
-        );
+    public Task<bool> CanResumeAsync(string id, CancellationToken cancellationToken)
+    {
+        var call = new Call("head_changes", HttpMethod.Head, $"{Path}?since={Keys.Escape(id)}", RetryCondition.Always);
+        return runner.RunAsync(call, Parse, cancellationToken);
+
+        // A response to HEAD has no body with a problem, only a status.
+        static ParsedResponse<bool> Parse(ServerResponse response, Problem? problem) =>
+            response.Status switch
+            {
+                200 when response.IsFromNode => new(true),
+                410 when response.IsFromNode => new(false),
+                _ => ParsedResponse<bool>.None,
+            };
+    }
 
     private static string Query(WatchOptions watch)
     {
         Check(watch);
-        return (watch.Live ? "" : "&live=false")
-            + (watch.IncludeValues ? "" : "&values=false")
-            + (watch.Key is { } key ? $"&key={Keys.Escape(key)}" : "")
-            + (watch.Prefix is { Length: > 0 } prefix ? $"&prefix={Keys.Escape(prefix)}" : "");
+        string live = watch.Live ? "" : "&live=false";
+        string values = watch.IncludeValues ? "" : "&values=false";
+        string key = watch.Key is null ? "" : $"&key={Keys.Escape(watch.Key)}";
+        string prefix = string.IsNullOrEmpty(watch.Prefix) ? "" : $"&prefix={Keys.Escape(watch.Prefix)}";
+        return live + values + key + prefix;
     }
 
     private static void Check(WatchOptions watch)
@@ -178,7 +181,8 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         }
     }
 
-    private static async ValueTask<bool> HasNextAsync(IAsyncEnumerator<Change> changes)
+    // Returns false if the next changes are no longer available.
+    private static async ValueTask<bool> TryMoveNextAsync(IAsyncEnumerator<Change> changes)
     {
         try
         {
@@ -190,13 +194,13 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         }
     }
 
-    private static DiststoreChangesGoneException Gone(string? since) =>
+    private static DiststoreChangesGoneException ChangesGoneError(string? since) =>
         new(
             $"The changes after '{since}' are no longer available. Read the current entries and watch from there.",
             since
         );
 
-    private static DiststoreUnavailableException Silent(
+    private static DiststoreUnavailableException SilenceError(
         TimeSpan silence,
         Failure? failure,
         Uri? address,
@@ -213,7 +217,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
     /// Reads a page of the current entries. Tries for as long as a watch does, which can be longer than a call may
     /// take.
     /// </summary>
-    private async Task<ListPage<Change>> ListAsync(
+    private async Task<ListPage<Change>> ReadPageAsync(
         WatchOptions watch,
         string? after,
         CancellationToken cancellationToken
@@ -221,12 +225,13 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
     {
         long started = runner.Time.GetTimestamp();
         TimeSpan remaining = WatchTimeout;
-        for (int attempts = 0; ; )
+        int attempts = 0;
+        while (true)
         {
             try
             {
                 TimeSpan timeout = remaining < options.Timeout ? remaining : options.Timeout;
-                return await listings.PageAsync(watch, after, timeout, cancellationToken).ConfigureAwait(false);
+                return await listings.ReadPageAsync(watch, after, timeout, cancellationToken).ConfigureAwait(false);
             }
             catch (DiststoreUnavailableException e)
             {
@@ -236,7 +241,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
                 remaining = WatchTimeout - silence;
                 if (remaining < Backoff.Min)
                 {
-                    throw Silent(silence, e.Failure, e.Address, attempts);
+                    throw SilenceError(silence, e.Failure, e.Address, attempts);
                 }
 
                 await Task.Delay(delay, runner.Time, cancellationToken).ConfigureAwait(false);
@@ -244,7 +249,7 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         }
     }
 
-    private async Task<(Connection? Connection, Failure? Failure)> ConnectAsync(
+    private async Task<Attempt<Connection>> ConnectAsync(
         string query,
         string? since,
         int address,
@@ -252,33 +257,34 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         CancellationToken cancellationToken
     )
     {
-        // The server may be slow for a reason that all addresses share.
-        TimeSpan limit = TimeSpan.FromTicks(
-            Math.Min(options.Timeout.Ticks, options.AttemptTimeout.Ticks * Math.Clamp(attempt, 1, 1000))
+        // The limit grows with each attempt, because all addresses may be slow for the same reason.
+        long grownTicks = options.AttemptTimeout.Ticks * Math.Clamp(attempt, 1, MaxTimeoutFactor);
+        TimeSpan limit = TimeSpan.FromTicks(Math.Min(options.Timeout.Ticks, grownTicks));
+        string parameters = since is null ? query : $"&since={Keys.Escape(since)}{query}";
+        string target = parameters.Length == 0 ? Path : $"{Path}?{parameters.TrimStart('&')}";
+        Call call = new Call("watch", HttpMethod.Get, target, RetryCondition.Always).WithHeader(
+            "Accept",
+            MediaTypes.JsonLines
         );
-        string parameters = (since is null ? "" : $"&since={Keys.Escape(since)}") + query;
-        Call call = new Call(
-            "watch",
-            HttpMethod.Get,
-            parameters.Length == 0 ? Path : $"{Path}?{parameters[1..]}",
-            RetryCondition.Always
-        ).WithHeader("Accept", MediaTypes.JsonLines);
+
         ClientInstruments.Operation operation = runner.Start(call);
-        (ParsedResponse<Connection> result, Failure? failure, int status) = await runner
-            .TryAsync<Connection>(call, new CallToken(), address, limit, ParseAsync, cancellationToken)
+        Attempt<Connection> result = await runner
+            .TryAsync(call, new CallBearerToken(), address, limit, ParseAsync, cancellationToken)
             .ConfigureAwait(false);
-        operation.Ended(runner.Endpoints[address], status == 0 ? null : status, failure?.ErrorType, failure?.Text);
-        return failure?.Kind is FailureKind.NotEvaluated or FailureKind.RejectedByPrimary
-            ? throw new DiststoreRequestException(
-                $"The watch at {runner.Endpoints[address]} was rejected: {failure.Text}",
-                failure.Cause
-            )
+        Failure? failure = result.Failure;
+        operation.Ended(runner.Endpoints[address], result.Status, failure?.ErrorType, failure?.Text);
+        if (failure?.Kind is FailureKind.NotEvaluated or FailureKind.RejectedByPrimary)
+        {
+            string message = $"The watch at {runner.Endpoints[address]} was rejected: {failure.Text}";
+            throw new DiststoreRequestException(message, failure.Cause)
             {
                 Failure = failure,
                 Address = runner.Endpoints[address],
                 Attempts = 1,
-            }
-            : (result.Value, failure);
+            };
+        }
+
+        return result;
 
         async ValueTask<ParsedResponse<Connection>> ParseAsync(
             ServerResponse response,
@@ -288,49 +294,47 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
         {
             if (problem?.Code == DiststoreProblem.Gone)
             {
-                throw Gone(since);
+                throw ChangesGoneError(since);
             }
 
-            if (
-                response.Status != 200
-                || response.ContentType?.StartsWith(MediaTypes.JsonLines, StringComparison.OrdinalIgnoreCase)
-                    is not true
-            )
+            bool isJsonLines =
+                response.ContentType?.StartsWith(MediaTypes.JsonLines, StringComparison.OrdinalIgnoreCase) == true;
+            if (response.Status != 200 || !isJsonLines)
             {
                 return ParsedResponse<Connection>.None;
             }
 
-            var stream = new TimedStream(
-                await response.OpenAsync(token).ConfigureAwait(false),
-                options.WatchIdleTimeout,
-                runner.Time
-            );
+            Stream body = await response.OpenAsync(token).ConfigureAwait(false);
+            var stream = new TimedStream(body, options.WatchIdleTimeout, runner.Time);
             return new(new Connection(stream, new LineReader(stream, options.MaxChangeBytes), response));
         }
     }
 
+    /// <summary>A line of a response, or the end of the response.</summary>
+    private readonly record struct Line(LineKind Kind, Change? Change = null, Failure? Failure = null);
+
     /// <summary>A response that is read line by line.</summary>
     private sealed class Connection(Stream stream, LineReader lines, ServerResponse response) : IAsyncDisposable
     {
-        public async ValueTask<(LineKind Kind, Change? Change, Failure? Failure)> NextAsync(
-            string? since,
-            CancellationToken cancellationToken
-        )
+        public async ValueTask<Line> NextAsync(string? since, CancellationToken cancellationToken)
         {
             try
             {
-                return await lines.ReadAsync(cancellationToken).ConfigureAwait(false) is { } line
-                    ? Read(line)
-                    : (LineKind.End, null, null);
+                if (await lines.ReadAsync(cancellationToken).ConfigureAwait(false) is not { } line)
+                {
+                    return new Line(LineKind.End);
+                }
+
+                return Parse(line);
             }
             catch (Exception e) when (e is LineTooLongException or JsonException or FormatException)
             {
-                // Every address would send the same.
+                // A retry would not help, because every address would send the same line.
                 throw new DiststoreResponseException($"The change after '{since}' cannot be read: {e.Message}", e);
             }
             catch (Exception e) when (!cancellationToken.IsCancellationRequested)
             {
-                return (LineKind.Broken, null, Failure.Of(e, isSent: true, isLate: false));
+                return new Line(LineKind.Broken, Failure: Failure.Of(e, isSent: true, isTimeout: false));
             }
             catch (Exception e) when (e is not OperationCanceledException)
             {
@@ -344,34 +348,39 @@ internal sealed class Watches(CallRunner runner, Listings listings, DiststoreCli
             response.Dispose();
         }
 
-        private static (LineKind Kind, Change? Change, Failure? Failure) Read(ReadOnlyMemory<byte> line)
+        private static Line Parse(ReadOnlyMemory<byte> line)
         {
             if (line.Span.Trim("\r "u8).IsEmpty)
             {
-                return (LineKind.KeepAlive, null, null);
+                return new Line(LineKind.KeepAlive);
             }
 
             EntryBody body = ApiJson.Parse(line.Span, ApiJson.Default.EntryBody);
             if (body.Gone)
             {
-                return (LineKind.Gone, null, null);
+                return new Line(LineKind.Gone);
             }
 
             string id = body.Id ?? throw EntryBody.Missing("id");
             if (body.Key is not { } key)
             {
-                return (LineKind.Position, new Change { Kind = ChangeKind.Position, Id = id }, null);
+                return new Line(LineKind.Position, new Change { Kind = ChangeKind.Position, Id = id });
             }
 
-            Change change = body.Deleted
-                ? new Change
+            if (body.Deleted)
+            {
+                var delete = new Change
                 {
                     Kind = ChangeKind.Delete,
+                    Id = id,
                     Key = key,
-                    Version = EntryVersion.OfText(body.Version),
-                }
-                : body.ToPut(node: null);
-            return (LineKind.Change, change with { Id = id }, null);
+                    Version = EntryVersion.ParseOrNull(body.Version),
+                };
+                return new Line(LineKind.Change, delete);
+            }
+
+            Change put = body.ToPut(node: null);
+            return new Line(LineKind.Change, put with { Id = id });
         }
     }
 }

@@ -22,8 +22,8 @@ public sealed class DiststoreTransaction
     /// <summary>Requires that the key has this version.</summary>
     public DiststoreTransaction IfVersion(string key, EntryVersion version)
     {
-        _ = version.ToEntityTag();
-        return Condition(new ConditionBody(key, Version: version.ToString()));
+        version.ThrowIfDefault();
+        return AddCondition(new ConditionBody(key, Version: version.ToString()));
     }
 
     /// <summary>
@@ -34,7 +34,7 @@ public sealed class DiststoreTransaction
     /// values.
     /// </remarks>
     public DiststoreTransaction IfValue(string key, ReadOnlyMemory<byte> value) =>
-        Condition(new ConditionBody(key, Value: value));
+        AddCondition(new ConditionBody(key, Value: value));
 
     /// <summary>Requires that the key has this text as its value, in UTF-8.</summary>
     public DiststoreTransaction IfValue(string key, string text)
@@ -44,10 +44,10 @@ public sealed class DiststoreTransaction
     }
 
     /// <summary>Requires that the key exists.</summary>
-    public DiststoreTransaction IfExists(string key) => Condition(new ConditionBody(key, Exists: true));
+    public DiststoreTransaction IfExists(string key) => AddCondition(new ConditionBody(key, Exists: true));
 
     /// <summary>Requires that the key does not exist.</summary>
-    public DiststoreTransaction IfAbsent(string key) => Condition(new ConditionBody(key, Exists: false));
+    public DiststoreTransaction IfAbsent(string key) => AddCondition(new ConditionBody(key, Exists: false));
 
     /// <summary>Stores bytes.</summary>
     public DiststoreTransaction Put(
@@ -55,7 +55,7 @@ public sealed class DiststoreTransaction
         ReadOnlyMemory<byte> value,
         string? contentType = null,
         Expiry expiry = default
-    ) => Operation(key, new OperationBody(Put: key, Value: value, ContentType: contentType), expiry);
+    ) => AddOperation(key, new OperationBody(Put: key, Value: value, ContentType: contentType), expiry);
 
     /// <summary>Stores text as UTF-8.</summary>
     public DiststoreTransaction Put(string key, string text, string? contentType = null, Expiry expiry = default)
@@ -65,20 +65,21 @@ public sealed class DiststoreTransaction
     }
 
     /// <summary>Deletes a key. A missing key is not a conflict.</summary>
-    public DiststoreTransaction Delete(string key) => Operation(key, new OperationBody(Delete: key));
+    public DiststoreTransaction Delete(string key) => AddOperation(key, new OperationBody(Delete: key));
 
     /// <summary>Adds to a 64-bit integer. A value that is not an integer is a conflict.</summary>
     public DiststoreTransaction Increment(string key, long by = 1, TimeSpan? expiryIfCreated = null)
     {
         Expiry expiry = expiryIfCreated is { } timeToLive ? Expiry.After(timeToLive) : Expiry.Never;
-        return Operation(key, new OperationBody(Add: key, By: by), expiry);
+        return AddOperation(key, new OperationBody(Add: key, By: by), expiry);
     }
 
     /// <summary>Changes or removes the expiry of a key. A missing key is a conflict.</summary>
     public DiststoreTransaction Touch(string key, Expiry expiry) =>
-        Operation(key, new OperationBody(Touch: key, Ttl: expiry == Expiry.Never ? "none" : null), expiry);
+        AddOperation(key, new OperationBody(Touch: key, Ttl: expiry == Expiry.Never ? "none" : null), expiry);
 
-    // Deterministic: the server compares the bodies of requests with the same idempotency key.
+    // The same transaction must give the same bytes, because the server compares the bodies of requests with the same
+    // idempotency key.
     internal byte[] ToJson()
     {
         if (_conditions.Count + _operations.Count == 0)
@@ -90,13 +91,13 @@ public sealed class DiststoreTransaction
         return JsonSerializer.SerializeToUtf8Bytes(request, ApiJson.Default.TransactionRequest);
     }
 
-    private DiststoreTransaction Condition(ConditionBody condition)
+    private DiststoreTransaction AddCondition(ConditionBody condition)
     {
         Add(_conditions, MaxConditions, _conditionKeys, condition.Key, condition);
         return this;
     }
 
-    private DiststoreTransaction Operation(string key, OperationBody operation, Expiry expiry = default)
+    private DiststoreTransaction AddOperation(string key, OperationBody operation, Expiry expiry = default)
     {
         if (expiry.Seconds is { } seconds)
         {

@@ -16,24 +16,18 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
     )
     {
         Expiry expiry = options?.Expiry ?? Expiry.Never;
-        string query =
-            expiry.Seconds is { } seconds ? $"?ttl={seconds}"
-            : expiry.Timestamp is { } time ? $"?expiresAt={Keys.Escape(time)}"
-            : "";
-        string target = EntryReads.KeyPath + Keys.ToSegment(key) + query;
+        string target = EntryReads.KeyPath + Keys.ToSegment(key) + ExpiryQuery(expiry);
         Call call = CreateCall("put", HttpMethod.Put, target, options, content, hasSingleUseBody, isLongRunning)
             .WithCondition(options?.Condition);
-        return RunAsync(
-            call,
-            static response =>
-                response.Status switch
-                {
-                    201 => WriteStatus.Created,
-                    204 => WriteStatus.Replaced,
-                    _ => null,
-                },
-            cancellationToken
-        );
+        return RunAsync(call, SuccessStatus, cancellationToken);
+
+        static WriteStatus? SuccessStatus(ServerResponse response) =>
+            response.Status switch
+            {
+                201 => WriteStatus.Created,
+                204 => WriteStatus.Replaced,
+                _ => null,
+            };
     }
 
     public Task<WriteResult> DeleteAsync(string key, WriteOptions? options, CancellationToken cancellationToken)
@@ -54,9 +48,7 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
         CancellationToken cancellationToken
     )
     {
-        string query = expiry.Timestamp is { } time
-            ? $"?expiresAt={Keys.Escape(time)}"
-            : $"?ttl={expiry.Seconds ?? "none"}";
+        string query = expiry == Expiry.Never ? "?ttl=none" : ExpiryQuery(expiry);
         Call call = CreateCall("touch", HttpMethod.Patch, EntryReads.KeyPath + Keys.ToSegment(key) + query, options)
             .WithCondition(options?.Condition);
         return RunAsync(
@@ -79,42 +71,7 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
             $"{EntryReads.KeyPath}{Keys.ToSegment(key)}?add={by}{timeToLive}"
         );
         Call call = CreateCall("add", HttpMethod.Post, target, options).WithCondition(options?.Condition);
-        return runner.RunAsync<IncrementResult>(
-            call,
-            async (response, problem, token) =>
-            {
-                switch (response.Status)
-                {
-                    case 200:
-                        string text = Encoding.ASCII.GetString(await response.ReadAsync(token).ConfigureAwait(false));
-                        session?.RecordWrite(response.Sequence);
-                        return new(
-                            new IncrementResult
-                            {
-                                Status = IncrementStatus.Incremented,
-                                Number = long.Parse(
-                                    text.AsSpan().TrimEnd('\n'),
-                                    NumberStyles.AllowLeadingSign,
-                                    CultureInfo.InvariantCulture
-                                ),
-                                Version = response.Version,
-                                Sequence = response.Sequence,
-                                IsReplayed = response.IsReplayed,
-                                Node = response.Node,
-                            }
-                        );
-                    case 412 when problem?.Code == DiststoreProblem.ConditionFailed:
-                        return new(
-                            new IncrementResult { Status = IncrementStatus.ConditionFailed, Node = response.Node }
-                        );
-                    case 409 when problem?.Code == DiststoreProblem.Conflict:
-                        return new(new IncrementResult { Status = IncrementStatus.NotANumber, Node = response.Node });
-                    default:
-                        return ParsedResponse<IncrementResult>.None;
-                }
-            },
-            cancellationToken
-        );
+        return runner.RunAsync(call, ParseIncrementAsync, cancellationToken);
     }
 
     public Task<TransactionResult> TransactAsync(
@@ -125,85 +82,124 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
     {
         byte[] body = transaction.ToJson();
         Call call = CreateCall("transaction", HttpMethod.Post, "/v1/transaction", options, () => ApiJson.Content(body));
-        return runner.RunAsync<TransactionResult>(
-            call,
-            async (response, problem, token) =>
-            {
-                switch (response.Status)
-                {
-                    case 200:
-                        TransactionResponse done = await response
-                            .ReadJsonAsync(ApiJson.Default.TransactionResponse, token)
-                            .ConfigureAwait(false);
-                        session?.RecordWrite(response.Sequence);
-                        return new(
-                            new TransactionResult
-                            {
-                                Status = TransactionStatus.Committed,
-                                Results = [.. ApiJson.WithoutNull(done.Results).Select(ToResult)],
-                                Sequence = response.Sequence,
-                                IsReplayed = response.IsReplayed,
-                                Node = response.Node,
-                            }
-                        );
-                    case 412 when problem?.Code == DiststoreProblem.ConditionFailed:
-                        return new(
-                            new TransactionResult
-                            {
-                                Status = TransactionStatus.ConditionFailed,
-                                FailedConditions = problem.Failed,
-                                Node = response.Node,
-                            }
-                        );
-                    case 409 when problem?.Code == DiststoreProblem.Conflict:
-                        return new(
-                            new TransactionResult
-                            {
-                                Status = TransactionStatus.Conflict,
-                                Detail = problem.Detail,
-                                Node = response.Node,
-                            }
-                        );
-                    default:
-                        return ParsedResponse<TransactionResult>.None;
-                }
-            },
-            cancellationToken
-        );
+        return runner.RunAsync(call, ParseTransactionAsync, cancellationToken);
     }
 
-    /// <summary>Deletes all keys with a prefix, or all keys. Servers take no idempotency key.</summary>
+    /// <summary>Deletes all keys with a prefix, or all keys. This route supports no idempotency key.</summary>
     public async Task<long> DeletePrefixAsync(string? prefix, CancellationToken cancellationToken)
     {
         string target = prefix is null ? "/v1/kv?all=yes" : $"/v1/kv?prefix={Keys.Escape(prefix)}";
         var call = new Call("delete_prefix", HttpMethod.Delete, target, RetryCondition.IfNothingDone);
-        for (long deleted = 0; ; )
+        long deleted = 0;
+        DeleteResponse page;
+        do
         {
-            (long count, bool more) = await runner
-                .RunAsync<(long, bool)>(
-                    call,
-                    async (response, _, token) =>
-                    {
-                        if (response.Status != 200)
-                        {
-                            return ParsedResponse<(long, bool)>.None;
-                        }
+            page = await runner.RunAsync(call, ParseDeletePrefixAsync, cancellationToken).ConfigureAwait(false);
+            deleted += page.Deleted;
+        } while (page.More);
 
-                        DeleteResponse page = await response
-                            .ReadJsonAsync(ApiJson.Default.DeleteResponse, token)
-                            .ConfigureAwait(false);
-                        session?.RecordWrite(response.Sequence);
-                        return new((page.Deleted, page.More));
-                    },
-                    cancellationToken
-                )
-                .ConfigureAwait(false);
-            deleted += count;
-            if (!more)
-            {
-                return deleted;
-            }
+        return deleted;
+    }
+
+    private async ValueTask<ParsedResponse<IncrementResult>> ParseIncrementAsync(
+        ServerResponse response,
+        Problem? problem,
+        CancellationToken token
+    )
+    {
+        switch (response.Status)
+        {
+            case 200:
+                byte[] body = await response.ReadAsync(token).ConfigureAwait(false);
+                session?.RecordWrite(response.Sequence);
+                string number = Encoding.ASCII.GetString(body).TrimEnd('\n');
+                var result = new IncrementResult
+                {
+                    Status = IncrementStatus.Incremented,
+                    Number = long.Parse(number, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture),
+                    Version = response.Version,
+                    Sequence = response.Sequence,
+                    IsReplayed = response.IsReplayed,
+                    Node = response.Node,
+                };
+                return new(result);
+            case 412 when problem?.Code == DiststoreProblem.ConditionFailed:
+                return new(new IncrementResult { Status = IncrementStatus.ConditionFailed, Node = response.Node });
+            case 409 when problem?.Code == DiststoreProblem.Conflict:
+                return new(new IncrementResult { Status = IncrementStatus.NotANumber, Node = response.Node });
+            default:
+                return ParsedResponse<IncrementResult>.None;
         }
+    }
+
+    private async ValueTask<ParsedResponse<TransactionResult>> ParseTransactionAsync(
+        ServerResponse response,
+        Problem? problem,
+        CancellationToken token
+    )
+    {
+        switch (response.Status)
+        {
+            case 200:
+                TransactionResponse body = await response
+                    .ReadJsonAsync(ApiJson.Default.TransactionResponse, token)
+                    .ConfigureAwait(false);
+                session?.RecordWrite(response.Sequence);
+                ApiJson.CheckNoNulls(body.Results);
+                var committed = new TransactionResult
+                {
+                    Status = TransactionStatus.Committed,
+                    Results = [.. body.Results.Select(ToResult)],
+                    Sequence = response.Sequence,
+                    IsReplayed = response.IsReplayed,
+                    Node = response.Node,
+                };
+                return new(committed);
+            case 412 when problem?.Code == DiststoreProblem.ConditionFailed:
+                var conditionFailed = new TransactionResult
+                {
+                    Status = TransactionStatus.ConditionFailed,
+                    FailedConditions = problem.Failed,
+                    Node = response.Node,
+                };
+                return new(conditionFailed);
+            case 409 when problem?.Code == DiststoreProblem.Conflict:
+                var conflict = new TransactionResult
+                {
+                    Status = TransactionStatus.Conflict,
+                    Detail = problem.Detail,
+                    Node = response.Node,
+                };
+                return new(conflict);
+            default:
+                return ParsedResponse<TransactionResult>.None;
+        }
+    }
+
+    private async ValueTask<ParsedResponse<DeleteResponse>> ParseDeletePrefixAsync(
+        ServerResponse response,
+        Problem? problem,
+        CancellationToken token
+    )
+    {
+        if (response.Status != 200)
+        {
+            return ParsedResponse<DeleteResponse>.None;
+        }
+
+        DeleteResponse page = await response.ReadJsonAsync(ApiJson.Default.DeleteResponse, token).ConfigureAwait(false);
+        session?.RecordWrite(response.Sequence);
+        return new(page);
+    }
+
+    private static string ExpiryQuery(Expiry expiry)
+    {
+        if (expiry.Seconds is { } seconds)
+        {
+            return $"?ttl={seconds}";
+        }
+
+        return expiry.Timestamp is { } time ? $"?expiresAt={Keys.Escape(time)}" : "";
     }
 
     private static Call CreateCall(
@@ -217,57 +213,65 @@ internal sealed class EntryWrites(CallRunner runner, Session? session)
     )
     {
         string? key = IdempotencyKeys.Of(options);
-        return new Call(operation, method, target, key is null ? RetryCondition.IfNothingDone : RetryCondition.WithKey)
+        bool isGeneratedKey = key is not null && options?.IdempotencyKey is null;
+        RetryCondition retryCondition = key is null ? RetryCondition.IfNothingDone : RetryCondition.WithKey;
+        return new Call(operation, method, target, retryCondition)
         {
             Content = content,
             HasSingleUseBody = hasSingleUseBody,
             IsLongRunning = isLongRunning,
             IdempotencyKey = key,
 
-            // The client does not retry a single-use body. The key is then only for the caller.
-            HasShortLivedKey = key is not null && options?.IdempotencyKey is null && !hasSingleUseBody,
+            // The client cannot retry a single-use body. The key must then last, so that the caller can repeat the
+            // call.
+            HasShortLivedKey = isGeneratedKey && !hasSingleUseBody,
             Timeout = options?.Timeout,
         };
     }
 
     private static OperationResult ToResult(ResultBody result) =>
-        new(result.Key, EntryVersion.OfText(result.Version), result.Number);
+        new(result.Key, EntryVersion.ParseOrNull(result.Version), result.Number);
 
     private Task<WriteResult> RunAsync(
         Call call,
-        Func<ServerResponse, WriteStatus?> parse,
+        Func<ServerResponse, WriteStatus?> successStatus,
         CancellationToken cancellationToken
-    ) =>
-        runner.RunAsync<WriteResult>(
-            call,
-            (response, problem, _) =>
+    )
+    {
+        return runner.RunAsync(call, Parse, cancellationToken);
+
+        ParsedResponse<WriteResult> Parse(ServerResponse response, Problem? problem)
+        {
+            // A proxy may have responded. Only a node knows the outcome.
+            if (!response.IsFromNode)
             {
-                // A proxy may have responded. Only a node knows the outcome.
-                WriteStatus? status = response.Node is null
-                    ? null
-                    : parse(response)
-                        ?? problem?.Code switch
-                        {
-                            DiststoreProblem.ConditionFailed => WriteStatus.ConditionFailed,
-                            DiststoreProblem.NoSuchKey => WriteStatus.NotFound,
-                            _ => null,
-                        };
-                session?.RecordWrite(status is null ? null : response.Sequence);
-                return new(
-                    status is null
-                        ? ParsedResponse<WriteResult>.None
-                        : new ParsedResponse<WriteResult>(
-                            new WriteResult
-                            {
-                                Status = status.Value,
-                                Version = status == WriteStatus.Deleted ? null : response.Version,
-                                Sequence = response.Sequence,
-                                IsReplayed = response.IsReplayed,
-                                Node = response.Node,
-                            }
-                        )
-                );
-            },
-            cancellationToken
-        );
+                return ParsedResponse<WriteResult>.None;
+            }
+
+            WriteStatus? status = successStatus(response) ?? RefusalStatus(problem);
+            if (status is null)
+            {
+                return ParsedResponse<WriteResult>.None;
+            }
+
+            session?.RecordWrite(response.Sequence);
+            var result = new WriteResult
+            {
+                Status = status.Value,
+                Version = status == WriteStatus.Deleted ? null : response.Version,
+                Sequence = response.Sequence,
+                IsReplayed = response.IsReplayed,
+                Node = response.Node,
+            };
+            return new(result);
+        }
+    }
+
+    private static WriteStatus? RefusalStatus(Problem? problem) =>
+        problem?.Code switch
+        {
+            DiststoreProblem.ConditionFailed => WriteStatus.ConditionFailed,
+            DiststoreProblem.NoSuchKey => WriteStatus.NotFound,
+            _ => null,
+        };
 }

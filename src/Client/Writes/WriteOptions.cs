@@ -58,7 +58,11 @@ public sealed record TransactionOptions : WriteCallOptions;
 /// <summary>A condition on the key of a write. The primary evaluates it in the order of all writes.</summary>
 public sealed record WriteCondition
 {
-    private WriteCondition(string header, string value) => (Header, Value) = (header, value);
+    private WriteCondition(string header, string value)
+    {
+        Header = header;
+        Value = value;
+    }
 
     /// <summary>The key does not exist.</summary>
     public static WriteCondition IfAbsent { get; } = new("If-None-Match", "*");

@@ -69,10 +69,15 @@ public sealed record IncrementResult
     /// <exception cref="InvalidOperationException">The increment was not applied.</exception>
     public long Number
     {
-        get =>
-            Status == IncrementStatus.Incremented
-                ? _number
-                : throw new InvalidOperationException($"The increment was not applied: {Status}.");
+        get
+        {
+            if (Status != IncrementStatus.Incremented)
+            {
+                throw new InvalidOperationException($"The increment was not applied: {Status}.");
+            }
+
+            return _number;
+        }
         init => _number = value;
     }
 
