@@ -27,8 +27,18 @@ internal sealed class Arguments
         _values[name].LastOrDefault() ?? throw new ArgumentException($"--{name} is missing");
 
     /// <summary>Returns the number of a name, or the default.</summary>
-    public int Number(string name, int defaultValue) =>
-        _values[name].LastOrDefault() is not { } text ? defaultValue
-        : int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int number) ? number
-        : throw new ArgumentException($"--{name} takes a number, not {text}");
+    public int Number(string name, int defaultValue)
+    {
+        if (_values[name].LastOrDefault() is not { } text)
+        {
+            return defaultValue;
+        }
+
+        if (!int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int number))
+        {
+            throw new ArgumentException($"--{name} takes a number, not {text}");
+        }
+
+        return number;
+    }
 }

@@ -9,7 +9,7 @@ namespace Diststore.Cli;
 /// <summary>All commands, in the order of <c>--help</c>. Each is a type in the folder <c>Commands</c>.</summary>
 internal static class CommandLine
 {
-    private static readonly (string Name, Func<SharedOptions, Terminal, ExampleCommand> Make)[] Commands =
+    private static readonly (string Name, Func<SharedOptions, Terminal, CliCommand> Create)[] Commands =
     [
         ("get", static (shared, terminal) => new GetCommand(shared, terminal)),
         ("put", static (shared, terminal) => new PutCommand(shared, terminal)),
@@ -39,7 +39,7 @@ internal static class CommandLine
         ParseResult parsed = Parse(args, terminal);
         if (FindError(parsed) is { } error)
         {
-            terminal.Report($"{error} See: diststore {parsed.CommandResult.Path()}--help");
+            terminal.Report($"{error} See: {FullName(parsed.CommandResult)} --help");
             return Task.FromResult(ExitCode.Usage);
         }
 
@@ -49,7 +49,7 @@ internal static class CommandLine
             EnableDefaultExceptionHandler = false,
             Output = terminal.Text,
             Error = terminal.Error,
-            ProcessTerminationTimeout = terminal.IsOfProcess ? TimeSpan.FromSeconds(10) : null,
+            ProcessTerminationTimeout = terminal.IsProcessConsole ? TimeSpan.FromSeconds(10) : null,
         };
         return parsed.InvokeAsync(configuration, cancellationToken);
     }
@@ -59,28 +59,43 @@ internal static class CommandLine
     {
         // An argument that begins with @ is a key or a value, not a response file.
         var configuration = new ParserConfiguration { ResponseFileTokenReplacer = null };
-        return Root(terminal, args.FirstOrDefault()).Parse(args, configuration);
+        return CreateRoot(terminal, args.FirstOrDefault()).Parse(args, configuration);
     }
 
     /// <summary>Returns the error in a command line, or null if there is none or help was requested.</summary>
-    public static string? FindError(ParseResult parsed) =>
-        parsed.Action is not ParseErrorAction && parsed.Action != parsed.CommandResult.Command.Action ? null
-        : FindUnknownOption(parsed) is { } word
-            ? $"'{word}' is not an option of this command. Put keys and values that begin with a dash after --."
-        : parsed.CommandResult.Command is RootCommand && parsed.UnmatchedTokens is [var unknown, ..]
-            ? $"There is no command or option '{unknown}'."
-        : parsed.Errors is [var first, ..] ? first.Message
-        : null;
+    public static string? FindError(ParseResult parsed)
+    {
+        bool runsCommand = parsed.Action == parsed.CommandResult.Command.Action;
+        if (!runsCommand && parsed.Action is not ParseErrorAction)
+        {
+            return null; // help, the version or a completion was requested
+        }
 
-    /// <summary>Returns the program with all commands, or only with the first argument's one.</summary>
-    public static RootCommand Root(Terminal terminal, string? first = null)
+        if (FindUnknownOption(parsed) is { } word)
+        {
+            return $"'{word}' is not an option of this command. Put keys and values that begin with a dash after --.";
+        }
+
+        if (parsed.CommandResult.Command is RootCommand && parsed.UnmatchedTokens.Count > 0)
+        {
+            return $"There is no command or option '{parsed.UnmatchedTokens[0]}'.";
+        }
+
+        return parsed.Errors.Count > 0 ? parsed.Errors[0].Message : null;
+    }
+
+    /// <summary>Creates the root command. If the first argument names a command, only that one is added.</summary>
+    public static RootCommand CreateRoot(Terminal terminal, string? firstArgument = null)
     {
         var shared = new SharedOptions();
         var root = new RootCommand("Read, write and operate a Diststore cluster.");
-        int named = Array.FindIndex(Commands, command => command.Name == first);
-        foreach ((_, Func<SharedOptions, Terminal, ExampleCommand> make) in named < 0 ? Commands : [Commands[named]])
+        bool namesCommand = Array.Exists(Commands, command => command.Name == firstArgument);
+        foreach (var command in Commands)
         {
-            root.Subcommands.Add(make(shared, terminal));
+            if (!namesCommand || command.Name == firstArgument)
+            {
+                root.Subcommands.Add(command.Create(shared, terminal));
+            }
         }
 
         shared.AddTo(root);
@@ -88,7 +103,11 @@ internal static class CommandLine
         return root;
     }
 
-    // The parser would take it for a key, a value or a prefix. Negative numbers are allowed.
+    // Returns the words that run a command, such as "diststore get".
+    private static string FullName(CommandResult command) =>
+        command.Parent is CommandResult parent ? $"{FullName(parent)} {command.Command.Name}" : "diststore";
+
+    // The parser would take an unknown option for a key, a value or a prefix.
     private static string? FindUnknownOption(ParseResult parsed)
     {
         foreach (Token token in parsed.Tokens)
@@ -98,16 +117,24 @@ internal static class CommandLine
                 break;
             }
 
-            if (
-                token.Value is ['-', var second, ..]
-                && (second == '-' || char.IsAsciiLetter(second))
-                && parsed.CommandResult.Tokens.Contains(token)
-            )
+            bool isParsedAsArgument = parsed.CommandResult.Tokens.Contains(token);
+            if (isParsedAsArgument && LooksLikeOption(token.Value))
             {
                 return token.Value;
             }
         }
 
         return null;
+    }
+
+    // A negative number does not look like an option.
+    private static bool LooksLikeOption(string word)
+    {
+        if (word.Length < 2 || word[0] != '-')
+        {
+            return false;
+        }
+
+        return word[1] == '-' || char.IsAsciiLetter(word[1]);
     }
 }

@@ -1,10 +1,10 @@
 using Diststore.Cli;
 using Diststore.Cli.Invocation;
 
-using Terminal terminal = Terminal.OfProcess();
-if (ArgumentBytes.Problem(args) is { } problem)
+using Terminal terminal = Terminal.FromConsole();
+if (ArgumentBytes.FindError(args) is { } error)
 {
-    terminal.Report(problem);
+    terminal.Report(error);
     return ExitCode.Usage;
 }
 

@@ -49,65 +49,80 @@ internal sealed class BackupCommand : ClusterCommand
         CancellationToken cancellationToken
     )
     {
-        string given = parsed.GetRequiredValue(_file);
+        string path = parsed.GetRequiredValue(_file);
         int? keep = parsed.GetValue(_keep);
         if (parsed.GetValue(_verify))
         {
-            return keep is null && !parsed.GetValue(_overwrite)
-                ? await VerifyAsync(given, OutputOf(parsed), cancellationToken)
-                : throw new UsageException("--verify cannot be combined with --keep or --overwrite");
+            if (keep is not null || parsed.GetValue(_overwrite))
+            {
+                throw new UsageException("--verify cannot be combined with --keep or --overwrite");
+            }
+
+            return await VerifyAsync(path, OutputOf(parsed), cancellationToken);
         }
 
-        bool isFolder = Directory.Exists(given) || Path.EndsInDirectorySeparator(given);
+        bool isFolder = Directory.Exists(path) || Path.EndsInDirectorySeparator(path);
         if (keep is < 1 || (keep is not null && !isFolder))
         {
             throw new UsageException("--keep needs a number from 1 on, and a folder");
         }
 
-        string file = isFolder ? BackupFolder.FileAt(given, TimeProvider.System.GetUtcNow()) : given;
+        string file = isFolder ? BackupFolder.FileAt(path, TimeProvider.System.GetUtcNow()) : path;
         long bytes;
-        if (await FileNames.OpenOutputAsync(Terminal, file, cancellationToken) is { } stream)
+        Stream? stream = await FileNames.OpenOutputAsync(Terminal, file, cancellationToken);
+        if (stream == Terminal.Output)
         {
-            await using Stream? opened = stream == Terminal.Output ? null : stream;
-            bytes = await DownloadAsync(client, stream, cancellationToken);
-            if (opened is null)
+            // Prints no summary, because it would become a part of the backup.
+            await DownloadAsync(client, stream, cancellationToken);
+            return ExitCode.Success;
+        }
+
+        if (stream is not null)
+        {
+            await using (stream)
             {
-                return ExitCode.Success;
+                bytes = await DownloadAsync(client, stream, cancellationToken);
             }
         }
         else
         {
             file = Path.GetFullPath(file);
-            bool overwrites = parsed.GetValue(_overwrite);
-            if (!overwrites && File.Exists(FileNames.Follow(file))) // a link may lead to a new file
+            bool overwrite = parsed.GetValue(_overwrite);
+            if (!overwrite && File.Exists(FileNames.FollowLinks(file))) // a link may lead to a new file
             {
                 throw new UsageException($"{file} exists; use --overwrite to replace it");
             }
 
             await using var target = new AtomicFile(file);
             bytes = await DownloadAsync(client, target.Content, cancellationToken);
-            target.Complete(overwrites);
+            target.Complete(overwrite);
         }
 
-        (IReadOnlyList<string> deleted, int later) = keep is { } count
-            ? BackupFolder.Rotate(file, count, TimeProvider.System.GetUtcNow())
-            : ([], 0);
-        if (later > 0)
-        {
-            Terminal.Report(
-                $"{later} backups have a later date than {file}. A clock was wrong, so they were neither counted nor deleted"
-            );
-        }
-
+        IReadOnlyList<string> deleted = keep is { } count ? DeleteOldBackups(file, count) : [];
+        string deletedText = deleted.Count > 0 ? $"; {deleted.Count} older deleted" : "";
         await Terminal.Text.WriteLineAsync(
             OutputOf(parsed) switch
             {
                 OutputKind.Json => CliJson.Line(new BackupOutput(file, bytes, deleted)),
                 OutputKind.Plain => file,
-                _ => $"{file}: {Bytes.Text(bytes)}{(deleted.Count > 0 ? $"; {deleted.Count} older deleted" : "")}",
+                _ => $"{file}: {Bytes.Text(bytes)}{deletedText}",
             }
         );
         return ExitCode.Success;
+    }
+
+    private IReadOnlyList<string> DeleteOldBackups(string newestFile, int keep)
+    {
+        RotationResult rotation = BackupFolder.Rotate(newestFile, keep, TimeProvider.System.GetUtcNow());
+        if (rotation.FutureDated > 0)
+        {
+            Terminal.Report(
+                $"{rotation.FutureDated} backups have a later date than {newestFile}. "
+                    + "A clock was wrong, so they were neither counted nor deleted"
+            );
+        }
+
+        return rotation.Deleted;
     }
 
     private async Task<int> VerifyAsync(string file, OutputKind output, CancellationToken cancellationToken)

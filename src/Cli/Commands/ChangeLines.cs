@@ -6,19 +6,34 @@ namespace Diststore.Cli.Commands;
 /// <summary>Formats changes as lines.</summary>
 internal static class ChangeLines
 {
-    public static string Of(Change change, OutputKind output)
-    {
-        string key = EscapedText.Of(change.Key);
-        return output switch
+    public static string Format(Change change, OutputKind output) =>
+        output switch
         {
             OutputKind.Json => Json(change),
-            OutputKind.Plain => $"{change.Id}\t{Kind(change)}\t{change.Version}\t{key}" + Value("\t", int.MaxValue),
-            _ => $"{Kind(change), -6}  {change.Version?.ToString(), -12}  {key}"
-                + Value("  ", EscapedText.ShownCharacters),
+            OutputKind.Plain => Plain(change),
+            _ => TableRow(change),
         };
 
-        string Value(string separator, int max) =>
-            change.Entry is { } entry ? separator + EscapedText.Of(entry.Value.Span, max) : "";
+    private static string Plain(Change change)
+    {
+        string line = $"{change.Id}\t{Kind(change)}\t{change.Version}\t{EscapedText.Of(change.Key)}";
+        if (change.Entry is null)
+        {
+            return line;
+        }
+
+        return $"{line}\t{EscapedText.Of(change.Entry.Value.Span)}";
+    }
+
+    private static string TableRow(Change change)
+    {
+        string line = $"{Kind(change), -6}  {change.Version?.ToString(), -12}  {EscapedText.Of(change.Key)}";
+        if (change.Entry is null)
+        {
+            return line;
+        }
+
+        return $"{line}  {EscapedText.Of(change.Entry.Value.Span, EscapedText.ShownCharacters)}";
     }
 
     private static string Kind(Change change) => change.Kind == ChangeKind.Delete ? "delete" : "put";

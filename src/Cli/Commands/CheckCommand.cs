@@ -8,10 +8,10 @@ using Diststore.Client;
 namespace Diststore.Cli.Commands;
 
 /// <summary>Checks the health of a cluster for monitoring. Always exits with a <see cref="HealthLevel"/>.</summary>
-internal sealed class CheckCommand : ExampleCommand
+internal sealed class CheckCommand : CliCommand
 {
-    private const double CallSeconds = 8; // monitoring usually gives up after 10
-    private static readonly TimeSpan Pause = TimeSpan.FromSeconds(1);
+    private const double CallTimeoutSeconds = 8; // monitoring systems usually give up after 10 seconds
+    private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(1);
 
     private readonly SharedOptions _shared;
     private readonly Option<int> _masters = new("--masters")
@@ -31,7 +31,8 @@ internal sealed class CheckCommand : ExampleCommand
     private readonly Option<string?> _wait = new("--wait")
     {
         Description =
-            "Repeat the check until the cluster is healthy, for at most this time: seconds, or a number with s, m, h or d.",
+            "Repeat the check until the cluster is healthy, for at most this time: "
+            + "seconds, or a number with s, m, h or d.",
         HelpName = "TIME",
     };
 
@@ -59,42 +60,7 @@ internal sealed class CheckCommand : ExampleCommand
         Health health;
         try
         {
-            int masters = parsed.GetValue(_masters);
-            string given = parsed.GetValue(_nodes) ?? "1";
-            string[] names = int.TryParse(
-                given,
-                NumberStyles.AllowLeadingSign,
-                CultureInfo.InvariantCulture,
-                out int nodes
-            )
-                ? []
-                : given.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
-            if (masters is not (1 or 2) || (names.Length == 0 && nodes < 1))
-            {
-                throw new UsageException("--masters must be 1 or 2, --nodes a positive number or names");
-            }
-
-            TimeSpan wait = parsed.GetValue(_wait) is { } time ? Durations.Parse(time) : TimeSpan.Zero;
-            long began = Stopwatch.GetTimestamp();
-            using DiststoreClient client = _shared.ClientOf(parsed, Terminal, CallSeconds);
-            health = await CheckAsync();
-            while (health.Level != HealthLevel.Ok && Stopwatch.GetElapsedTime(began) < wait)
-            {
-                await Task.Delay(Pause, TimeProvider.System, cancellationToken);
-                health = await CheckAsync();
-            }
-
-            async Task<Health> CheckAsync()
-            {
-                try
-                {
-                    return Health.Of(await client.Cluster.GetAsync(cancellationToken), masters, nodes, names);
-                }
-                catch (DiststoreException exception)
-                {
-                    return HealthOf(exception);
-                }
-            }
+            health = await CheckUntilHealthyAsync(parsed, cancellationToken);
         }
         catch (Exception exception)
         {
@@ -102,20 +68,76 @@ internal sealed class CheckCommand : ExampleCommand
             health = HealthOf(exception);
         }
 
-        await Terminal.Text.WriteLineAsync(
-            _shared.OutputOf(parsed, Terminal) == OutputKind.Json
-                ? CliJson.Line(new CheckOutput(health.Level.ToString().ToLowerInvariant(), health.Findings))
-                : health.Summary
-        );
+        bool isJson = _shared.OutputOf(parsed, Terminal) == OutputKind.Json;
+        var json = new CheckOutput(health.Level.ToString().ToLowerInvariant(), health.Findings);
+        await Terminal.Text.WriteLineAsync(isJson ? CliJson.Line(json) : health.Summary);
         return (int)health.Level;
     }
 
-    // A node that waits says what it needs. The address and the number of attempts would only hide that.
-    private static Health HealthOf(Exception exception)
+    // Returns the last result if the time of --wait has passed.
+    private async Task<Health> CheckUntilHealthyAsync(ParseResult parsed, CancellationToken cancellationToken)
     {
-        string? reason = exception is DiststoreUnavailableException { Detail: { } detail }
-            ? detail
-            : Failures.Of(exception)?.Message;
-        return new(HealthLevel.Critical, [(reason ?? exception.Message).TrimEnd('.')]);
+        ExpectedCluster expected = ParseExpectedCluster(parsed);
+        TimeSpan wait = parsed.GetValue(_wait) is { } time ? Durations.Parse(time) : TimeSpan.Zero;
+        long began = Stopwatch.GetTimestamp();
+        using DiststoreClient client = _shared.CreateClient(parsed, Terminal, CallTimeoutSeconds);
+        Health health = await CheckOnceAsync(client, expected, cancellationToken);
+        while (health.Level != HealthLevel.Ok && Stopwatch.GetElapsedTime(began) < wait)
+        {
+            await Task.Delay(CheckInterval, TimeProvider.System, cancellationToken);
+            health = await CheckOnceAsync(client, expected, cancellationToken);
+        }
+
+        return health;
+    }
+
+    private ExpectedCluster ParseExpectedCluster(ParseResult parsed)
+    {
+        int masters = parsed.GetValue(_masters);
+        string nodes = parsed.GetValue(_nodes) ?? "1";
+        string[] names = [];
+        if (!int.TryParse(nodes, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out int count))
+        {
+            names = nodes.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
+        }
+
+        bool hasNodes = count > 0 || names.Length > 0;
+        if (masters is not (1 or 2) || !hasNodes)
+        {
+            throw new UsageException("--masters must be 1 or 2, --nodes a positive number or names");
+        }
+
+        return new ExpectedCluster(masters, count, names);
+    }
+
+    private static async Task<Health> CheckOnceAsync(
+        DiststoreClient client,
+        ExpectedCluster expected,
+        CancellationToken cancellationToken
+    )
+    {
+        try
+        {
+            ClusterState state = await client.Cluster.GetAsync(cancellationToken);
+            return Health.Of(state, expected);
+        }
+        catch (DiststoreException exception)
+        {
+            return HealthOf(exception);
+        }
+    }
+
+    private static Health HealthOf(Exception exception) =>
+        new(HealthLevel.Critical, [ReasonOf(exception).TrimEnd('.')]);
+
+    private static string ReasonOf(Exception exception)
+    {
+        // A node that is not ready explains why. The full message would bury that under the address and the attempts.
+        if (exception is DiststoreUnavailableException { Detail: { } detail })
+        {
+            return detail;
+        }
+
+        return Failures.Of(exception)?.Message ?? exception.Message;
     }
 }

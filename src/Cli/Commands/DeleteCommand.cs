@@ -45,7 +45,8 @@ internal sealed class DeleteCommand : ClusterCommand
         string? key = parsed.GetValue(_key);
         string? prefix = parsed.GetValue(_prefix);
         bool all = parsed.GetValue(_all);
-        if ((key is null ? 0 : 1) + (prefix is null ? 0 : 1) + (all ? 1 : 0) != 1)
+        bool[] selectors = [key is not null, prefix is not null, all];
+        if (selectors.Count(static isGiven => isGiven) != 1)
         {
             throw new UsageException("give exactly one of KEY, --prefix and --all");
         }
@@ -56,12 +57,8 @@ internal sealed class DeleteCommand : ClusterCommand
             {
                 Condition = WriteConditions.Of(ifAbsent: false, parsed.GetValue(_ifVersion)),
             };
-            return await Results.PrintAsync(
-                Terminal,
-                OutputOf(parsed),
-                key,
-                await client.DeleteAsync(key, options, cancellationToken)
-            );
+            WriteResult result = await client.DeleteAsync(key, options, cancellationToken);
+            return await Results.PrintAsync(Terminal, OutputOf(parsed), key, result);
         }
 
         if (parsed.GetValue(_ifVersion) is not null)
@@ -71,24 +68,24 @@ internal sealed class DeleteCommand : ClusterCommand
 
         if (!parsed.GetValue(_yes))
         {
-            KeyCount count = await client.CountAsync(prefix ?? "", null, cancellationToken);
+            KeyCount count = await client.CountAsync(prefix ?? "", options: null, cancellationToken);
             string which = all ? "of the cluster" : $"with the prefix '{prefix}'";
-            if (
-                !await Prompts.ConfirmAsync(
-                    Terminal,
-                    $"Delete all {count.Keys:N0} keys {which}?",
-                    "--yes",
-                    cancellationToken
-                )
-            )
+            string question = $"Delete all {count.Keys:N0} keys {which}?";
+            if (!await Prompts.ConfirmAsync(Terminal, question, "--yes", cancellationToken))
             {
                 return ExitCode.Negative;
             }
         }
 
-        long deleted = all
-            ? await client.DeleteAllAsync(cancellationToken)
-            : await client.DeletePrefixAsync(prefix!, cancellationToken);
+        long deleted;
+        if (all)
+        {
+            deleted = await client.DeleteAllAsync(cancellationToken);
+        }
+        else
+        {
+            deleted = await client.DeletePrefixAsync(prefix!, cancellationToken);
+        }
         await Terminal.Text.WriteLineAsync(
             OutputOf(parsed) switch
             {

@@ -8,9 +8,9 @@ namespace Diststore.Cli.Commands;
 internal sealed class EventsCommand : ClusterCommand
 {
     private const int DefaultLimit = 100;
-    private const int MaxLimit = 1_000; // of the API
-    private const int MaxKnown = 10 * MaxLimit; // remembered ids; then only those of the latest events
-    private const double FollowedCallSeconds = 5;
+    private const int MaxLimit = 1_000; // the API returns no more
+    private const int MaxKnownIds = 10 * MaxLimit; // above it, --follow forgets all but the latest ids
+    private const double FollowTimeoutSeconds = 5;
 
     private readonly Option<int> _limit = new("--limit")
     {
@@ -37,7 +37,7 @@ internal sealed class EventsCommand : ClusterCommand
 
     /// <inheritdoc/>
     protected override double? DefaultTimeoutSeconds(ParseResult parsed) =>
-        parsed.GetValue(_follow) ? FollowedCallSeconds : null;
+        parsed.GetValue(_follow) ? FollowTimeoutSeconds : null;
 
     /// <inheritdoc/>
     protected override async Task<int> RunAsync(
@@ -58,49 +58,73 @@ internal sealed class EventsCommand : ClusterCommand
         await WriteAsync(output, latest.Take(limit));
         if (isFollowing)
         {
-            // By id, not by time: an event of a node that was cut off arrives late.
-            HashSet<string> known = [.. latest.Select(static one => one.Id)];
-            await RepeatAsync(
-                async () =>
-                {
-                    latest = await client.Cluster.GetEventsAsync(MaxLimit, cancellationToken);
-                    await WriteAsync(output, latest.Where(one => known.Add(one.Id)));
-                    if (known.Count > MaxKnown)
-                    {
-                        known.IntersectWith(latest.Select(static one => one.Id));
-                    }
-                },
-                cancellationToken
-            );
+            await FollowAsync(client, output, latest, cancellationToken);
         }
 
         return ExitCode.Success;
     }
 
+    private Task FollowAsync(
+        DiststoreClient client,
+        OutputKind output,
+        ClusterEvent[] earlierEvents,
+        CancellationToken cancellationToken
+    )
+    {
+        // Recognizes new events by their id and not by their time, because events of a cut-off node arrive late.
+        HashSet<string> knownIds = [.. earlierEvents.Select(static clusterEvent => clusterEvent.Id)];
+        return RepeatAsync(ShowNewEventsAsync, cancellationToken);
+
+        async Task ShowNewEventsAsync()
+        {
+            ClusterEvent[] latest = await client.Cluster.GetEventsAsync(MaxLimit, cancellationToken);
+            var newEvents = new List<ClusterEvent>();
+            foreach (ClusterEvent clusterEvent in latest)
+            {
+                if (knownIds.Add(clusterEvent.Id))
+                {
+                    newEvents.Add(clusterEvent);
+                }
+            }
+
+            await WriteAsync(output, newEvents);
+            if (knownIds.Count > MaxKnownIds)
+            {
+                knownIds.IntersectWith(latest.Select(static clusterEvent => clusterEvent.Id));
+            }
+        }
+    }
+
     private async Task WriteAsync(OutputKind output, IEnumerable<ClusterEvent> events)
     {
-        foreach (ClusterEvent one in events.Reverse())
+        foreach (ClusterEvent clusterEvent in events.Reverse())
         {
-            await Terminal.Text.WriteLineAsync(Line(one, output));
+            await Terminal.Text.WriteLineAsync(Line(clusterEvent, output));
         }
 
         await Terminal.Text.FlushAsync(CancellationToken.None);
     }
 
-    private static string Line(ClusterEvent one, OutputKind output) =>
+    private static string Line(ClusterEvent clusterEvent, OutputKind output) =>
         output switch
         {
-            OutputKind.Json => CliJson.Line(one),
+            OutputKind.Json => CliJson.Line(clusterEvent),
             OutputKind.Plain => string.Join(
                 '\t',
-                EntryJson.Timestamp(one.Time),
-                one.Node,
-                one.Kind,
-                one.Level,
-                EscapedText.Of(one.Text),
-                EscapedText.Of(one.Detail ?? "")
+                EntryJson.Timestamp(clusterEvent.Time),
+                clusterEvent.Node,
+                clusterEvent.Kind,
+                clusterEvent.Level,
+                EscapedText.Of(clusterEvent.Text),
+                EscapedText.Of(clusterEvent.Detail ?? "")
             ),
-            _ =>
-                $"{EntryJson.Timestamp(one.Time)}  {one.Level, -7}  {EscapedText.Of(one.Text)}{(one.Detail is null ? "" : $": {EscapedText.Of(one.Detail)}")}",
+            _ => TableRow(clusterEvent),
         };
+
+    private static string TableRow(ClusterEvent clusterEvent)
+    {
+        string row =
+            $"{EntryJson.Timestamp(clusterEvent.Time)}  {clusterEvent.Level, -7}  {EscapedText.Of(clusterEvent.Text)}";
+        return clusterEvent.Detail is null ? row : $"{row}: {EscapedText.Of(clusterEvent.Detail)}";
+    }
 }

@@ -16,7 +16,8 @@ internal sealed class ExportCommand : ClusterCommand
     private readonly Argument<string?> _file = new("file")
     {
         Description =
-            "The file to write. An existing one is replaced once the export is complete. Default: standard output, also for -.",
+            "The file to write. An existing one is replaced once the export is complete. "
+            + "Default: standard output, also for -.",
         HelpName = "FILE",
         Arity = ArgumentArity.ZeroOrOne,
     };
@@ -49,9 +50,10 @@ internal sealed class ExportCommand : ClusterCommand
     {
         string? name = parsed.GetValue(_file);
         string prefix = parsed.GetValue(_prefix) ?? "";
-        string id = await client.GetPositionAsync(cancellationToken);
+        string startPosition = await client.GetPositionAsync(cancellationToken);
         long keys;
-        if (await FileNames.OpenOutputAsync(Terminal, name, cancellationToken) is not { } stream)
+        Stream? stream = await FileNames.OpenOutputAsync(Terminal, name, cancellationToken);
+        if (stream is null)
         {
             await using var file = new AtomicFile(name!);
             keys = await WriteAsync(client, prefix, file.Content, cancellationToken);
@@ -59,6 +61,7 @@ internal sealed class ExportCommand : ClusterCommand
         }
         else if (stream == Terminal.Output)
         {
+            // Prints no summary, because it would become a part of the export.
             await WriteAsync(client, prefix, stream, cancellationToken);
             return ExitCode.Success;
         }
@@ -73,9 +76,9 @@ internal sealed class ExportCommand : ClusterCommand
         await Terminal.Text.WriteLineAsync(
             OutputOf(parsed) switch
             {
-                OutputKind.Json => CliJson.Line(new ExportOutput(keys, id)),
-                OutputKind.Plain => $"{keys}\t{id}",
-                _ => $"{keys:N0} keys exported. Changes since the start: diststore watch --since {id}",
+                OutputKind.Json => CliJson.Line(new ExportOutput(keys, startPosition)),
+                OutputKind.Plain => $"{keys}\t{startPosition}",
+                _ => $"{keys:N0} keys exported. Changes since the start: diststore watch --since {startPosition}",
             }
         );
         return ExitCode.Success;
@@ -84,7 +87,7 @@ internal sealed class ExportCommand : ClusterCommand
     private async Task<long> WriteAsync(
         DiststoreClient client,
         string prefix,
-        Stream to,
+        Stream destination,
         CancellationToken cancellationToken
     )
     {
@@ -99,13 +102,13 @@ internal sealed class ExportCommand : ClusterCommand
             keys++;
             if (buffer.WrittenCount >= BufferBytes)
             {
-                await to.WriteAsync(buffer.WrittenMemory, cancellationToken);
+                await destination.WriteAsync(buffer.WrittenMemory, cancellationToken);
                 buffer.ResetWrittenCount();
                 progress.ReportKeys(keys);
             }
         }
 
-        await to.WriteAsync(buffer.WrittenMemory, cancellationToken);
+        await destination.WriteAsync(buffer.WrittenMemory, cancellationToken);
         return keys;
     }
 }

@@ -9,14 +9,14 @@ namespace Diststore.Cli.Commands;
 /// <summary>Makes a node the primary of a new history. May lose acknowledged writes.</summary>
 internal sealed class ForceElectionCommand : ClusterCommand
 {
-    private const string AcceptName = "--accept-data-loss";
+    private const string AcceptOptionName = "--accept-data-loss";
 
     private readonly Argument<string> _node = new("node")
     {
         Description = "The node whose data the cluster will use.",
         HelpName = "NODE",
     };
-    private readonly Option<bool> _accept = new(AcceptName)
+    private readonly Option<bool> _accept = new(AcceptOptionName)
     {
         Description = "Do not ask for confirmation. Acknowledged writes may be lost.",
     };
@@ -48,12 +48,12 @@ internal sealed class ForceElectionCommand : ClusterCommand
         await Terminal.Error.WriteLineAsync(DescribeLoss(node, before));
         if (!parsed.GetValue(_accept))
         {
-            if (await RefusalAsync(client, node, cancellationToken) is { } refusal)
+            if (await GetRefusalReasonAsync(client, node, cancellationToken) is { } refusal)
             {
                 await Terminal.Error.WriteLineAsync($"The cluster reports: {refusal}.");
             }
 
-            if (!await Prompts.ConfirmByTypingAsync(Terminal, node, AcceptName, cancellationToken))
+            if (!await Prompts.ConfirmByTypingAsync(Terminal, node, AcceptOptionName, cancellationToken))
             {
                 return ExitCode.Negative;
             }
@@ -68,8 +68,8 @@ internal sealed class ForceElectionCommand : ClusterCommand
         );
     }
 
-    // If the loss is not accepted, the cluster only describes the data of each node.
-    private static async Task<string?> RefusalAsync(
+    // Without acceptDataLoss, the cluster refuses the election and describes the data of each node.
+    private static async Task<string?> GetRefusalReasonAsync(
         DiststoreClient client,
         string node,
         CancellationToken cancellationToken
@@ -89,31 +89,47 @@ internal sealed class ForceElectionCommand : ClusterCommand
     private static string DescribeLoss(string node, ClusterState state)
     {
         IReadOnlyList<NodeRow> rows = NodeRow.Of(state);
+        NodeRow? chosen = rows.FirstOrDefault(row => row.Name == node);
+        string text = $"The cluster loses all writes that {node} does not have";
+        if (chosen?.Node is { IsReachable: true, Last: { } last })
+        {
+            text = string.Create(
+                CultureInfo.InvariantCulture,
+                $"{node} holds the log up to {last} (keys: {chosen.Node.Keys:N0}). The cluster loses all later writes"
+            );
+        }
+
         string[] missing =
         [
             .. rows.Where(row => row.Missing is not null && row.Name != node).Select(static row => row.Name),
         ];
-        NodeRow? chosen = rows.FirstOrDefault(row => row.Name == node);
-        string loss = chosen?.Node is { IsReachable: true, Last: { } last }
-            ? string.Create(
-                CultureInfo.InvariantCulture,
-                $"{node} holds the log up to {last} (keys: {chosen.Node.Keys:N0}). The cluster loses all later writes"
-            )
-            : $"The cluster loses all writes that {node} does not have";
-        string also = missing.Length > 0 ? $", also those that only {string.Join(" and ", missing)} may have" : "";
+        if (missing.Length > 0)
+        {
+            text += $", also those that only {string.Join(" and ", missing)} may have";
+        }
+
+        text += $". All other nodes replace their data with that of {node}.";
         NodeRow? furthest = rows.MaxBy(EndOfLog);
-        string better =
-            furthest is not null && EndOfLog(furthest).CompareTo(EndOfLog(chosen)) > 0
-                ? $" {furthest.Name} holds more of the log, up to {furthest.Last}. Choose it to lose less."
-                : "";
-        return $"{loss}{also}. All other nodes replace their data with that of {node}.{better}";
+        if (furthest is not null && EndOfLog(furthest).CompareTo(EndOfLog(chosen)) > 0)
+        {
+            text += $" {furthest.Name} holds more of the log, up to {furthest.Last}. Choose it to lose less.";
+        }
+
+        return text;
     }
 
-    // Compares log positions. The number of keys does not tell which writes are missing.
-    private static (long Epoch, long Sequence) EndOfLog(NodeRow? row) =>
-        row?.Last?.Split('-') is [var epoch, var sequence]
-        && long.TryParse(epoch, NumberStyles.None, CultureInfo.InvariantCulture, out long first)
-        && long.TryParse(sequence, NumberStyles.None, CultureInfo.InvariantCulture, out long second)
-            ? (first, second)
-            : default;
+    // Nodes are compared by the end of their log, because the number of keys does not show which writes are missing.
+    private static (long Epoch, long Sequence) EndOfLog(NodeRow? row)
+    {
+        if (
+            row?.Last?.Split('-') is [string epochText, string sequenceText]
+            && long.TryParse(epochText, NumberStyles.None, CultureInfo.InvariantCulture, out long epoch)
+            && long.TryParse(sequenceText, NumberStyles.None, CultureInfo.InvariantCulture, out long sequence)
+        )
+        {
+            return (epoch, sequence);
+        }
+
+        return (Epoch: 0, Sequence: 0);
+    }
 }

@@ -7,11 +7,11 @@ namespace Diststore.Cli.Commands;
 /// <summary>
 /// Removes a node that is down from the membership. Runs <c>diststored</c>, because only it has the cluster key.
 /// </summary>
-internal sealed class ForgetCommand : ExampleCommand
+internal sealed class ForgetCommand : CliCommand
 {
     private readonly SharedOptions _shared;
     private readonly Argument<string> _node = new("node") { Description = "The name of the node.", HelpName = "NODE" };
-    private readonly Option<string?> _config = Daemon.NewConfigOption();
+    private readonly Option<string?> _config = Daemon.CreateConfigOption();
 
     public ForgetCommand(SharedOptions shared, Terminal terminal)
         : base(
@@ -28,11 +28,14 @@ internal sealed class ForgetCommand : ExampleCommand
     /// <inheritdoc/>
     protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken)
     {
-        string done = await new Daemon(Terminal).AskAsync(
-            ["--forget", parsed.GetValue(_node)!, .. Daemon.SettingsOf(parsed.GetValue(_config))],
-            cancellationToken
-        );
-        await _shared.WriteDoneAsync(parsed, Terminal, done);
+        string[] arguments =
+        [
+            "--forget",
+            parsed.GetValue(_node)!,
+            .. Daemon.SettingsArguments(parsed.GetValue(_config)),
+        ];
+        string report = await new Daemon(Terminal).RunAsync(arguments, cancellationToken);
+        await _shared.PrintReportAsync(parsed, Terminal, report);
         return ExitCode.Success;
     }
 }

@@ -49,19 +49,26 @@ internal sealed class GetCommand : ClusterCommand
             return ExitCode.Success;
         }
 
-        await using OpenedEntry? opened = await client.OpenReadAsync(key, null, options, cancellationToken);
+        await using OpenedEntry? opened = await client.OpenReadAsync(key, range: null, options, cancellationToken);
         if (opened is null)
         {
             return NotFound(key);
         }
 
         byte[] buffer = new byte[BufferBytes];
-        while (
-            await ServerContent.ReadAsync(opened.Content, buffer, "the value is incomplete", cancellationToken)
-                is > 0
-                    and var count
-        )
+        while (true)
         {
+            int count = await ServerContent.ReadAsync(
+                opened.Content,
+                buffer,
+                "the value is incomplete",
+                cancellationToken
+            );
+            if (count == 0)
+            {
+                break;
+            }
+
             await Terminal.Output.WriteAsync(buffer.AsMemory(0, count), cancellationToken);
         }
 

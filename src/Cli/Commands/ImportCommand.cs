@@ -77,27 +77,34 @@ internal sealed class ImportCommand : ClusterCommand
             return failure.Code;
         }
 
-        await PrintAsync(isDone: true, import.Count, import.Expired, OutputOf(parsed));
+        await PrintAsync(isDryRun: false, import.Count, import.Expired, OutputOf(parsed));
         return ExitCode.Success;
     }
 
     private async Task<int> CheckAsync(Stream stream, OutputKind output, CancellationToken cancellationToken)
     {
         var lines = new FileLines(stream);
-        long valid = 0,
-            expired = 0,
-            invalid = 0;
+        long valid = 0;
+        long expired = 0;
+        long invalid = 0;
         while (await lines.ReadAsync(cancellationToken) is { } line)
         {
             try
             {
                 FileEntry? entry = Import.Parse(line, lines.Count);
-                expired += Import.HasExpired(entry) ? 1 : 0;
-                valid += entry is null || Import.HasExpired(entry) ? 0 : 1;
+                if (Import.HasExpired(entry))
+                {
+                    expired++;
+                }
+                else if (entry is not null)
+                {
+                    valid++;
+                }
             }
             catch (UsageException e)
             {
-                if (++invalid <= MaxErrorsShown)
+                invalid++;
+                if (invalid <= MaxErrorsShown)
                 {
                     Terminal.Report(e.Message);
                 }
@@ -109,18 +116,20 @@ internal sealed class ImportCommand : ClusterCommand
             Terminal.Report($"{invalid - MaxErrorsShown} more lines are invalid");
         }
 
-        await PrintAsync(isDone: false, valid, expired, output);
+        await PrintAsync(isDryRun: true, valid, expired, output);
         return invalid == 0 ? ExitCode.Success : ExitCode.Usage;
     }
 
-    private Task PrintAsync(bool isDone, long keys, long expired, OutputKind output) =>
-        Terminal.Text.WriteLineAsync(
-            output switch
-            {
-                OutputKind.Json when isDone => CliJson.Line(new ImportOutput(keys, expired)),
-                OutputKind.Json => CliJson.Line(new DryRunOutput(keys, expired)),
-                OutputKind.Plain => $"{keys}\t{expired}",
-                _ => $"{keys:N0} keys {(isDone ? "imported" : "to import")}, {expired:N0} expired ones skipped",
-            }
-        );
+    private Task PrintAsync(bool isDryRun, long keys, long expired, OutputKind output)
+    {
+        string status = isDryRun ? "to import" : "imported";
+        string line = output switch
+        {
+            OutputKind.Json when isDryRun => CliJson.Line(new DryRunOutput(keys, expired)),
+            OutputKind.Json => CliJson.Line(new ImportOutput(keys, expired)),
+            OutputKind.Plain => $"{keys}\t{expired}",
+            _ => $"{keys:N0} keys {status}, {expired:N0} expired ones skipped",
+        };
+        return Terminal.Text.WriteLineAsync(line);
+    }
 }

@@ -48,11 +48,11 @@ internal sealed class IncrCommand : ClusterCommand
         IncrementResult result = await client.IncrementAsync(key, parsed.GetValue(_by), options, cancellationToken);
         if (result.Status != IncrementStatus.Incremented)
         {
-            Terminal.Report(
-                HasLineEnd(await client.GetAsync(key, null, cancellationToken))
-                    ? $"{EscapedText.Of(key)} is not an integer: it ends with a line feed, as written by echo. Nothing was changed"
-                    : $"{EscapedText.Of(key)} is not an integer, or the sum exceeds 64 bits. Nothing was changed"
-            );
+            DiststoreEntry? entry = await client.GetAsync(key, options: null, cancellationToken);
+            string problem = IsIntegerWithLineFeed(entry)
+                ? "is not an integer: it ends with a line feed, as written by echo"
+                : "is not an integer, or the sum exceeds 64 bits";
+            Terminal.Report($"{EscapedText.Of(key)} {problem}. Nothing was changed");
             return ExitCode.Refused;
         }
 
@@ -64,8 +64,14 @@ internal sealed class IncrCommand : ClusterCommand
         return ExitCode.Success;
     }
 
-    private static bool HasLineEnd(DiststoreEntry? entry) =>
-        entry is not null
-        && entry.Value.Span is [.. var text, (byte)'\n']
-        && long.TryParse(text.TrimEnd("\r\n"u8), NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out _);
+    private static bool IsIntegerWithLineFeed(DiststoreEntry? entry)
+    {
+        if (entry is null || !entry.Value.Span.EndsWith("\n"u8))
+        {
+            return false;
+        }
+
+        ReadOnlySpan<byte> text = entry.Value.Span.TrimEnd("\r\n"u8);
+        return long.TryParse(text, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out _);
+    }
 }

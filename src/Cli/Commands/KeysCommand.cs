@@ -47,7 +47,8 @@ internal sealed class KeysCommand : ClusterCommand
         string prefix = parsed.GetValue(_prefix) ?? "";
         bool endsWithNull = parsed.GetValue(_null);
         OutputKind output = OutputOf(parsed);
-        if (((Option<bool>[])[_values, _count, _null]).Count(option => parsed.GetValue(option)) > 1)
+        Option<bool>[] exclusiveOptions = [_values, _count, _null];
+        if (exclusiveOptions.Count(option => parsed.GetValue(option)) > 1)
         {
             throw new UsageException("--values, --count and --null cannot be combined");
         }
@@ -59,7 +60,8 @@ internal sealed class KeysCommand : ClusterCommand
 
         if (parsed.GetValue(_count))
         {
-            await Terminal.Text.WriteLineAsync(Line(await client.CountAsync(prefix, null, cancellationToken), output));
+            KeyCount count = await client.CountAsync(prefix, options: null, cancellationToken);
+            await Terminal.Text.WriteLineAsync(Line(count, output));
             return ExitCode.Success;
         }
 
@@ -70,7 +72,7 @@ internal sealed class KeysCommand : ClusterCommand
 
         if (parsed.GetValue(_values))
         {
-            await foreach (DiststoreEntry entry in client.ListEntriesAsync(prefix, null, cancellationToken))
+            await foreach (DiststoreEntry entry in client.ListEntriesAsync(prefix, options: null, cancellationToken))
             {
                 await Terminal.Text.WriteLineAsync(Line(entry, output));
             }
@@ -78,13 +80,16 @@ internal sealed class KeysCommand : ClusterCommand
             return ExitCode.Success;
         }
 
-        await foreach (EntryInfo info in client.ListAsync(prefix, null, cancellationToken))
+        await foreach (EntryInfo info in client.ListAsync(prefix, options: null, cancellationToken))
         {
-            await (
-                endsWithNull
-                    ? Terminal.Text.WriteAsync($"{info.Key}\0")
-                    : Terminal.Text.WriteLineAsync(Line(info, output))
-            );
+            if (endsWithNull)
+            {
+                await Terminal.Text.WriteAsync($"{info.Key}\0");
+            }
+            else
+            {
+                await Terminal.Text.WriteLineAsync(Line(info, output));
+            }
         }
 
         return ExitCode.Success;
@@ -103,17 +108,22 @@ internal sealed class KeysCommand : ClusterCommand
         {
             OutputKind.Json => EntryJson.Line(info),
             OutputKind.Plain => EscapedText.Of(info.Key),
-            _ => string.Create(
-                CultureInfo.InvariantCulture,
-                $"{info.Size, 13:N0}  {info.Version?.ToString(), -12}  {info.ExpiresAt?.UtcDateTime, -20:yyyy-MM-dd HH:mm:ss'Z'}  "
-            ) + EscapedText.Of(info.Key),
+            _ => TableRow(info),
         };
+
+    private static string TableRow(EntryInfo info)
+    {
+        string? size = info.Size?.ToString("N0", CultureInfo.InvariantCulture);
+        string? version = info.Version?.ToString();
+        string? expiry = info.ExpiresAt?.UtcDateTime.ToString("yyyy-MM-dd HH:mm:ss'Z'", CultureInfo.InvariantCulture);
+        return $"{size, 13}  {version, -12}  {expiry, -20}  {EscapedText.Of(info.Key)}";
+    }
 
     private static string Line(DiststoreEntry entry, OutputKind output) =>
         output switch
         {
             OutputKind.Json => EntryJson.Line(entry),
-            OutputKind.Plain => $"{EscapedText.Of(entry.Key)}\t{EscapedText.Of(entry.Value.Span, int.MaxValue)}",
-            _ => $"{Line(entry.Info, output)}  {EscapedText.Of(entry.Value.Span, EscapedText.ShownCharacters)}",
+            OutputKind.Plain => $"{EscapedText.Of(entry.Key)}\t{EscapedText.Of(entry.Value.Span)}",
+            _ => $"{TableRow(entry.Info)}  {EscapedText.Of(entry.Value.Span, EscapedText.ShownCharacters)}",
         };
 }

@@ -42,16 +42,14 @@ internal sealed class MaintenanceCommand : ClusterCommand
     {
         string node = parsed.GetRequiredValue(_node);
         bool ends = parsed.GetValue(_end);
-        if (ends == parsed.GetValue(_for) is not null)
+        string? duration = parsed.GetValue(_for);
+        bool begins = duration is not null;
+        if (begins == ends)
         {
             throw new UsageException("give either --for TIME or --end");
         }
 
-        TimeSpan time = ends ? TimeSpan.Zero : Durations.Parse(parsed.GetValue(_for)!);
-        if (!ends && (time < TimeSpan.FromSeconds(1) || time > MaxTime))
-        {
-            throw new UsageException("--for must be one second to one day");
-        }
+        TimeSpan time = duration is null ? TimeSpan.Zero : ParseDuration(duration);
 
         ClusterState state = await client.Cluster.SetMaintenanceAsync(node, time, cancellationToken);
         string seconds = Math.Floor(time.TotalSeconds).ToString("N0", CultureInfo.InvariantCulture);
@@ -59,5 +57,16 @@ internal sealed class MaintenanceCommand : ClusterCommand
             ? $"The maintenance of {node} has ended. Its role is no longer reserved."
             : $"If {node} stops within {seconds} s, its role is reserved for {seconds} s.";
         return await ClusterText.PrintAsync(Terminal, OutputOf(parsed), sentence, state);
+    }
+
+    private static TimeSpan ParseDuration(string text)
+    {
+        TimeSpan time = Durations.Parse(text);
+        if (time < TimeSpan.FromSeconds(1) || time > MaxTime)
+        {
+            throw new UsageException("--for must be one second to one day");
+        }
+
+        return time;
     }
 }

@@ -8,8 +8,8 @@ namespace Diststore.Cli.Commands;
 /// <summary>Stores a value from the command line, a file or standard input.</summary>
 internal sealed class PutCommand : ClusterCommand
 {
-    private const string Bytes = "application/octet-stream";
-    private const string Text = "text/plain; charset=utf-8";
+    private const string BinaryType = "application/octet-stream";
+    private const string TextType = "text/plain; charset=utf-8";
     private const int MaxBytes = 64 * 1024 * 1024; // the upper limit of Limits:MaxValueBytes
 
     private readonly Argument<string> _key = EntryOptions.Key();
@@ -29,7 +29,7 @@ internal sealed class PutCommand : ClusterCommand
 
     private readonly Option<string?> _type = new("--content-type")
     {
-        Description = $"The media type. Default: {Text} for VALUE, otherwise {Bytes}.",
+        Description = $"The media type. Default: {TextType} for VALUE, otherwise {BinaryType}.",
         HelpName = "TYPE",
     };
 
@@ -72,44 +72,43 @@ internal sealed class PutCommand : ClusterCommand
 
         var options = new PutOptions
         {
-            ContentType = parsed.GetValue(_type) ?? (value is null ? Bytes : Text),
+            ContentType = parsed.GetValue(_type) ?? (value is null ? BinaryType : TextType),
             Expiry = parsed.GetValue(_ttl) is { } ttl ? Expiry.After(Durations.Parse(ttl)) : Expiry.Never,
             Condition = WriteConditions.Of(parsed.GetValue(_ifAbsent), parsed.GetValue(_ifVersion)),
         };
+        WriteResult result;
         if (value is not null)
         {
-            return await Results.PrintAsync(
-                Terminal,
-                OutputOf(parsed),
-                key,
-                await client.PutAsync(key, value, options, cancellationToken)
-            );
+            result = await client.PutAsync(key, value, options, cancellationToken);
+        }
+        else
+        {
+            // Reads the whole value first. A slow input then does not use up the timeout, and the write can be retried.
+            await using Stream stream = await FileNames.OpenInputAsync(Terminal, file, "the value", cancellationToken);
+            ReadOnlyMemory<byte> bytes = await ReadAllAsync(stream, cancellationToken);
+            result = await client.PutAsync(key, bytes, options, cancellationToken);
         }
 
-        // Reads the whole value first. A slow input then does not use up the timeout, and the write can be retried.
-        await using Stream stream = await FileNames.OpenInputAsync(Terminal, file, "the value", cancellationToken);
-        ReadOnlyMemory<byte> bytes = await ReadAllAsync(stream, cancellationToken);
-        return await Results.PrintAsync(
-            Terminal,
-            OutputOf(parsed),
-            key,
-            await client.PutAsync(key, bytes, options, cancellationToken)
-        );
+        return await Results.PrintAsync(Terminal, OutputOf(parsed), key, result);
     }
 
     private static async Task<ReadOnlyMemory<byte>> ReadAllAsync(Stream from, CancellationToken cancellationToken)
     {
         const int BufferBytes = 64 * 1024;
-        var read = new ArrayBufferWriter<byte>();
-        while (await from.ReadAsync(read.GetMemory(BufferBytes), cancellationToken) is > 0 and var count)
+        var buffer = new ArrayBufferWriter<byte>();
+        while (true)
         {
-            read.Advance(count);
-            if (read.WrittenCount > MaxBytes)
+            int count = await from.ReadAsync(buffer.GetMemory(BufferBytes), cancellationToken);
+            if (count == 0)
+            {
+                return buffer.WrittenMemory;
+            }
+
+            buffer.Advance(count);
+            if (buffer.WrittenCount > MaxBytes)
             {
                 throw new UsageException($"a value can have at most {MaxBytes} bytes");
             }
         }
-
-        return read.WrittenMemory;
     }
 }

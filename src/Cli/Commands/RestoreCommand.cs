@@ -7,7 +7,7 @@ namespace Diststore.Cli.Commands;
 /// <summary>
 /// Replaces or deletes the data of the local node, which must be stopped. Runs <c>diststored</c> after a confirmation.
 /// </summary>
-internal sealed class RestoreCommand : ExampleCommand
+internal sealed class RestoreCommand : CliCommand
 {
     private readonly SharedOptions _shared;
     private readonly Argument<string?> _file = new("file")
@@ -28,7 +28,7 @@ internal sealed class RestoreCommand : ExampleCommand
         HelpName = "NODE",
     };
 
-    private readonly Option<string?> _config = Daemon.NewConfigOption();
+    private readonly Option<string?> _config = Daemon.CreateConfigOption();
     private readonly Option<bool> _yes = new("--yes", "-y") { Description = "Do not ask for confirmation." };
 
     public RestoreCommand(SharedOptions shared, Terminal terminal)
@@ -48,26 +48,43 @@ internal sealed class RestoreCommand : ExampleCommand
     /// <inheritdoc/>
     protected override async Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken)
     {
-        string[] operation = (parsed.GetValue(_file), parsed.GetValue(_source), parsed.GetValue(_empty)) switch
-        {
-            ({ } file, null, false) => ["--restore", Path.GetFullPath(file)],
-            (null, { } source, false) => ["--source", source],
-            (null, null, true) => ["--empty"],
-            _ => throw new UsageException("give exactly one of FILE, --empty and --source"),
-        };
-        string[] arguments = [.. operation, .. Daemon.SettingsOf(parsed.GetValue(_config))];
+        string[] arguments = [.. OperationArguments(parsed), .. Daemon.SettingsArguments(parsed.GetValue(_config))];
         var daemon = new Daemon(Terminal);
         if (!parsed.GetValue(_yes))
         {
-            await Terminal.Error.WriteLineAsync(await daemon.AskAsync([.. arguments, "--dry-run"], cancellationToken));
+            string preview = await daemon.RunAsync([.. arguments, "--dry-run"], cancellationToken);
+            await Terminal.Error.WriteLineAsync(preview);
             if (!await Prompts.ConfirmByTypingAsync(Terminal, "yes", "--yes", cancellationToken))
             {
                 return ExitCode.Negative;
             }
         }
 
-        string done = await daemon.AskAsync(arguments, cancellationToken);
-        await _shared.WriteDoneAsync(parsed, Terminal, done);
+        string report = await daemon.RunAsync(arguments, cancellationToken);
+        await _shared.PrintReportAsync(parsed, Terminal, report);
         return ExitCode.Success;
+    }
+
+    private string[] OperationArguments(ParseResult parsed)
+    {
+        string? file = parsed.GetValue(_file);
+        string? source = parsed.GetValue(_source);
+        bool[] operations = [file is not null, source is not null, parsed.GetValue(_empty)];
+        if (operations.Count(static isGiven => isGiven) != 1)
+        {
+            throw new UsageException("give exactly one of FILE, --empty and --source");
+        }
+
+        if (file is not null)
+        {
+            return ["--restore", Path.GetFullPath(file)];
+        }
+
+        if (source is not null)
+        {
+            return ["--source", source];
+        }
+
+        return ["--empty"];
     }
 }

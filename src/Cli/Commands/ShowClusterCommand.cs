@@ -8,7 +8,7 @@ namespace Diststore.Cli.Commands;
 /// <summary>Shows the masters and all live nodes, once or continuously.</summary>
 internal sealed class ShowClusterCommand : ClusterCommand
 {
-    private const double WatchedCallSeconds = 5; // limits the age of the displayed state
+    private const double WatchTimeoutSeconds = 5; // limits the age of the displayed state
     private const string ClearScreen = "\e[H\e[J"; // ECMA-48: cursor to the top, erase below
 
     private readonly Option<bool> _watch = new("--watch", "-w")
@@ -29,7 +29,7 @@ internal sealed class ShowClusterCommand : ClusterCommand
 
     /// <inheritdoc/>
     protected override double? DefaultTimeoutSeconds(ParseResult parsed) =>
-        parsed.GetValue(_watch) ? WatchedCallSeconds : null;
+        parsed.GetValue(_watch) ? WatchTimeoutSeconds : null;
 
     /// <inheritdoc/>
     protected override async Task<int> RunAsync(

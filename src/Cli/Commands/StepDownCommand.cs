@@ -35,7 +35,7 @@ internal sealed class StepDownCommand : ClusterCommand
         string? node = parsed.GetValue(_node);
         if (node is null && AddressesOf(parsed).Length > 1)
         {
-            // Any of the addresses may respond.
+            // The request could reach any of the addresses, so an arbitrary node would step down.
             string masters = ClusterText.Masters(await client.Cluster.GetAsync(cancellationToken));
             throw new UsageException($"with several addresses, the name of the master is required: {masters}");
         }

@@ -41,11 +41,7 @@ internal sealed class TouchCommand : ClusterCommand
         string ttl = parsed.GetRequiredValue(_ttl);
         Expiry expiry = ttl == "none" ? Expiry.Never : Expiry.After(Durations.Parse(ttl));
         var options = new WriteOptions { Condition = WriteConditions.Of(ifAbsent: false, parsed.GetValue(_ifVersion)) };
-        return await Results.PrintAsync(
-            Terminal,
-            OutputOf(parsed),
-            key,
-            await client.TouchAsync(key, expiry, options, cancellationToken)
-        );
+        WriteResult result = await client.TouchAsync(key, expiry, options, cancellationToken);
+        return await Results.PrintAsync(Terminal, OutputOf(parsed), key, result);
     }
 }

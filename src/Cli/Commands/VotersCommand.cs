@@ -8,19 +8,19 @@ namespace Diststore.Cli.Commands;
 /// Shows and replaces the voters, which keep the membership. Runs <c>diststored</c>, because only it has the cluster
 /// key.
 /// </summary>
-internal sealed class VotersCommand : ExampleCommand
+internal sealed class VotersCommand : CliCommand
 {
     private readonly SharedOptions _shared;
     private readonly Argument<string[]> _request = new("request")
     {
         Description =
-            "show (default), add HOST..., remove HOST..., replace OLD NEW, or new after the disks of all voters were lost. "
-            + "HOST is an entry of Cluster:Join.",
+            "show (default), add HOST..., remove HOST..., replace OLD NEW, "
+            + "or new after the disks of all voters were lost. HOST is an entry of Cluster:Join.",
         HelpName = "REQUEST",
         Arity = ArgumentArity.ZeroOrMore,
     };
 
-    private readonly Option<string?> _config = Daemon.NewConfigOption();
+    private readonly Option<string?> _config = Daemon.CreateConfigOption();
 
     private readonly Option<bool> _yes = new("--yes", "-y") { Description = "With new: do not ask for confirmation." };
 
@@ -44,7 +44,8 @@ internal sealed class VotersCommand : ExampleCommand
         if (request is ["new"] && !parsed.GetValue(_yes))
         {
             await Terminal.Error.WriteLineAsync(
-                "This begins a new register on the nodes of Cluster:Join. If the former voters still run elsewhere, there are two clusters then."
+                "This begins new cluster metadata on the nodes of Cluster:Join. "
+                    + "If the former voters still run elsewhere, there are two clusters then."
             );
             if (!await Prompts.ConfirmByTypingAsync(Terminal, "new", "--yes", cancellationToken))
             {
@@ -52,30 +53,31 @@ internal sealed class VotersCommand : ExampleCommand
             }
         }
 
-        string[] settings = Daemon.SettingsOf(parsed.GetValue(_config));
-        string output = await new Daemon(Terminal).AskAsync(
+        string[] settings = Daemon.SettingsArguments(parsed.GetValue(_config));
+        string output = await new Daemon(Terminal).RunAsync(
             ["--voters", string.Join(' ', request), .. settings],
             cancellationToken
         );
-        await Terminal.Text.WriteLineAsync(
-            _shared.OutputOf(parsed, Terminal) == OutputKind.Json ? output : Text(output)
-        );
+        bool isJson = _shared.OutputOf(parsed, Terminal) == OutputKind.Json;
+        await Terminal.Text.WriteLineAsync(isJson ? output : JsonToText(output));
         return ExitCode.Success;
     }
 
-    private static string Text(string output) =>
-        string.Join(
-            '\n',
-            CliJson
-                .Parse<VoterList>(output)
-                .Voters.Select(static voter =>
-                    $"{voter.Address}  {voter.Role}  {(voter.Answers ? "answers" : "does not answer")}"
-                )
-        );
+    private static string JsonToText(string json)
+    {
+        VoterList list = CliJson.Parse<VoterList>(json);
+        return string.Join('\n', list.Voters.Select(Line));
+    }
+
+    private static string Line(ListedVoter voter)
+    {
+        string state = voter.Answers ? "answers" : "does not answer";
+        return $"{voter.Address}  {voter.Role}  {state}";
+    }
 }
 
 /// <summary>The output of <c>diststored --voters</c>.</summary>
 internal sealed record VoterList(ListedVoter[] Voters);
 
-/// <summary>A voter in that output.</summary>
+/// <summary>A voter in a <see cref="VoterList"/>.</summary>
 internal sealed record ListedVoter(string Address, string Role, bool Answers);

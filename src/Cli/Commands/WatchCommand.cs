@@ -7,7 +7,7 @@ namespace Diststore.Cli.Commands;
 /// <summary>Shows changes.</summary>
 internal sealed class WatchCommand : ClusterCommand
 {
-    // Limits the rate if the changes are lost repeatedly.
+    // Prevents a busy loop if the cluster keeps answering that the changes are no longer available.
     private static readonly TimeSpan RestartDelay = TimeSpan.FromSeconds(1);
 
     private readonly Option<string?> _prefix = new("--prefix")
@@ -65,9 +65,12 @@ internal sealed class WatchCommand : ClusterCommand
         };
         try
         {
-            for (since ??= await client.GetPositionAsync(cancellationToken); ; since = null)
+            since ??= await client.GetPositionAsync(cancellationToken);
+            while (true)
             {
-                if (await ShowAsync(client, watch with { Since = since }, OutputOf(parsed), cancellationToken))
+                watch = watch with { Since = since };
+                bool reachedEnd = await ShowAsync(client, watch, OutputOf(parsed), cancellationToken);
+                if (reachedEnd)
                 {
                     return ExitCode.Success;
                 }
@@ -76,6 +79,7 @@ internal sealed class WatchCommand : ClusterCommand
                     "the next changes are no longer available; starting over with the latest change of each key"
                 );
                 await Task.Delay(RestartDelay, cancellationToken);
+                since = null;
             }
         }
         catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
@@ -97,7 +101,7 @@ internal sealed class WatchCommand : ClusterCommand
         {
             await foreach (Change change in client.WatchAsync(watch, cancellationToken))
             {
-                await Terminal.Text.WriteLineAsync(ChangeLines.Of(change, output));
+                await Terminal.Text.WriteLineAsync(ChangeLines.Format(change, output));
                 await Terminal.Text.FlushAsync(cancellationToken);
             }
 

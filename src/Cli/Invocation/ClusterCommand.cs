@@ -5,13 +5,13 @@ using Diststore.Client;
 namespace Diststore.Cli.Invocation;
 
 /// <summary>A command that connects to a cluster.</summary>
-internal abstract class ClusterCommand : ExampleCommand
+internal abstract class ClusterCommand : CliCommand
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 
     private readonly SharedOptions _shared;
 
-    /// <inheritdoc cref="ExampleCommand(string, string, Terminal, string[])"/>
+    /// <inheritdoc cref="CliCommand(string, string, Terminal, string[])"/>
     protected ClusterCommand(
         string name,
         string description,
@@ -31,7 +31,7 @@ internal abstract class ClusterCommand : ExampleCommand
     protected virtual double? DefaultTimeoutSeconds(ParseResult parsed) => null;
 
     /// <summary>
-    /// Shows something every second until Ctrl-C, which is not a failure. Reports an unavailable cluster and goes on.
+    /// Calls <paramref name="show"/> every second until Ctrl-C. Reports an unavailable cluster and continues.
     /// </summary>
     protected async Task RepeatAsync(Func<Task> show, CancellationToken cancellationToken)
     {
@@ -50,7 +50,10 @@ internal abstract class ClusterCommand : ExampleCommand
                 }
             } while (await timer.WaitForNextTickAsync(cancellationToken));
         }
-        catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested) { }
+        catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
+        {
+            // Ctrl-C is the normal end.
+        }
     }
 
     /// <summary>Runs the command and returns its exit code.</summary>
@@ -64,8 +67,8 @@ internal abstract class ClusterCommand : ExampleCommand
     [SuppressMessage(
         "Reliability",
         "CA2000:Dispose objects before losing scope",
-        Justification = "The process ends with it."
+        Justification = "The client lives until the process ends."
     )]
     protected sealed override Task<int> RunAsync(ParseResult parsed, CancellationToken cancellationToken) =>
-        RunAsync(_shared.ClientOf(parsed, Terminal, DefaultTimeoutSeconds(parsed)), parsed, cancellationToken);
+        RunAsync(_shared.CreateClient(parsed, Terminal, DefaultTimeoutSeconds(parsed)), parsed, cancellationToken);
 }

@@ -20,7 +20,7 @@ internal static class EntryJson
 
     /// <summary>Returns an entry without its value.</summary>
     public static string Line(EntryInfo info) =>
-        Line(json => Write(json, info, default, hasValue: false, withVersion: true));
+        Line(json => Write(json, info, value: [], hasValue: false, withVersion: true));
 
     /// <summary>Returns an object as a line.</summary>
     public static string Line(Action<Utf8JsonWriter> write)
@@ -60,9 +60,9 @@ internal static class EntryJson
             json.WriteNumber("size", size);
         }
 
-        if (info.ExpiresAt is { } end)
+        if (info.ExpiresAt is { } expiresAt)
         {
-            json.WriteString("expiresAt", Timestamp(end));
+            json.WriteString("expiresAt", Timestamp(expiresAt));
         }
 
         if (hasValue && Utf8.IsValid(value))

@@ -9,7 +9,7 @@ internal static class EntryOptions
     public static Argument<string> Key() =>
         new("key") { Description = "1 to 1,024 bytes of UTF-8. Slashes are allowed.", HelpName = "KEY" };
 
-    /// <summary>The condition for <see cref="WriteConditions"/>.</summary>
+    /// <summary>The option <c>--if-version</c>, parsed by <see cref="WriteConditions"/>.</summary>
     public static Option<string?> IfVersion() =>
         new("--if-version")
         {
@@ -18,6 +18,6 @@ internal static class EntryOptions
         };
 
     /// <summary>The time to live, parsed by <see cref="Durations"/>.</summary>
-    public static Option<string?> TimeToLive(string what) =>
-        new("--ttl") { Description = $"{what}: seconds, or a number with s, m, h or d.", HelpName = "TIME" };
+    public static Option<string?> TimeToLive(string effect) =>
+        new("--ttl") { Description = $"{effect}: seconds, or a number with s, m, h or d.", HelpName = "TIME" };
 }

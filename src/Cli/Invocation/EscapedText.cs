@@ -9,18 +9,21 @@ internal static class EscapedText
     /// <summary>The maximum number of characters of a value in a table.</summary>
     public const int ShownCharacters = 60;
 
-    public static string Of(string text) =>
-        text.Any(static c => char.IsControl(c) || c == '\\') ? Of(Encoding.UTF8.GetBytes(text), int.MaxValue) : text;
+    public static string Of(string text)
+    {
+        bool needsEscaping = text.Any(static c => char.IsControl(c) || c == '\\');
+        return needsEscaping ? Of(Encoding.UTF8.GetBytes(text)) : text;
+    }
 
-    /// <summary>Escapes the beginning of a value.</summary>
+    /// <summary>Escapes a value, or only its beginning.</summary>
     /// <param name="bytes">The value.</param>
-    /// <param name="max">The maximum number of characters. An ellipsis replaces the rest.</param>
-    public static string Of(ReadOnlySpan<byte> bytes, int max)
+    /// <param name="maxCharacters">The maximum number of characters. An ellipsis replaces the rest.</param>
+    public static string Of(ReadOnlySpan<byte> bytes, int maxCharacters = int.MaxValue)
     {
         var line = new StringBuilder();
         for (int characters = 0; !bytes.IsEmpty; characters++)
         {
-            if (characters == max)
+            if (characters == maxCharacters)
             {
                 return line.Append('…').ToString();
             }

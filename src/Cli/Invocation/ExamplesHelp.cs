@@ -1,7 +1,6 @@
 using System.CommandLine;
 using System.CommandLine.Help;
 using System.CommandLine.Invocation;
-using System.CommandLine.Parsing;
 
 namespace Diststore.Cli.Invocation;
 
@@ -18,11 +17,11 @@ internal sealed class ExamplesHelp(HelpAction help) : SynchronousCommandLineActi
     public override int Invoke(ParseResult parseResult)
     {
         int code = help.Invoke(parseResult);
-        if (parseResult.CommandResult.Command is ExampleCommand { Examples: { Count: > 0 } examples })
+        if (parseResult.CommandResult.Command is CliCommand command && command.Examples.Count > 0)
         {
             TextWriter output = parseResult.InvocationConfiguration.Output;
             output.WriteLine("Examples:");
-            foreach (string example in examples)
+            foreach (string example in command.Examples)
             {
                 output.WriteLine($"  {example}");
             }
@@ -32,12 +31,4 @@ internal sealed class ExamplesHelp(HelpAction help) : SynchronousCommandLineActi
 
         return code;
     }
-}
-
-/// <summary>Formats the position of a command.</summary>
-internal static class CommandPaths
-{
-    /// <summary>Returns the names of the commands below the root, each followed by a space.</summary>
-    public static string Path(this CommandResult command) =>
-        command.Parent is CommandResult parent ? $"{parent.Path()}{command.Command.Name} " : "";
 }

@@ -4,35 +4,40 @@ using Diststore.Client;
 
 namespace Diststore.Cli.Invocation;
 
+/// <summary>The exit code and the message of a failed command.</summary>
+internal sealed record CommandFailure(int Code, string Message);
+
 /// <summary>Maps exceptions to messages and exit codes.</summary>
 internal static class Failures
 {
-    // EPIPE.
-    private const int BrokenPipe = 32;
+    private const int BrokenPipe = 32; // EPIPE
 
     /// <summary>Returns the exit code and the message, or null for a bug in this program.</summary>
-    public static (int Code, string Message)? Of(Exception exception) =>
+    public static CommandFailure? Of(Exception exception) =>
         exception switch
         {
-            CommandFailedException failed => (failed.Code, failed.Message),
-            UsageException => (ExitCode.Usage, exception.Message),
-            OperationCanceledException => (ExitCode.Interrupted, "interrupted"),
-            DiststoreOutcomeUnknownException => (ExitCode.Unknown, $"the outcome is unknown: {MessageOf(exception)}"),
-            DiststoreUnavailableException when exception.GetBaseException() is AuthenticationException => (
+            CommandFailedException failed => new(failed.Code, failed.Message),
+            UsageException => new(ExitCode.Usage, exception.Message),
+            OperationCanceledException => new(ExitCode.Interrupted, "interrupted"),
+            DiststoreOutcomeUnknownException => new(
+                ExitCode.Unknown,
+                $"the outcome is unknown: {MessageOf(exception)}"
+            ),
+            DiststoreUnavailableException when exception.GetBaseException() is AuthenticationException => new(
                 ExitCode.Unavailable,
                 $"{MessageOf(exception)}; --ca-file names the CAs to trust"
             ),
-            DiststoreUnavailableException => (ExitCode.Unavailable, MessageOf(exception)),
-            DiststoreException { Problem: DiststoreProblem.Unauthorized } => (
+            DiststoreUnavailableException => new(ExitCode.Unavailable, MessageOf(exception)),
+            DiststoreException { Problem: DiststoreProblem.Unauthorized } => new(
                 ExitCode.Refused,
                 "the cluster requires a valid token; check --token-file or DISTSTORE_TOKEN_FILE"
             ),
             // The server's reason is enough. The address and the number of attempts do not matter here.
-            DiststoreException refused => (ExitCode.Refused, refused.Detail ?? MessageOf(refused)),
+            DiststoreException refused => new(ExitCode.Refused, refused.Detail ?? MessageOf(refused)),
             // For example an invalid key or media type.
-            ArgumentException or FormatException => (ExitCode.Usage, MessageOf(exception)),
-            RefusedLineException => (ExitCode.Refused, exception.Message),
-            IOException or UnauthorizedAccessException => (ExitCode.File, exception.Message),
+            ArgumentException or FormatException => new(ExitCode.Usage, MessageOf(exception)),
+            RefusedLineException => new(ExitCode.Refused, exception.Message),
+            IOException or UnauthorizedAccessException => new(ExitCode.File, exception.Message),
             _ => null,
         };
 
@@ -44,6 +49,6 @@ internal static class Failures
     public static string MessageOf(Exception exception)
     {
         string message = exception.Message.Split(" (Parameter '")[0].TrimEnd('.');
-        return message.StartsWith("The ", StringComparison.Ordinal) ? $"the{message[3..]}" : message;
+        return message.StartsWith("The ", StringComparison.Ordinal) ? $"the {message["The ".Length..]}" : message;
     }
 }

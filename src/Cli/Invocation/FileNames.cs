@@ -6,7 +6,7 @@ namespace Diststore.Cli.Invocation;
 internal static class FileNames
 {
     /// <summary>The name of standard input or output.</summary>
-    public const string Standard = "-";
+    public const string StandardStreamName = "-";
 
     private const int InputDescriptor = 0;
     private const int OutputDescriptor = 1;
@@ -15,22 +15,37 @@ internal static class FileNames
     /// <summary>Opens the input of a command.</summary>
     /// <param name="terminal">Provides standard input.</param>
     /// <param name="name">The file name, or null for standard input.</param>
-    /// <param name="what">The name of the content, with its article, for a prompt.</param>
+    /// <param name="what">The name of the content in a prompt, such as "the value".</param>
     /// <param name="cancellationToken">Cancels the wait for the writer of a pipe.</param>
     public static async Task<Stream> OpenInputAsync(
         Terminal terminal,
         string? name,
         string what,
         CancellationToken cancellationToken
-    ) =>
-        name is null || IsStandard(name, InputDescriptor) ? terminal.InputFor(what)
-        : Directory.Exists(name) ? throw IsFolder(name)
-        : IsRegular(name) ? File.OpenRead(name)
-        : new StandardInput(await OpenAsync(name, FileAccess.Read, cancellationToken));
+    )
+    {
+        if (name is null || IsStandardStream(name, InputDescriptor))
+        {
+            return terminal.OpenInput(what);
+        }
+
+        if (Directory.Exists(name))
+        {
+            throw FolderError(name);
+        }
+
+        if (IsRegular(name))
+        {
+            return File.OpenRead(name);
+        }
+
+        FileStream pipeOrDevice = await OpenAsync(name, FileAccess.Read, cancellationToken);
+        return new CancelableInputStream(pipeOrDevice);
+    }
 
     /// <summary>Returns the path by which a child process can open the file.</summary>
     public static string InputPath(string name) =>
-        IsStandard(name, InputDescriptor) ? "/dev/stdin" : Path.GetFullPath(name);
+        IsStandardStream(name, InputDescriptor) ? "/dev/stdin" : Path.GetFullPath(name);
 
     /// <summary>
     /// Opens the output of a command. Returns null for a regular or new file, which needs an <see cref="AtomicFile"/>.
@@ -42,7 +57,7 @@ internal static class FileNames
         CancellationToken cancellationToken
     )
     {
-        if (name is null || IsStandard(name, OutputDescriptor))
+        if (name is null || IsStandardStream(name, OutputDescriptor))
         {
             return terminal.Output;
         }
@@ -54,13 +69,13 @@ internal static class FileNames
 
         if (Directory.Exists(name))
         {
-            throw IsFolder(name);
+            throw FolderError(name);
         }
 
         FileStream stream = await OpenAsync(name, FileAccess.Write, cancellationToken);
         if (OperatingSystem.IsLinux() && FileType.IsRegular(stream))
         {
-            // Reached through /dev/fd. Appends, to keep the output of other programs.
+            // A name such as /dev/fd/3 led to a file that is already open. Appending keeps other programs' output.
             stream.Seek(0, SeekOrigin.End);
         }
 
@@ -70,47 +85,62 @@ internal static class FileNames
     /// <summary>Returns whether the name is that of a regular or new file.</summary>
     public static bool IsRegular(string name)
     {
-        string target = Follow(name);
-        return name != Standard
-            && !IsOfOpenFile(target)
-            && (
-                OperatingSystem.IsLinux() && Path.Exists(target)
-                    ? FileType.IsRegular(target)
-                    : !Directory.Exists(target)
-            );
+        string target = FollowLinks(name);
+        if (name == StandardStreamName || IsDescriptorLink(target))
+        {
+            return false;
+        }
+
+        if (OperatingSystem.IsLinux() && Path.Exists(target))
+        {
+            return FileType.IsRegular(target);
+        }
+
+        return !Directory.Exists(target);
     }
 
     /// <summary>Follows symbolic links and returns the full path of the target, which need not exist.</summary>
-    public static string Follow(string name)
+    public static string FollowLinks(string name)
     {
         string path = Path.GetFullPath(name);
-        for (
-            int links = 0;
-            links < MaxLinks && !IsOfOpenFile(path) && new FileInfo(path).LinkTarget is { } target;
-            links++
-        )
+        for (int links = 0; links < MaxLinks && !IsDescriptorLink(path); links++)
         {
+            string? target = new FileInfo(path).LinkTarget;
+            if (target is null)
+            {
+                break;
+            }
+
+            // A relative target begins at the folder of the link.
             path = Path.GetFullPath(target, Path.GetDirectoryName(path)!);
         }
 
         return path;
     }
 
-    // Blocks until another process opens the other end of a pipe.
-    private static Task<FileStream> OpenAsync(string name, FileAccess access, CancellationToken cancellationToken) =>
-        Task.Run(
-                () => new FileStream(name, FileMode.Open, access, FileShare.ReadWrite, bufferSize: 0),
-                CancellationToken.None
-            )
-            .WaitAsync(cancellationToken);
+    // Opening a pipe blocks until another process opens its other end. So it runs on another thread.
+    private static Task<FileStream> OpenAsync(string name, FileAccess access, CancellationToken cancellationToken)
+    {
+        return Task.Run(Open, CancellationToken.None).WaitAsync(cancellationToken);
 
-    private static UsageException IsFolder(string name) => new($"{name} is a folder; name a file in it");
+        FileStream Open() => new(name, FileMode.Open, access, FileShare.ReadWrite, bufferSize: 0);
+    }
 
-    private static bool IsStandard(string name, int descriptor) =>
-        name == Standard
-        || (Follow(name) is var path && (path == $"/proc/self/fd/{descriptor}" || path == $"/dev/fd/{descriptor}"));
+    private static UsageException FolderError(string name) => new($"{name} is a folder; name a file in it");
 
-    // The target of /dev/stdout. Such a link stands for an open file, and its text may not be a valid path.
-    private static bool IsOfOpenFile(string path) =>
+    private static bool IsStandardStream(string name, int descriptor)
+    {
+        if (name == StandardStreamName)
+        {
+            return true;
+        }
+
+        string path = FollowLinks(name);
+        return path == $"/proc/self/fd/{descriptor}" || path == $"/dev/fd/{descriptor}";
+    }
+
+    // True for a link that stands for an open file, such as the target of /dev/stdout. The text of such a link may not
+    // be a valid path.
+    private static bool IsDescriptorLink(string path) =>
         path.StartsWith("/proc/", StringComparison.Ordinal) || path.StartsWith("/dev/fd/", StringComparison.Ordinal);
 }

@@ -14,12 +14,16 @@ internal static class Prompts
         string question,
         string option,
         CancellationToken cancellationToken
-    ) =>
-        terminal.CanPrompt
-            ? (await terminal.PromptAsync($"{question} [y/N]", cancellationToken))?.Trim().ToUpperInvariant()
-                is "Y"
-                    or "YES"
-            : throw new UsageException($"{question} Standard input is not a terminal; use {option} to confirm");
+    )
+    {
+        if (!terminal.CanPrompt)
+        {
+            throw new UsageException($"{question} Standard input is not a terminal; use {option} to confirm");
+        }
+
+        string? answer = await terminal.PromptAsync($"{question} [y/N]", cancellationToken);
+        return answer?.Trim().ToUpperInvariant() is "Y" or "YES";
+    }
 
     /// <summary>Asks the user to type a word, as a stronger confirmation.</summary>
     /// <param name="terminal">The terminal.</param>
@@ -39,7 +43,8 @@ internal static class Prompts
             throw new UsageException($"standard input is not a terminal; use {option} to confirm");
         }
 
-        if ((await terminal.PromptAsync($"Type {word} to continue:", cancellationToken))?.Trim() == word)
+        string? answer = await terminal.PromptAsync($"Type {word} to continue:", cancellationToken);
+        if (answer?.Trim() == word)
         {
             return true;
         }

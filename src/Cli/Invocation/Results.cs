@@ -23,7 +23,7 @@ internal static class Results
             output switch
             {
                 OutputKind.Json => CliJson.Line(new WriteOutput(status, key, result.Version?.ToString())),
-                OutputKind.Plain => $"{result.Version?.ToString() ?? status}",
+                OutputKind.Plain => result.Version?.ToString() ?? status,
                 _ => result.Version is { } version ? $"{status}, version {version}" : status,
             }
         );

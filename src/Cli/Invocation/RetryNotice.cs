@@ -12,7 +12,13 @@ internal sealed class RetryNotice(Terminal terminal, string[] addresses)
     /// <summary>Reports the first retry of a call that has run for some time.</summary>
     public void OnRetry(RetryInfo retry)
     {
-        if (retry.Elapsed >= Delay && !Interlocked.Exchange(ref _isReported, true))
+        if (retry.Elapsed < Delay)
+        {
+            return;
+        }
+
+        bool wasReported = Interlocked.Exchange(ref _isReported, true);
+        if (!wasReported)
         {
             terminal.Report($"still trying {string.Join(", ", addresses)}: {retry.Reason}");
         }

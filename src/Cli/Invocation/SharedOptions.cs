@@ -16,21 +16,24 @@ internal enum OutputKind
     Plain = 2,
 }
 
-/// <summary>The options of every command, all strings. Other types make each start slower.</summary>
+/// <summary>The options of every command. All are strings, because other types slow down the start.</summary>
 internal sealed class SharedOptions
 {
     private const string DefaultUrl = "http://127.0.0.1:8181";
-    private const double DefaultSeconds = 30;
+    private const double DefaultTimeoutSeconds = 30;
     private const int MaxTokenFileBytes = 64 * 1024;
 
-    // The number of silent addresses that fit into the timeout of a call. A node may wait a second for other nodes.
-    private const int MaxSilentAddresses = 3;
-    private static readonly TimeSpan MinPerAddress = TimeSpan.FromSeconds(2);
+    // A call has time to try this many addresses that do not respond.
+    private const int AttemptsPerTimeout = 3;
+
+    // A healthy node may wait a second for other nodes before it responds.
+    private static readonly TimeSpan MinAttemptTimeout = TimeSpan.FromSeconds(2);
 
     private readonly Option<string[]> _urls = new("--url")
     {
         Description =
-            $"Address of a node or gateway. Repeat it or use commas for several. Default: DISTSTORE_URL or {DefaultUrl}.",
+            "Address of a node or gateway. Repeat it or use commas for several. "
+            + $"Default: DISTSTORE_URL or {DefaultUrl}.",
         HelpName = "URL",
         Recursive = true,
     };
@@ -52,7 +55,8 @@ internal sealed class SharedOptions
     private readonly Option<string?> _certificateFile = new("--cert-file")
     {
         Description =
-            "PEM file with a client certificate and its key, for servers that require one. Default: DISTSTORE_CERT_FILE.",
+            "PEM file with a client certificate and its key, for servers that require one. "
+            + "Default: DISTSTORE_CERT_FILE.",
         HelpName = "FILE",
         Recursive = true,
     };
@@ -67,7 +71,8 @@ internal sealed class SharedOptions
     private readonly Option<string?> _timeout = new("--timeout")
     {
         Description =
-            $"Time limit for a call including retries, up to 5m: seconds, or a number with s or m. Default: {DefaultSeconds}s.",
+            "Time limit for a call including retries, up to 5m: seconds, or a number with s or m. "
+            + $"Default: {DefaultTimeoutSeconds}s.",
         HelpName = "TIME",
         Recursive = true,
     };
@@ -84,9 +89,9 @@ internal sealed class SharedOptions
     }
 
     /// <summary>Prints the daemon's report of an operation, as text or as the field <c>done</c>.</summary>
-    public Task WriteDoneAsync(ParseResult parsed, Terminal terminal, string done) =>
+    public Task PrintReportAsync(ParseResult parsed, Terminal terminal, string report) =>
         terminal.Text.WriteLineAsync(
-            OutputOf(parsed, terminal) == OutputKind.Json ? CliJson.Line(new DoneOutput(done)) : done
+            OutputOf(parsed, terminal) == OutputKind.Json ? CliJson.Line(new DoneOutput(report)) : report
         );
 
     /// <summary>Returns the output format.</summary>
@@ -104,40 +109,34 @@ internal sealed class SharedOptions
     {
         string[] urls = parsed.GetValue(_urls) is { Length: > 0 } named
             ? named
-            : [terminal.Environment("DISTSTORE_URL") ?? DefaultUrl];
-        return
-        [
-            .. urls.SelectMany(static url =>
-                    url.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries)
-                )
-                .Select(static url => url.Contains("://", StringComparison.Ordinal) ? url : $"http://{url}"),
-        ];
+            : [terminal.GetVariable("DISTSTORE_URL") ?? DefaultUrl];
+        return [.. urls.SelectMany(SplitAtCommas).Select(WithScheme)];
     }
 
     /// <summary>Creates the client.</summary>
     /// <param name="parsed">The command line.</param>
     /// <param name="terminal">Provides the environment.</param>
-    /// <param name="defaultSeconds">The default timeout, for a command that reports failures itself.</param>
+    /// <param name="defaultTimeoutSeconds">
+    /// The default timeout of a command that reports failures itself. Such a command prints no notice about retries.
+    /// </param>
     /// <exception cref="UsageException">An address, the token file or a certificate is invalid.</exception>
-    public DiststoreClient ClientOf(ParseResult parsed, Terminal terminal, double? defaultSeconds = null)
+    public DiststoreClient CreateClient(ParseResult parsed, Terminal terminal, double? defaultTimeoutSeconds = null)
     {
         string[] addresses = AddressesOf(parsed, terminal);
         var options = new DiststoreClientOptions
         {
-            Token = Token(parsed.GetValue(_tokenFile) ?? terminal.Environment("DISTSTORE_TOKEN_FILE")),
-            CaFile = parsed.GetValue(_caFile) ?? terminal.Environment("DISTSTORE_CA_FILE"),
-            CertificateFile = parsed.GetValue(_certificateFile) ?? terminal.Environment("DISTSTORE_CERT_FILE"),
-            OnRetry = defaultSeconds is null ? new RetryNotice(terminal, addresses).OnRetry : null,
+            Token = ReadToken(parsed.GetValue(_tokenFile) ?? terminal.GetVariable("DISTSTORE_TOKEN_FILE")),
+            CaFile = parsed.GetValue(_caFile) ?? terminal.GetVariable("DISTSTORE_CA_FILE"),
+            CertificateFile = parsed.GetValue(_certificateFile) ?? terminal.GetVariable("DISTSTORE_CERT_FILE"),
+            OnRetry = defaultTimeoutSeconds is null ? new RetryNotice(terminal, addresses).OnRetry : null,
         };
         try
         {
             options.Timeout = parsed.GetValue(_timeout) is { } given
                 ? Durations.Parse(given)
-                : TimeSpan.FromSeconds(defaultSeconds ?? DefaultSeconds);
-            options.AttemptTimeout =
-                options.Timeout / MaxSilentAddresses > MinPerAddress
-                    ? options.Timeout / MaxSilentAddresses
-                    : MinPerAddress;
+                : TimeSpan.FromSeconds(defaultTimeoutSeconds ?? DefaultTimeoutSeconds);
+            TimeSpan share = options.Timeout / AttemptsPerTimeout;
+            options.AttemptTimeout = share > MinAttemptTimeout ? share : MinAttemptTimeout;
             options.AddAddresses(addresses);
             return new DiststoreClient(options);
         }
@@ -147,7 +146,13 @@ internal sealed class SharedOptions
         }
     }
 
-    private static string? Token(string? file)
+    private static string[] SplitAtCommas(string urls) =>
+        urls.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
+
+    private static string WithScheme(string url) =>
+        url.Contains("://", StringComparison.Ordinal) ? url : $"http://{url}";
+
+    private static string? ReadToken(string? file)
     {
         if (file is null)
         {
@@ -159,8 +164,12 @@ internal sealed class SharedOptions
             throw new UsageException($"{file} is not a token file: it has more than {MaxTokenFileBytes} bytes");
         }
 
-        return File.ReadLines(file).FirstOrDefault()?.Trim() is { Length: > 0 } token
-            ? token
-            : throw new UsageException($"the first line of {file} is empty");
+        string? token = File.ReadLines(file).FirstOrDefault()?.Trim();
+        if (string.IsNullOrEmpty(token))
+        {
+            throw new UsageException($"the first line of {file} is empty");
+        }
+
+        return token;
     }
 }

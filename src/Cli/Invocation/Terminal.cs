@@ -7,6 +7,8 @@ namespace Diststore.Cli.Invocation;
 /// <summary>The input and output of a command: the standard streams, or those of a test.</summary>
 internal sealed class Terminal(Stream input, Stream output, TextWriter text, TextWriter error) : IDisposable
 {
+    private const int StandardOutputDescriptor = 1;
+
     /// <summary>Standard input.</summary>
     public Stream Input { get; } = input;
 
@@ -29,17 +31,17 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
     public bool IsErrorTerminal { get; init; }
 
     /// <summary>Indicates whether these are the streams of the process.</summary>
-    public bool IsOfProcess { get; init; }
+    public bool IsProcessConsole { get; init; }
 
     /// <summary>The environment variables.</summary>
     public IReadOnlyDictionary<string, string> Variables { get; init; } = ReadOnlyDictionary<string, string>.Empty;
 
     /// <summary>Creates a terminal from the standard streams.</summary>
-    public static Terminal OfProcess()
+    public static Terminal FromConsole()
     {
         Stream output = StandardOutput();
         return new Terminal(
-            new StandardInput(Console.OpenStandardInput()),
+            new CancelableInputStream(Console.OpenStandardInput()),
             output,
             new StreamWriter(output, bufferSize: 16 * 1024) { AutoFlush = !Console.IsOutputRedirected },
             new StreamWriter(Console.OpenStandardError()) { AutoFlush = true }
@@ -48,20 +50,20 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
             CanPrompt = !Console.IsInputRedirected,
             IsOutputTerminal = !Console.IsOutputRedirected,
             IsErrorTerminal = !Console.IsErrorRedirected,
-            IsOfProcess = true,
+            IsProcessConsole = true,
             Variables = EnvironmentVariables(),
         };
     }
 
     /// <summary>Returns an environment variable, or null if it is missing or empty.</summary>
-    public string? Environment(string name) =>
+    public string? GetVariable(string name) =>
         Variables.TryGetValue(name, out string? value) && value.Length > 0 ? value : null;
 
     /// <summary>Writes a line to standard error.</summary>
     public void Report(string sentence) => Error.WriteLine($"diststore: {sentence.ReplaceLineEndings(" ")}");
 
     /// <summary>Returns standard input. In a terminal, tells the user what to type first.</summary>
-    public Stream InputFor(string what)
+    public Stream OpenInput(string what)
     {
         if (CanPrompt)
         {
@@ -98,7 +100,7 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
     private static Dictionary<string, string> EnvironmentVariables()
     {
         var variables = new Dictionary<string, string>();
-        foreach (DictionaryEntry variable in System.Environment.GetEnvironmentVariables())
+        foreach (DictionaryEntry variable in Environment.GetEnvironmentVariables())
         {
             variables[(string)variable.Key] = (string?)variable.Value ?? "";
         }
@@ -106,7 +108,8 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
         return variables;
     }
 
-    // The stream of Console hides a closed pipe, so that a watch would never end. Others may append to a seekable file.
+    // Console's stream ignores a closed pipe, so a watch would never end. A pipe therefore gets a FileStream.
+    // A file keeps Console's stream, because a FileStream would overwrite what other processes append to it.
     private static Stream StandardOutput()
     {
         if (OperatingSystem.IsWindows() || !Console.IsOutputRedirected)
@@ -114,13 +117,18 @@ internal sealed class Terminal(Stream input, Stream output, TextWriter text, Tex
             return Console.OpenStandardOutput();
         }
 
-        var pipe = new FileStream(new SafeFileHandle(1, ownsHandle: false), FileAccess.Write, bufferSize: 0);
-        if (!pipe.CanSeek)
+        var stream = new FileStream(
+            new SafeFileHandle(StandardOutputDescriptor, ownsHandle: false),
+            FileAccess.Write,
+            bufferSize: 0
+        );
+        bool isPipe = !stream.CanSeek;
+        if (isPipe)
         {
-            return pipe;
+            return stream;
         }
 
-        pipe.Dispose();
+        stream.Dispose();
         return Console.OpenStandardOutput();
     }
 }

@@ -18,8 +18,11 @@ internal static class WriteConditions
             return ifAbsent ? WriteCondition.IfAbsent : null;
         }
 
-        return EntryVersion.TryParse(ifVersion, out EntryVersion version)
-            ? WriteCondition.IfVersion(version)
-            : throw new UsageException($"'{ifVersion}' is not a valid version, such as 3-1042");
+        if (!EntryVersion.TryParse(ifVersion, out EntryVersion version))
+        {
+            throw new UsageException($"'{ifVersion}' is not a valid version, such as 3-1042");
+        }
+
+        return WriteCondition.IfVersion(version);
     }
 }

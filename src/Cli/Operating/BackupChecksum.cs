@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 
 namespace Diststore.Cli.Operating;
@@ -6,19 +7,19 @@ namespace Diststore.Cli.Operating;
 internal sealed class BackupChecksum : IDisposable
 {
     private readonly IncrementalHash _hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
-    private readonly List<byte> _last = []; // possibly the checksum, so not hashed yet
+    private readonly List<byte> _tail = []; // the last bytes so far; not hashed yet, because they may be the checksum
 
     /// <summary>Adds the next bytes.</summary>
     public void Append(ReadOnlySpan<byte> bytes)
     {
-        _last.AddRange(bytes);
-        int hashed = Math.Max(0, _last.Count - SHA256.HashSizeInBytes);
-        _hash.AppendData(System.Runtime.InteropServices.CollectionsMarshal.AsSpan(_last)[..hashed]);
-        _last.RemoveRange(0, hashed);
+        _tail.AddRange(bytes);
+        int hashed = Math.Max(0, _tail.Count - SHA256.HashSizeInBytes);
+        _hash.AppendData(CollectionsMarshal.AsSpan(_tail)[..hashed]);
+        _tail.RemoveRange(0, hashed);
     }
 
     /// <summary>Returns whether the bytes are a complete backup.</summary>
-    public bool IsComplete() => _hash.GetHashAndReset().AsSpan().SequenceEqual(_last.ToArray());
+    public bool IsComplete() => _hash.GetHashAndReset().AsSpan().SequenceEqual(_tail.ToArray());
 
     /// <inheritdoc/>
     public void Dispose() => _hash.Dispose();

@@ -19,15 +19,25 @@ internal sealed class BackupDownload(DiststoreClient client, Action<long> progre
         using var checksum = new BackupChecksum();
         byte[] buffer = new byte[BufferBytes];
         long bytes = 0;
-        while (await ServerContent.ReadAsync(from, buffer, Incomplete, cancellationToken) is > 0 and var count)
+        while (true)
         {
+            int count = await ServerContent.ReadAsync(from, buffer, Incomplete, cancellationToken);
+            if (count == 0)
+            {
+                break;
+            }
+
             checksum.Append(buffer.AsSpan(0, count));
             await to.WriteAsync(buffer.AsMemory(0, count), cancellationToken);
-            progress(bytes += count);
+            bytes += count;
+            progress(bytes);
         }
 
-        return checksum.IsComplete()
-            ? bytes
-            : throw new CommandFailedException(ExitCode.Unavailable, $"{Incomplete}: its end is missing");
+        if (!checksum.IsComplete())
+        {
+            throw new CommandFailedException(ExitCode.Unavailable, $"{Incomplete}: its end is missing");
+        }
+
+        return bytes;
     }
 }

@@ -4,10 +4,15 @@ using Diststore.Cli.Transfer;
 
 namespace Diststore.Cli.Operating;
 
+/// <summary>The result of deleting old backups.</summary>
+/// <param name="Deleted">The paths of the deleted backups.</param>
+/// <param name="FutureDated">The number of backups with a date in the future.</param>
+internal sealed record RotationResult(IReadOnlyList<string> Deleted, int FutureDated);
+
 /// <summary>A folder of backups, which are named by their time: <c>diststore-20270102T030405Z.backup</c>.</summary>
 internal static partial class BackupFolder
 {
-    // A backup in progress is written to all the time.
+    // A running backup writes constantly. So the writer of a partial file that is this old has ended.
     private static readonly TimeSpan AbandonedAfter = TimeSpan.FromDays(1);
 
     /// <summary>Returns the path of a backup that begins now.</summary>
@@ -18,32 +23,37 @@ internal static partial class BackupFolder
         );
 
     /// <summary>
-    /// Deletes the oldest backups, except for a number to keep, and what killed processes have left. Backups with a
-    /// future date come from a wrong clock. They are neither deleted nor counted.
+    /// Deletes all but the newest backups, and the partial files that killed processes have left. A backup with a
+    /// future date comes from a wrong clock, and is neither deleted nor counted.
     /// </summary>
     /// <param name="file">The newest backup. It is never deleted.</param>
     /// <param name="keep">The number of backups to keep.</param>
     /// <param name="now">The time.</param>
-    /// <returns>The deleted backups, and the number of those with a future date.</returns>
-    public static (IReadOnlyList<string> Deleted, int Later) Rotate(string file, int keep, DateTimeOffset now)
+    public static RotationResult Rotate(string file, int keep, DateTimeOffset now)
     {
         string folder = Path.GetDirectoryName(file)!;
-        string latest = FileAt(folder, now);
-        ILookup<bool, string> backups = Directory
-            .EnumerateFiles(folder)
-            .Where(static path => Name().IsMatch(Path.GetFileName(path)))
-            .ToLookup(path => string.CompareOrdinal(path, latest) > 0);
-        string[] old =
+        string[] backups = [.. Directory.EnumerateFiles(folder).Where(IsBackup)];
+
+        // The names sort by time.
+        string pathForNow = FileAt(folder, now);
+        string[] past = [.. backups.Where(path => string.CompareOrdinal(path, pathForNow) <= 0)];
+        string[] old = [.. past.OrderDescending(StringComparer.Ordinal).Skip(keep).Where(path => path != file)];
+        string[] abandoned =
         [
-            .. backups[false].OrderDescending(StringComparer.Ordinal).Skip(keep).Where(path => path != file),
+            .. Directory
+                .EnumerateFiles(folder, $"diststore-*.backup.*{AtomicFile.PartialEnding}")
+                .Where(path => File.GetLastWriteTimeUtc(path) < now.UtcDateTime - AbandonedAfter),
         ];
-        IEnumerable<string> abandoned = Directory
-            .EnumerateFiles(folder, $"diststore-*.backup.*{AtomicFile.PartialEnding}")
-            .Where(path => File.GetLastWriteTimeUtc(path) < now.UtcDateTime - AbandonedAfter);
-        Array.ForEach([.. old, .. abandoned], File.Delete);
-        return (old, backups[true].Count());
+        foreach (string path in old.Concat(abandoned))
+        {
+            File.Delete(path);
+        }
+
+        return new RotationResult(old, FutureDated: backups.Length - past.Length);
     }
 
+    private static bool IsBackup(string path) => BackupName().IsMatch(Path.GetFileName(path));
+
     [GeneratedRegex(@"^diststore-\d{8}T\d{6}Z\.backup$")]
-    private static partial Regex Name();
+    private static partial Regex BackupName();
 }

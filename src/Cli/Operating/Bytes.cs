@@ -12,15 +12,21 @@ internal static class Bytes
     {
         int unit = 0;
         double amount = bytes;
-        for (; amount >= 999.5 && unit + 1 < Units.Length; unit++)
+
+        // The thresholds are the amounts that round up to 1000, 100 and 10.
+        while (amount >= 999.5 && unit + 1 < Units.Length)
         {
             amount /= 1_000;
+            unit++;
         }
 
-        string format =
-            unit == 0 || amount >= 99.95 ? "F0"
-            : amount >= 9.995 ? "F1"
-            : "F2";
+        string format = amount switch
+        {
+            _ when unit == 0 => "F0",
+            >= 99.95 => "F0",
+            >= 9.995 => "F1",
+            _ => "F2",
+        };
         return $"{amount.ToString(format, CultureInfo.InvariantCulture)} {Units[unit]}";
     }
 }

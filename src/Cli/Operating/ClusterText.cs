@@ -27,9 +27,9 @@ internal static class ClusterText
     /// <summary>Returns a heading and a table with aligned columns.</summary>
     public static string Table(ClusterState state)
     {
-        string[] names = ["NODE", "ROLE", "STATE", "BEHIND", "KEYS", "LOG", "VERSION", "ADDRESS"];
-        string[][] rows = [names, .. NodeRow.Of(state).Select(Cells)];
-        int[] widths = [.. names.Select((_, column) => rows.Max(row => row[column].Length))];
+        string[] headings = ["NODE", "ROLE", "STATE", "BEHIND", "KEYS", "LOG", "VERSION", "ADDRESS"];
+        string[][] rows = [headings, .. NodeRow.Of(state).Select(Cells)];
+        int[] widths = [.. headings.Select((_, column) => rows.Max(row => row[column].Length))];
         return string.Join('\n', Heading(state).Concat(rows.Select(Align)));
 
         string Align(string[] row) =>
@@ -37,44 +37,42 @@ internal static class ClusterText
     }
 
     /// <summary>Returns tab-separated lines with the columns that docs/cli.md lists.</summary>
-    public static string Plain(ClusterState state) =>
-        string.Join(
-            '\n',
-            NodeRow
-                .Of(state)
-                .Select(static row =>
-                    string.Join(
-                        '\t',
-                        row.Name,
-                        row.Role,
-                        row.State,
-                        Bare(row.Behind),
-                        Bare(row.Node is { IsReachable: true } node ? node.Keys : null),
-                        row.Last,
-                        row.Node?.Version,
-                        row.Node?.Url,
-                        row.Missing?.Since is { } since ? EntryJson.Timestamp(since) : ""
-                    )
-                )
-        );
+    public static string Plain(ClusterState state) => string.Join('\n', NodeRow.Of(state).Select(PlainLine));
 
-    /// <summary>Returns the members of the API with some computed ones.</summary>
-    public static string Json(ClusterState state) =>
-        CliJson.Line(
-            new ClusterOutput(
-                state.Masters,
-                NodeRow
-                    .Of(state)
-                    .Where(static row => row.Node is not null)
-                    .Select(static row => OutputOf(row, row.Node!)),
-                state.WritesRefused,
-                state.WritesRefusedBecause,
-                state.IsRegistryReachable,
-                FailoverPossible: state.NoFailoverBecause is null,
-                state.NoFailoverBecause,
-                state.Warnings
-            )
+    /// <summary>Returns the state as JSON: the members that the API sends, and some computed ones.</summary>
+    public static string Json(ClusterState state)
+    {
+        IEnumerable<NodeRow> liveRows = NodeRow.Of(state).Where(static row => row.Node is not null);
+        var output = new ClusterOutput(
+            state.Masters,
+            liveRows.Select(static row => OutputOf(row, row.Node!)),
+            state.WritesRefused,
+            state.WritesRefusedBecause,
+            state.IsRegistryReachable,
+            FailoverPossible: state.NoFailoverBecause is null,
+            state.NoFailoverBecause,
+            state.Warnings
         );
+        return CliJson.Line(output);
+    }
+
+    private static string PlainLine(NodeRow row)
+    {
+        long? keys = row.Node is { IsReachable: true } ? row.Node.Keys : null;
+        string missingSince = row.Missing?.Since is { } since ? EntryJson.Timestamp(since) : "";
+        return string.Join(
+            '\t',
+            row.Name,
+            row.Role,
+            row.State,
+            PlainNumber(row.Behind),
+            PlainNumber(keys),
+            row.Last,
+            row.Node?.Version,
+            row.Node?.Url,
+            missingSince
+        );
+    }
 
     private static NodeOutput OutputOf(NodeRow row, NodeState node) =>
         new(
@@ -100,8 +98,8 @@ internal static class ClusterText
             row.Name,
             row.Role,
             StateText(row),
-            Number(row.Behind),
-            Number(node?.Keys),
+            TableNumber(row.Behind),
+            TableNumber(node?.Keys),
             row.Last ?? "-",
             node?.Version ?? "-",
             row.Node?.Url ?? "-",
@@ -117,7 +115,8 @@ internal static class ClusterText
             { Masters: null } => "There are no masters yet. The first request elects them.",
             _ => $"Writes are taken{epoch}.",
         };
-        if (state is { NoFailoverBecause: { } reason, Masters: not null } && reason != state.WritesRefusedBecause)
+        string? reason = state.NoFailoverBecause;
+        if (state.Masters is not null && reason is not null && reason != state.WritesRefusedBecause)
         {
             yield return $"No failover is possible: {reason}.";
         }
@@ -135,7 +134,7 @@ internal static class ClusterText
             _ => row.State,
         };
 
-    private static string Number(long? number) => number?.ToString("N0", CultureInfo.InvariantCulture) ?? "-";
+    private static string TableNumber(long? number) => number?.ToString("N0", CultureInfo.InvariantCulture) ?? "-";
 
-    private static string? Bare(long? number) => number?.ToString(CultureInfo.InvariantCulture);
+    private static string? PlainNumber(long? number) => number?.ToString(CultureInfo.InvariantCulture);
 }

@@ -19,23 +19,30 @@ internal sealed record VerifiedBackup(string Cluster, long Entries, long Bytes, 
 internal sealed class Daemon(Terminal terminal)
 {
     private const string Name = "diststored";
-    private const string Variable = "DISTSTORED";
+    private const string ProgramVariable = "DISTSTORED";
     private const string PackagedSettings = "/etc/diststore/diststore.json";
-    private const int MaxOutputCharacters = 64 * 1024; // characters kept of each stream
+    private const int MaxOutputCharacters = 64 * 1024; // for each of its two output streams
 
     /// <summary>The option that names the settings file of the local node.</summary>
-    public static Option<string?> NewConfigOption() =>
+    public static Option<string?> CreateConfigOption() =>
         new("--config")
         {
             Description = $"The settings of the local node. Default: {PackagedSettings}.",
             HelpName = "FILE",
         };
 
-    /// <summary>Returns the program's arguments for a settings file, by default the package's if it exists.</summary>
-    public static string[] SettingsOf(string? config) =>
-        config is not null || File.Exists(PackagedSettings)
-            ? ["--config", Path.GetFullPath(config ?? PackagedSettings)]
-            : [];
+    /// <summary>
+    /// Returns the arguments that name a settings file. The default is the package's file, if it exists.
+    /// </summary>
+    public static string[] SettingsArguments(string? config)
+    {
+        if (config is not null)
+        {
+            return ["--config", Path.GetFullPath(config)];
+        }
+
+        return File.Exists(PackagedSettings) ? ["--config", Path.GetFullPath(PackagedSettings)] : [];
+    }
 
     /// <summary>Reads and verifies a whole backup.</summary>
     /// <exception cref="CommandFailedException">The backup is damaged.</exception>
@@ -43,38 +50,43 @@ internal sealed class Daemon(Terminal terminal)
     {
         if (FileNames.IsRegular(file))
         {
-            // An unreadable file is not a damaged one. A pipe can be opened only once.
+            // Throws if the file is unreadable, which would otherwise be reported as damage. A pipe is not tested,
+            // because it can be opened only once.
             using FileStream readable = File.OpenRead(file);
         }
 
-        (int code, string output, string error) = await RunAsync(
-            ["--verify", FileNames.InputPath(file)],
-            cancellationToken
-        );
-        return code == 0
-            ? Read(output)
-            : throw new CommandFailedException(ExitCode.Negative, LastLine(error, $"{file} is not a complete backup"));
+        ProcessResult result = await RunProcessAsync(["--verify", FileNames.InputPath(file)], cancellationToken);
+        if (result.ExitCode != 0)
+        {
+            throw new CommandFailedException(
+                ExitCode.Negative,
+                LastLine(result.Error, $"{file} is not a complete backup")
+            );
+        }
+
+        return ParseBackupContent(result.Output);
     }
 
     /// <summary>Runs the program and returns its output.</summary>
     /// <exception cref="CommandFailedException">It failed. The message is its last line.</exception>
-    public async Task<string> AskAsync(IEnumerable<string> arguments, CancellationToken cancellationToken)
+    public async Task<string> RunAsync(IEnumerable<string> arguments, CancellationToken cancellationToken)
     {
-        (int code, string output, string error) = await RunAsync(arguments, cancellationToken);
-        return code == 0
-            ? output.Trim()
-            : throw new CommandFailedException(
-                ExitCode.Refused,
-                LastLine(error, $"{Name} exited with code {code}").TrimEnd('.')
-            );
+        ProcessResult result = await RunProcessAsync(arguments, cancellationToken);
+        if (result.ExitCode != 0)
+        {
+            string message = LastLine(result.Error, $"{Name} exited with code {result.ExitCode}");
+            throw new CommandFailedException(ExitCode.Refused, message.TrimEnd('.'));
+        }
+
+        return result.Output.Trim();
     }
 
-    private async Task<(int Code, string Output, string Error)> RunAsync(
+    private async Task<ProcessResult> RunProcessAsync(
         IEnumerable<string> arguments,
         CancellationToken cancellationToken
     )
     {
-        string program = Find();
+        string program = FindProgram();
         using var process = new Process();
         process.StartInfo = new ProcessStartInfo(program, arguments)
         {
@@ -103,33 +115,42 @@ internal sealed class Daemon(Terminal terminal)
             throw;
         }
 
-        return (process.ExitCode, await output, await error);
+        return new ProcessResult(process.ExitCode, await output, await error);
     }
 
     // Returns the last line of the error output, or a default.
-    private static string LastLine(string error, string defaultMessage) =>
-        error.Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries) is [.., var last]
-            ? last
-            : defaultMessage;
-
-    private string Find()
+    private static string LastLine(string error, string defaultMessage)
     {
-        if (terminal.Environment(Variable) is { } named)
+        string[] lines = error.Split('\n', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
+        return lines.LastOrDefault(defaultMessage);
+    }
+
+    private string FindProgram()
+    {
+        if (terminal.GetVariable(ProgramVariable) is { } named)
         {
             return named;
         }
 
-        string[] path = (terminal.Environment("PATH") ?? "").Split(
-            Path.PathSeparator,
-            StringSplitOptions.RemoveEmptyEntries
+        string searchPath = terminal.GetVariable("PATH") ?? "";
+        string[] folders =
+        [
+            AppContext.BaseDirectory,
+            .. searchPath.Split(Path.PathSeparator, StringSplitOptions.RemoveEmptyEntries),
+        ];
+        foreach (string folder in folders)
+        {
+            string program = Path.Combine(folder, Name);
+            if (File.Exists(program))
+            {
+                return program;
+            }
+        }
+
+        throw new CommandFailedException(
+            ExitCode.File,
+            $"{Name} is neither next to this program nor on the PATH; set {ProgramVariable} to its path"
         );
-        return path.Prepend(AppContext.BaseDirectory)
-            .Select(static folder => Path.Combine(folder, Name))
-            .FirstOrDefault(File.Exists)
-            ?? throw new CommandFailedException(
-                ExitCode.File,
-                $"{Name} is neither next to this program nor on the PATH; set {Variable} to its path"
-            );
     }
 
     // Reads to the end. Otherwise the process would block on a full pipe.
@@ -137,15 +158,19 @@ internal sealed class Daemon(Terminal terminal)
     {
         var output = new StringBuilder();
         char[] buffer = new char[4 * 1024];
-        while (await from.ReadAsync(buffer) is > 0 and var count)
+        while (true)
         {
+            int count = await from.ReadAsync(buffer);
+            if (count == 0)
+            {
+                return output.ToString();
+            }
+
             output.Append(buffer, 0, Math.Min(count, MaxOutputCharacters - output.Length));
         }
-
-        return output.ToString();
     }
 
-    private static BackupContent Read(string output)
+    private static BackupContent ParseBackupContent(string output)
     {
         string line = output.Trim();
         try
@@ -166,4 +191,6 @@ internal sealed class Daemon(Terminal terminal)
             );
         }
     }
+
+    private sealed record ProcessResult(int ExitCode, string Output, string Error);
 }

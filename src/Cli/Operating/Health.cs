@@ -15,6 +15,12 @@ internal enum HealthLevel
     Critical = 2,
 }
 
+/// <summary>The size that a healthy cluster has.</summary>
+/// <param name="Masters">The number of masters in sync.</param>
+/// <param name="Nodes">The number of live nodes. Ignored if there are names.</param>
+/// <param name="NodeNames">The names of the nodes, or none.</param>
+internal sealed record ExpectedCluster(int Masters, int Nodes, string[] NodeNames);
+
 /// <summary>The health of a cluster.</summary>
 /// <param name="Level">The worst level of the findings.</param>
 /// <param name="Findings">The findings without final periods, the worst first.</param>
@@ -25,20 +31,24 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
         $"{Level.ToString().ToUpperInvariant()}: {string.Join("; ", Findings)}.".ReplaceLineEndings(" ");
 
     /// <summary>Evaluates the state of a cluster.</summary>
-    /// <param name="state">The state.</param>
-    /// <param name="masters">The expected number of masters in sync.</param>
-    /// <param name="nodes">The expected number of live nodes.</param>
-    /// <param name="names">The expected names of the nodes, if given.</param>
-    public static Health Of(ClusterState state, int masters, int nodes, string[] names)
+    public static Health Of(ClusterState state, ExpectedCluster expected)
     {
-        string[] broken = [.. FindErrors(state)];
-        string[] weak = [.. FindWarnings(state, masters), .. FindLostNodes(state, nodes, names)];
-        return broken.Length > 0 ? new Health(HealthLevel.Critical, [.. broken, .. weak])
-            : weak.Length > 0 ? new Health(HealthLevel.Warning, weak)
-            : new Health(HealthLevel.Ok, [$"{ClusterText.Masters(state)}; {Count(state.Nodes.Count)}"]);
+        string[] errors = [.. FindErrors(state)];
+        string[] warnings = [.. FindWarnings(state, expected.Masters), .. FindLostNodes(state, expected)];
+        if (errors.Length > 0)
+        {
+            return new Health(HealthLevel.Critical, [.. errors, .. warnings]);
+        }
+
+        if (warnings.Length > 0)
+        {
+            return new Health(HealthLevel.Warning, warnings);
+        }
+
+        return new Health(HealthLevel.Ok, [$"{ClusterText.Masters(state)}; {DescribeNodes(state.Nodes.Count)}"]);
     }
 
-    private static string Count(int nodes) => nodes == 1 ? "1 node answers" : $"all {nodes} nodes answer";
+    private static string DescribeNodes(int nodes) => nodes == 1 ? "1 node answers" : $"all {nodes} nodes answer";
 
     private static IEnumerable<string> FindErrors(ClusterState state)
     {
@@ -56,41 +66,37 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
     // No node knows of any masters.
     private static bool IsNew(ClusterState state) => state.Nodes.All(static node => node.Epoch == 0);
 
-    private static IEnumerable<string> FindWarnings(ClusterState state, int masters)
+    private static IEnumerable<string> FindWarnings(ClusterState state, int expectedMasters)
     {
-        // A lone node has no failover. Without the registry it could not even restart.
-        bool isFailoverMissed =
-            state.NoFailoverBecause is not null
-            && (!state.IsRegistryReachable || (masters > 1 && state.Masters is not null));
-        if (
-            isFailoverMissed
-            && state.WritesRefusedBecause?.Contains(state.NoFailoverBecause!, StringComparison.Ordinal) != true
-        )
+        bool lacksFailover = LacksExpectedFailover(state, expectedMasters);
+        if (lacksFailover && !AreWritesRefusedBecauseOf(state, state.NoFailoverBecause!))
         {
             yield return $"no failover is possible: {state.NoFailoverBecause}";
         }
 
-        if (state.Masters is { } elected)
+        if (state.Masters is { } masters)
         {
-            foreach (MissingNode missing in elected.Missing)
+            foreach (MissingNode missing in masters.Missing)
             {
                 yield return $"{missing.Name} is {missing.StateText()}";
             }
 
-            if (elected.Learner is { } learner)
+            if (masters.Learner is { } learner)
             {
                 yield return $"{learner} is still syncing";
             }
 
-            if (!isFailoverMissed && elected.InSync.Count < masters)
+            if (!lacksFailover && masters.InSync.Count < expectedMasters)
             {
-                yield return $"{(elected.InSync is [var master] ? $"only {master}" : "no master")} is in sync";
+                yield return masters.InSync.Count == 1
+                    ? $"only {masters.InSync[0]} is in sync"
+                    : "no master is in sync";
             }
         }
 
-        foreach (NodeState silent in state.Nodes.Where(node => !node.IsReachable && !IsMissing(state, node.Name)))
+        foreach (NodeState unreachable in state.Nodes.Where(node => !node.IsReachable && !IsMissing(state, node.Name)))
         {
-            yield return $"{silent.Name} does not answer";
+            yield return $"{unreachable.Name} does not answer";
         }
 
         foreach (string warning in state.Warnings)
@@ -111,23 +117,43 @@ internal sealed record Health(HealthLevel Level, IReadOnlyList<string> Findings)
         }
     }
 
+    private static bool LacksExpectedFailover(ClusterState state, int expectedMasters)
+    {
+        if (state.NoFailoverBecause is null)
+        {
+            return false;
+        }
+
+        // This matters even for a lone node, which has no failover: it could not restart without the registry.
+        if (!state.IsRegistryReachable)
+        {
+            return true;
+        }
+
+        return expectedMasters > 1 && state.Masters is not null;
+    }
+
+    private static bool AreWritesRefusedBecauseOf(ClusterState state, string reason) =>
+        state.WritesRefusedBecause?.Contains(reason, StringComparison.Ordinal) == true;
+
     private static bool IsMissing(ClusterState state, string name) =>
         state.Masters?.Missing.Any(node => node.Name == name) == true;
 
     private static bool IsInWarnings(ClusterState state, string name) =>
         state.Warnings.Any(warning => warning.StartsWith($"{name}: ", StringComparison.Ordinal));
 
-    private static IEnumerable<string> FindLostNodes(ClusterState state, int nodes, string[] names)
+    private static IEnumerable<string> FindLostNodes(ClusterState state, ExpectedCluster expected)
     {
+        string[] names = expected.NodeNames;
         string[] live = [.. state.Nodes.Select(static node => node.Name)];
         string[] lost = [.. names.Except(live).Where(name => !IsMissing(state, name) && !IsInWarnings(state, name))];
         if (lost.Length > 0)
         {
             yield return $"{string.Join(" and ", lost)} {(lost.Length == 1 ? "is" : "are")} not live";
         }
-        else if (names.Length == 0 && live.Length < nodes)
+        else if (names.Length == 0 && live.Length < expected.Nodes)
         {
-            yield return $"{live.Length} of {nodes} nodes are live: {string.Join(", ", live)}";
+            yield return $"{live.Length} of {expected.Nodes} nodes are live: {string.Join(", ", live)}";
         }
     }
 }

@@ -37,31 +37,61 @@ internal sealed record NodeRow(string Name, string Role)
     /// <summary>Returns a row for each live node, then for each missing master.</summary>
     public static IReadOnlyList<NodeRow> Of(ClusterState state)
     {
-        // Without a primary, show every log. An old one may be the only copy left.
         NodeState? primary = state.Nodes.FirstOrDefault(static node => node is { Role: "primary", IsReachable: true });
-        IReadOnlyList<MissingNode> missing = state.Masters?.Missing ?? [];
-        return
-        [
-            .. state.Nodes.Select(node => new NodeRow(node.Name, node.Role)
-            {
-                Node = node,
-                Missing = missing.FirstOrDefault(one => one.Name == node.Name),
-                Behind =
-                    HasLog(node) && Sequence(primary?.Applied) is { } latest && Sequence(node.Applied) is { } own
-                        ? Math.Max(0, latest - own)
-                        : null,
-                Last = HasLog(node) ? node.Last : null,
-                Synced =
-                    node is { Role: "learner", IsReachable: true } && primary is { Keys: > 0 and var keys }
-                        ? Math.Min(1, (double)node.Keys / keys)
-                        : null,
-            }),
-            .. missing
-                .Where(one => state.Nodes.All(node => node.Name != one.Name))
-                .Select(one => new NodeRow(one.Name, RoleIn(state.Masters!, one.Name)) { Missing = one }),
-        ];
+        IReadOnlyList<MissingNode> missingMasters = state.Masters?.Missing ?? [];
+        var rows = new List<NodeRow>();
+        foreach (NodeState node in state.Nodes)
+        {
+            MissingNode? missing = missingMasters.FirstOrDefault(master => master.Name == node.Name);
+            rows.Add(ForLiveNode(node, primary, missing));
+        }
 
-        bool HasLog(NodeState node) => node.IsReachable && (primary is null || node.Role != "copies");
+        foreach (MissingNode missing in missingMasters)
+        {
+            bool isLive = state.Nodes.Any(node => node.Name == missing.Name);
+            if (!isLive)
+            {
+                rows.Add(new NodeRow(missing.Name, RoleIn(state.Masters!, missing.Name)) { Missing = missing });
+            }
+        }
+
+        return rows;
+    }
+
+    private static NodeRow ForLiveNode(NodeState node, NodeState? primary, MissingNode? missing)
+    {
+        // Without a primary, the log of every node is shown, because an old one may hold the only data that is left.
+        bool isLogRelevant = primary is null || node.Role != "copies";
+        bool showsLog = node.IsReachable && isLogRelevant;
+        return new NodeRow(node.Name, node.Role)
+        {
+            Node = node,
+            Missing = missing,
+            Behind = showsLog ? ChangesBehind(node, primary) : null,
+            Last = showsLog ? node.Last : null,
+            Synced = SyncedShare(node, primary),
+        };
+    }
+
+    private static long? ChangesBehind(NodeState node, NodeState? primary)
+    {
+        if (Sequence(primary?.Applied) is { } latest && Sequence(node.Applied) is { } own)
+        {
+            return Math.Max(0, latest - own);
+        }
+
+        return null;
+    }
+
+    private static double? SyncedShare(NodeState node, NodeState? primary)
+    {
+        bool isSyncing = node.Role == "learner" && node.IsReachable;
+        if (!isSyncing || primary is null || primary.Keys <= 0)
+        {
+            return null;
+        }
+
+        return Math.Min(1, (double)node.Keys / primary.Keys);
     }
 
     private static string RoleIn(MastersState masters, string name) =>
@@ -74,23 +104,27 @@ internal sealed record NodeRow(string Name, string Role)
         };
 
     // A log position is EPOCH-SEQUENCE. Sequences continue across epochs.
-    private static long? Sequence(string? position) =>
-        position is not null
-        && long.TryParse(
-            position.AsSpan(position.LastIndexOf('-') + 1),
-            NumberStyles.None,
-            CultureInfo.InvariantCulture,
-            out long sequence
-        )
+    private static long? Sequence(string? position)
+    {
+        if (position is null)
+        {
+            return null;
+        }
+
+        ReadOnlySpan<char> digits = position.AsSpan(position.LastIndexOf('-') + 1);
+        return long.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out long sequence)
             ? sequence
             : null;
+    }
 }
 
 /// <summary>Formats a missing master.</summary>
 internal static class MissingNodeText
 {
     /// <summary>Returns its state, such as "missing since TIME".</summary>
-    public static string StateText(this MissingNode missing) =>
-        (missing.IsInMaintenance ? "in maintenance" : "missing")
-        + (missing.Since is { } since ? $" since {EntryJson.Timestamp(since)}" : "");
+    public static string StateText(this MissingNode missing)
+    {
+        string state = missing.IsInMaintenance ? "in maintenance" : "missing";
+        return missing.Since is { } since ? $"{state} since {EntryJson.Timestamp(since)}" : state;
+    }
 }

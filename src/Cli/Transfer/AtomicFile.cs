@@ -3,9 +3,9 @@ using Diststore.Cli.Invocation;
 namespace Diststore.Cli.Transfer;
 
 /// <summary>
-/// A regular file that appears under its name only when it is complete and on disk. Only its owner can read it. Until
-/// then it has a name of its own beside it, so other processes may write the same file, and a planted link is never
-/// followed.
+/// A regular file that appears under its name only when it is complete and on disk. Only its owner can read it.
+/// Until then it has a random name in the same folder. So several processes can write the same file, and an attacker
+/// cannot prepare a symbolic link under the temporary name.
 /// </summary>
 internal sealed class AtomicFile : IAsyncDisposable
 {
@@ -19,7 +19,7 @@ internal sealed class AtomicFile : IAsyncDisposable
     /// <param name="path">The final name. Links are followed.</param>
     public AtomicFile(string path)
     {
-        _path = FileNames.Follow(path);
+        _path = FileNames.FollowLinks(path);
         var options = new FileStreamOptions
         {
             Mode = FileMode.CreateNew,

@@ -36,9 +36,8 @@ internal sealed record FileEntry(string Key, byte[] Value, string? ContentType, 
         }
         catch (JsonException e)
         {
-            throw new UsageException(
-                $"invalid JSON{(e.BytePositionInLine is { } position ? $" at byte {position}" : "")}, or a duplicate member"
-            );
+            string location = e.BytePositionInLine is { } position ? $" at byte {position}" : "";
+            throw new UsageException($"invalid JSON{location}, or a duplicate member");
         }
         catch (Exception e) when (e is InvalidOperationException or ArgumentException)
         {
@@ -50,9 +49,9 @@ internal sealed record FileEntry(string Key, byte[] Value, string? ContentType, 
     private static FileEntry Read(JsonElement root)
     {
         string? key = null;
-        string? type = null;
+        string? contentType = null;
         byte[]? value = null;
-        DateTimeOffset? end = null;
+        DateTimeOffset? expiresAt = null;
         foreach (JsonProperty member in root.EnumerateObject())
         {
             switch (member.Name)
@@ -62,24 +61,19 @@ internal sealed record FileEntry(string Key, byte[] Value, string? ContentType, 
                     break;
                 case "contentType":
                     // An empty string means none.
-                    type = member.Value.GetString() is { Length: > 0 } named ? named : null;
+                    contentType = member.Value.GetString() is { Length: > 0 } given ? given : null;
                     break;
                 case "expiresAt":
-                    end = member.Value.TryGetDateTimeOffset(out DateTimeOffset time)
-                        ? time
-                        : throw new UsageException("expiresAt is not a time");
+                    expiresAt = ReadExpiry(member.Value);
                     break;
                 case "text" or "value" when value is not null:
                     throw new UsageException("text and value cannot be combined");
                 case "text":
-                    value = Encoding.UTF8.GetBytes(
-                        member.Value.GetString() ?? throw new UsageException("text is null")
-                    );
+                    string text = member.Value.GetString() ?? throw new UsageException("text is null");
+                    value = Encoding.UTF8.GetBytes(text);
                     break;
                 case "value":
-                    value = member.Value.TryGetBytesFromBase64(out byte[]? bytes)
-                        ? bytes
-                        : throw new UsageException("value is not valid Base64");
+                    value = ReadBase64(member.Value);
                     break;
                 case "version" or "size":
                     break;
@@ -88,8 +82,37 @@ internal sealed record FileEntry(string Key, byte[] Value, string? ContentType, 
             }
         }
 
-        // Lets the client validate the key.
-        _ = new DiststoreTransaction().Delete(key ?? throw new UsageException("key is missing"));
-        return new FileEntry(key, value ?? throw new UsageException("text or value is missing"), type, end);
+        if (key is null)
+        {
+            throw new UsageException("key is missing");
+        }
+
+        Keys.Check(key);
+        if (value is null)
+        {
+            throw new UsageException("text or value is missing");
+        }
+
+        return new FileEntry(key, value, contentType, expiresAt);
+    }
+
+    private static DateTimeOffset ReadExpiry(JsonElement json)
+    {
+        if (!json.TryGetDateTimeOffset(out DateTimeOffset time))
+        {
+            throw new UsageException("expiresAt is not a time");
+        }
+
+        return time;
+    }
+
+    private static byte[] ReadBase64(JsonElement json)
+    {
+        if (!json.TryGetBytesFromBase64(out byte[]? bytes))
+        {
+            throw new UsageException("value is not valid Base64");
+        }
+
+        return bytes;
     }
 }

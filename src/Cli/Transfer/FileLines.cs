@@ -21,12 +21,13 @@ internal sealed class FileLines(Stream stream)
     /// <exception cref="UsageException">The line is too long.</exception>
     public async ValueTask<ReadOnlyMemory<byte>?> ReadAsync(CancellationToken cancellationToken)
     {
-        for (int seen = _start; ; )
+        int searchFrom = _start;
+        while (true)
         {
-            int length = _buffer.AsSpan(seen, _end - seen).IndexOf((byte)'\n');
-            if (length >= 0)
+            int lineFeed = Array.IndexOf(_buffer, (byte)'\n', searchFrom, _end - searchFrom);
+            if (lineFeed >= 0)
             {
-                return Take(seen + length - _start, endBytes: 1);
+                return Take(lineFeed - _start, terminatorBytes: 1);
             }
 
             if (_end - _start > FileEntry.MaxLineBytes)
@@ -35,19 +36,23 @@ internal sealed class FileLines(Stream stream)
             }
 
             EnsureSpace();
-            seen = _end;
+            searchFrom = _end;
             int read = await stream.ReadAsync(_buffer.AsMemory(_end), cancellationToken);
             if (read == 0)
             {
-                // Without the cast, null would become an empty line.
-                return _start == _end ? (ReadOnlyMemory<byte>?)null : Take(_end - _start, endBytes: 0);
+                if (_start == _end)
+                {
+                    return null;
+                }
+
+                return Take(_end - _start, terminatorBytes: 0);
             }
 
             _end += read;
         }
     }
 
-    private ReadOnlyMemory<byte> Take(int length, int endBytes)
+    private ReadOnlyMemory<byte> Take(int length, int terminatorBytes)
     {
         ReadOnlyMemory<byte> line = _buffer.AsMemory(_start, length);
         if (Count == 0 && line.Span.StartsWith(ByteOrderMark))
@@ -55,7 +60,7 @@ internal sealed class FileLines(Stream stream)
             line = line[ByteOrderMark.Length..];
         }
 
-        _start += length + endBytes;
+        _start += length + terminatorBytes;
         Count++;
         return line;
     }
@@ -68,12 +73,20 @@ internal sealed class FileLines(Stream stream)
         }
 
         int buffered = _end - _start;
-        // Releases the large buffer of a long line.
-        byte[] to =
-            buffered == _buffer.Length ? new byte[2 * _buffer.Length]
-            : buffered < InitialBufferBytes && _buffer.Length > InitialBufferBytes ? new byte[InitialBufferBytes]
-            : _buffer;
-        _buffer.AsSpan(_start, buffered).CopyTo(to);
-        (_buffer, _start, _end) = (to, 0, buffered);
+        byte[] target = _buffer;
+        if (buffered == _buffer.Length)
+        {
+            target = new byte[2 * _buffer.Length];
+        }
+        else if (buffered < InitialBufferBytes && _buffer.Length > InitialBufferBytes)
+        {
+            // Releases the large buffer of a long line.
+            target = new byte[InitialBufferBytes];
+        }
+
+        _buffer.AsSpan(_start, buffered).CopyTo(target);
+        _buffer = target;
+        _start = 0;
+        _end = buffered;
     }
 }

@@ -29,7 +29,7 @@ internal sealed class Import(DiststoreClient client, FileLines lines, int connec
         }
     }
 
-    /// <summary>Compares the expiry with the local clock. The cluster deletes entries that expire later.</summary>
+    /// <summary>True if the entry has expired by the local clock.</summary>
     public static bool HasExpired(FileEntry? entry) => entry?.ExpiresAt <= TimeProvider.System.GetUtcNow();
 
     /// <summary>Imports all lines up to the first invalid one.</summary>

@@ -19,11 +19,13 @@ internal sealed class RefusedLineException(long line, DiststoreException cause)
 /// <summary>Stores entries in concurrent transactions. Not thread-safe.</summary>
 internal sealed class ImportPipeline(DiststoreClient client, int connections) : IAsyncDisposable
 {
-    /// <summary>The maximum size of several entries in a transaction, as in a primary.</summary>
+    /// <summary>
+    /// The maximum size of a transaction with several entries. The primary's batches have the same limit.
+    /// </summary>
     public const int MaxBatchBytes = 1024 * 1024;
 
     /// <summary>The maximum size of all pending entries, unless a single one is larger.</summary>
-    public const long MaxBytes = 32 * 1024 * 1024;
+    public const long MaxPendingBytes = 32 * 1024 * 1024;
 
     // In Base64 a transaction must fit into a request of 8 MiB. Larger entries are stored with a put.
     private const int MaxTransactionBytes = 5 * 1024 * 1024;
@@ -31,13 +33,13 @@ internal sealed class ImportPipeline(DiststoreClient client, int connections) : 
     private readonly CancellationTokenSource _stop = new();
     private readonly Queue<(Batch Batch, Task Stored)> _pending = new();
 
-    // The keys of pending entries. A second value for a key must be stored later.
-    private readonly HashSet<string> _keys = new(StringComparer.Ordinal);
-    private Batch _next = new();
-    private long _bytes;
+    // The keys of pending entries. A second line with such a key waits, so that it is stored after the first.
+    private readonly HashSet<string> _pendingKeys = new(StringComparer.Ordinal);
+    private Batch _nextBatch = new();
+    private long _pendingBytes;
 
     // Reduced if the cluster has a lower limit. Shared by concurrent transactions.
-    private long _batchBytes = MaxBatchBytes;
+    private long _maxBatchBytes = MaxBatchBytes;
 
     /// <summary>The number of stored entries.</summary>
     public long Count { get; private set; }
@@ -50,34 +52,35 @@ internal sealed class ImportPipeline(DiststoreClient client, int connections) : 
     public async Task AddAsync(ImportLine line, CancellationToken cancellationToken)
     {
         bool isFull =
-            _next.Lines.Count == DiststoreTransaction.MaxOperations
-            || _next.Bytes + line.Bytes > Interlocked.Read(ref _batchBytes);
-        if (isFull && _next.Lines.Count > 0)
+            _nextBatch.Lines.Count == DiststoreTransaction.MaxOperations
+            || _nextBatch.Bytes + line.Bytes > Interlocked.Read(ref _maxBatchBytes);
+        if (isFull && _nextBatch.Lines.Count > 0)
         {
             await SendAsync(cancellationToken);
         }
 
-        if (!_keys.Add(line.Entry.Key))
+        if (_pendingKeys.Contains(line.Entry.Key))
         {
             await FlushAsync(cancellationToken);
-            _keys.Add(line.Entry.Key);
         }
 
-        while (_pending.Count > 0 && _bytes + line.Bytes > MaxBytes)
+        _pendingKeys.Add(line.Entry.Key);
+
+        while (_pending.Count > 0 && _pendingBytes + line.Bytes > MaxPendingBytes)
         {
             await AwaitOldestAsync(cancellationToken);
         }
 
-        _next.Lines.Add(line);
-        _next.Bytes += line.Bytes;
-        _bytes += line.Bytes;
+        _nextBatch.Lines.Add(line);
+        _nextBatch.Bytes += line.Bytes;
+        _pendingBytes += line.Bytes;
     }
 
     /// <summary>Waits until all added entries are stored.</summary>
     /// <inheritdoc cref="AddAsync" path="/exception"/>
     public async Task FlushAsync(CancellationToken cancellationToken)
     {
-        if (_next.Lines.Count > 0)
+        if (_nextBatch.Lines.Count > 0)
         {
             await SendAsync(cancellationToken);
         }
@@ -108,8 +111,8 @@ internal sealed class ImportPipeline(DiststoreClient client, int connections) : 
             await AwaitOldestAsync(cancellationToken);
         }
 
-        Batch batch = _next;
-        _next = new Batch();
+        Batch batch = _nextBatch;
+        _nextBatch = new Batch();
         // Encodes Base64 on another thread than the one that reads.
         _pending.Enqueue((batch, Task.Run(() => StoreAsync(batch.Lines), CancellationToken.None)));
     }
@@ -120,28 +123,36 @@ internal sealed class ImportPipeline(DiststoreClient client, int connections) : 
         await stored.WaitAsync(cancellationToken);
         _pending.Dequeue();
         Count += batch.Lines.Count;
-        _bytes -= batch.Bytes;
-        batch.Lines.ForEach(line => _keys.Remove(line.Entry.Key));
+        _pendingBytes -= batch.Bytes;
+        foreach (ImportLine line in batch.Lines)
+        {
+            _pendingKeys.Remove(line.Entry.Key);
+        }
     }
 
     private async Task StoreAsync(List<ImportLine> lines)
     {
         try
         {
-            await (
-                lines is [var only] && only.Bytes > MaxTransactionBytes ? PutAsync(only.Entry) : TransactAsync(lines)
-            );
+            if (lines.Count == 1 && lines[0].Bytes > MaxTransactionBytes)
+            {
+                await PutAsync(lines[0].Entry);
+            }
+            else
+            {
+                await TransactAsync(lines);
+            }
         }
         catch (DiststoreRequestException e) when (e.Problem is DiststoreProblem.TooLarge or DiststoreProblem.BadRequest)
         {
-            if (lines is [var refused])
+            if (lines.Count == 1)
             {
-                throw new RefusedLineException(refused.Number, e);
+                throw new RefusedLineException(lines[0].Number, e);
             }
 
             if (e.Problem == DiststoreProblem.TooLarge)
             {
-                Interlocked.Exchange(ref _batchBytes, lines.Sum(static line => line.Bytes) / 2);
+                Interlocked.Exchange(ref _maxBatchBytes, lines.Sum(static line => line.Bytes) / 2);
             }
 
             // The batch is too large, or one entry is invalid. Split it to find out.
@@ -158,16 +169,14 @@ internal sealed class ImportPipeline(DiststoreClient client, int connections) : 
             transaction.Put(entry.Key, entry.Value, entry.ContentType, ExpiryOf(entry));
         }
 
-        await client.TransactAsync(transaction, null, _stop.Token);
+        await client.TransactAsync(transaction, options: null, _stop.Token);
     }
 
-    private async Task PutAsync(FileEntry entry) =>
-        await client.PutAsync(
-            entry.Key,
-            entry.Value,
-            new PutOptions { ContentType = entry.ContentType, Expiry = ExpiryOf(entry) },
-            _stop.Token
-        );
+    private async Task PutAsync(FileEntry entry)
+    {
+        var options = new PutOptions { ContentType = entry.ContentType, Expiry = ExpiryOf(entry) };
+        await client.PutAsync(entry.Key, entry.Value, options, _stop.Token);
+    }
 
     private static Expiry ExpiryOf(FileEntry entry) => entry.ExpiresAt is { } end ? Expiry.At(end) : Expiry.Never;
 

@@ -23,8 +23,8 @@ internal sealed partial record DocumentedLine(string Place, string Text, string 
     /// <summary>Returns the examples of the help.</summary>
     public static IEnumerable<DocumentedLine> OfHelp(Terminal terminal) =>
         CommandLine
-            .Root(terminal)
-            .Subcommands.Cast<ExampleCommand>()
+            .CreateRoot(terminal)
+            .Subcommands.Cast<CliCommand>()
             .SelectMany(static command =>
                 command.Examples.Select(example => new DocumentedLine($"diststore {command.Name} --help", example, ""))
             );

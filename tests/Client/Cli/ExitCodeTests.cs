@@ -149,7 +149,7 @@ public sealed class ExitCodeTests : IAsyncLifetime
         using var input = new Silence();
         using var interrupt = new CancellationTokenSource();
         using var error = new StringWriter();
-        using var terminal = new Terminal(new StandardInput(input), Stream.Null, TextWriter.Null, error)
+        using var terminal = new Terminal(new CancelableInputStream(input), Stream.Null, TextWriter.Null, error)
         {
             CanPrompt = true,
         };

@@ -5,13 +5,13 @@ namespace Diststore.Cli.Invocation;
 /// <summary>
 /// A command with examples in its <c>--help</c>. A failure prints one sentence and sets the exit code.
 /// </summary>
-internal abstract class ExampleCommand : Command
+internal abstract class CliCommand : Command
 {
     /// <param name="name">The name of the command.</param>
     /// <param name="description">One sentence.</param>
     /// <param name="terminal">The input and output.</param>
     /// <param name="examples">Complete command lines, at least one.</param>
-    protected ExampleCommand(string name, string description, Terminal terminal, params string[] examples)
+    protected CliCommand(string name, string description, Terminal terminal, params string[] examples)
         : base(name, description)
     {
         Terminal = terminal;

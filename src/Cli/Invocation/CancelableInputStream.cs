@@ -2,10 +2,10 @@ using Diststore.Client;
 
 namespace Diststore.Cli.Invocation;
 
-/// <summary>Makes reads of standard input cancelable. Do not read again after a canceled read.</summary>
-internal sealed class StandardInput(Stream stream) : ReadOnlyStream
+/// <summary>Makes reads of a blocking stream cancelable. Do not read again after a canceled read.</summary>
+internal sealed class CancelableInputStream(Stream stream) : ReadOnlyStream
 {
-    // An abandoned read may still write to this buffer.
+    // A canceled read continues in the background, so it must not write to the caller's buffer.
     private readonly byte[] _buffer = new byte[64 * 1024];
 
     public override async ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default)
