@@ -1,13 +1,13 @@
 namespace Diststore.Core.Paxos;
 
 /// <summary>
-/// A process that keeps the register, or could keep it. Calls may be lost, late or out of order. A reply is sent only
-/// when all that it promises is on disk.
+/// A process that keeps the cluster metadata, or could keep it. Calls may be lost, late or out of order. A reply is
+/// sent only when all that it promises is on disk.
 /// </summary>
 public interface IVoter
 {
-    /// <summary>Returns who this process is, and what it knows about the register.</summary>
-    /// <param name="asking">The id of the voter that asks.</param>
+    /// <summary>Returns the ids of this process, and the voters that it knows.</summary>
+    /// <param name="asking">The id of the voter that asks; empty if the caller needs no write count.</param>
     Task<VoterInfo> DescribeAsync(Guid asking);
 
     /// <summary>Returns the value that the voter accepted last.</summary>
@@ -21,7 +21,7 @@ public interface IVoter
     /// <param name="ballot">The ballot of the attempt.</param>
     /// <param name="value">The value.</param>
     /// <param name="counts">
-    /// How often each voter has written its state, as far as the proposer knows. It is kept with the value.
+    /// The write count of each voter, as far as the proposer knows. The voter stores the counts with the value.
     /// </param>
     Task<VoterReply> AcceptAsync(
         Guid voter,
@@ -30,27 +30,27 @@ public interface IVoter
         IReadOnlyDictionary<Guid, long> counts
     );
 
-    /// <summary>Reports after a change how often each voter has written its state, for the voter to keep.</summary>
+    /// <summary>Asks the voter to store the write count of each voter after a change.</summary>
     Task<VoterReply> KeepCountsAsync(Guid voter, IReadOnlyDictionary<Guid, long> counts);
 
-    /// <summary>Returns the current value of the register, for processes that are no voters.</summary>
+    /// <summary>Returns the current cluster metadata, for processes that are not voters.</summary>
     /// <exception cref="MetadataUnavailableException">No majority answers.</exception>
     Task<MetadataValue> GetAsync();
 
-    /// <summary>Changes the register, for processes that are no voters.</summary>
+    /// <summary>Changes the cluster metadata, for processes that are not voters.</summary>
     /// <exception cref="MetadataUnavailableException">No majority answers. The outcome is unknown.</exception>
     Task<ChangeReply> ChangeAsync(MetadataChange change);
 
     /// <summary>
-    /// Reports that a member of the cluster is alive, and returns the latest reports of all. They are kept in memory
-    /// only: they are not worth a write to disk.
+    /// Reports that a member of the cluster is alive, and returns the latest report of each member. The voter keeps
+    /// these reports in memory only.
     /// </summary>
     /// <param name="own">The member that reports; <see langword="null"/> to read only.</param>
     Task<SignsOfLife> ReportAliveAsync(SignOfLife? own);
 
     /// <summary>
-    /// Forgets the register and begins anew, for an operator. Does nothing if the generation is not higher than the
-    /// present one.
+    /// Discards the cluster metadata and starts a new generation of it, on an operator's request. Does nothing unless
+    /// <paramref name="generation"/> is higher than the current one.
     /// </summary>
     Task<VoterInfo> StartNewClusterAsync(long generation);
 }
@@ -62,17 +62,17 @@ public interface IVoterTransport
     IVoter At(string address);
 }
 
-/// <summary>Who a process is, and what it knows about the register.</summary>
+/// <summary>The ids of a process, and the voters that it knows.</summary>
 /// <param name="Id">Its id as a voter.</param>
 /// <param name="Incarnation">
-/// A random id of the running process. Several addresses can lead to one process, and a copied folder has the same
-/// voter.
+/// A random id of the running process. It tells two addresses of one process from two processes that have copies of
+/// one voter's folder.
 /// </param>
 /// <param name="Listed">The addresses in its settings.</param>
-/// <param name="Known">The newest voters that it knows; <see langword="null"/> if it knows no register.</param>
-/// <param name="Syncs">How often the voter that asks has written its state, as far as this process knows.</param>
-/// <param name="Generation">The generation of the register that it belongs to.</param>
-/// <param name="Register">The id of that register; empty if it has not joined any.</param>
+/// <param name="Known">The newest voters that it knows; <see langword="null"/> if it knows none.</param>
+/// <param name="Syncs">The write count of the asking voter, as far as this process knows.</param>
+/// <param name="Generation">The generation of its cluster metadata.</param>
+/// <param name="Register">The id of its cluster metadata; empty if it has not joined a cluster.</param>
 public sealed record VoterInfo(
     Guid Id,
     Guid Incarnation,
@@ -91,7 +91,7 @@ public sealed record VoterInfo(
 /// <param name="Promised">The highest ballot that it promised.</param>
 /// <param name="Accepted">The ballot of the value that it accepted last.</param>
 /// <param name="Value">That value; <see langword="null"/> for none, and in replies to Accept.</param>
-/// <param name="Syncs">How often it has written its state to disk.</param>
+/// <param name="Syncs">Its write count: how often it has written its state to disk.</param>
 public sealed record VoterReply(
     Guid Voter,
     bool IsGranted,
@@ -114,10 +114,10 @@ public sealed record SignsOfLife(DateTime Since, SignOfLife[] Latest);
 
 /// <summary>The outcome of a change.</summary>
 /// <param name="Outcome">The outcome.</param>
-/// <param name="Value">The current value of the register.</param>
+/// <param name="Value">The current value of the cluster metadata.</param>
 public sealed record ChangeReply(ChangeOutcome Outcome, MetadataValue Value);
 
-/// <summary>The outcomes of a change of the register.</summary>
+/// <summary>The outcomes of a change of the cluster metadata.</summary>
 public enum ChangeOutcome
 {
     /// <summary>The change was done.</summary>
@@ -130,7 +130,7 @@ public enum ChangeOutcome
     Unknown = 2,
 }
 
-/// <summary>No majority of the voters answers, or nobody knows which voters keep the register.</summary>
+/// <summary>No majority of the voters answers, or no reachable process knows the voters.</summary>
 public sealed class MetadataUnavailableException : Exception
 {
     /// <summary>Creates an exception without a message, for serializers.</summary>

@@ -1,47 +1,49 @@
 namespace Diststore.Core.Paxos;
 
 /// <summary>
-/// Reads and changes the register through the first voter that answers, so that many processes do not compete.
-/// Thread-safe if its transport is.
+/// Reads and changes the cluster metadata through the first voter that answers. If each process proposed its own
+/// changes, their ballots would compete. Thread-safe if its transport is.
 /// </summary>
 /// <param name="transport">Connects to the voters.</param>
 /// <param name="addresses">Returns the addresses to try, the preferred one first.</param>
 /// <param name="time">The clock.</param>
 public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList<string>> addresses, TimeProvider time)
 {
-    /// <summary>The time for one voter. It asks the others, which usually takes milliseconds.</summary>
+    /// <summary>The timeout of a call to one voter. That voter asks the others, usually within milliseconds.</summary>
     public static readonly TimeSpan AttemptTimeout = Proposer.Timeout + TimeSpan.FromSeconds(1);
 
-    /// <summary>The time for all attempts.</summary>
+    /// <summary>The time after which no further attempt starts.</summary>
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(3);
 
-    private static readonly TimeSpan Patience = TimeSpan.FromMilliseconds(300); // then the next voter is asked too
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
+    // If a voter has not answered within this time, the client also asks the next one.
+    private static readonly TimeSpan HedgeDelay = TimeSpan.FromMilliseconds(300);
+    private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
-    private volatile string? _last; // the address that answered last
+    private volatile string? _lastAnswered; // an address
 
     /// <summary>Returns the current value.</summary>
     /// <exception cref="MetadataUnavailableException">No voter answers, or no majority.</exception>
     public async Task<MetadataValue> GetAsync() => (await CallAsync(static voter => voter.GetAsync())).Reply;
 
-    /// <summary>Changes the register. A change that was sent several times is done once.</summary>
+    /// <summary>Changes the cluster metadata. A change that was sent several times is done once.</summary>
     /// <exception cref="MetadataUnavailableException">
     /// No voter answers, or no majority. The outcome is unknown.
     /// </exception>
     public async Task<ChangeReply> ChangeAsync(MetadataChange change)
     {
         (ChangeReply reply, bool isRepeated) = await CallAsync(voter => voter.ChangeAsync(change));
-        return reply.Outcome == ChangeOutcome.Refused && isRepeated
-            ? reply with
-            {
-                Outcome = ChangeOutcome.Unknown,
-            }
-            : reply;
+        if (reply.Outcome == ChangeOutcome.Refused && isRepeated)
+        {
+            // Another attempt of this change may have succeeded.
+            return reply with { Outcome = ChangeOutcome.Unknown };
+        }
+
+        return reply;
     }
 
     /// <summary>
-    /// Returns the latest signs of life of all members, from a majority of the voters: one that has just started knows
-    /// none.
+    /// Returns the latest signs of life of all members. Asks a majority of the voters, because a voter that has just
+    /// started knows none.
     /// </summary>
     /// <exception cref="MetadataUnavailableException">No voter answers.</exception>
     public async Task<SignsOfLife> GetSignsAsync()
@@ -49,7 +51,7 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
         List<Task<SignsOfLife>> open =
         [
             .. addresses()
-                .Select(address => transport.At(address).ReportAliveAsync(null).WaitAsync(AttemptTimeout, time)),
+                .Select(address => transport.At(address).ReportAliveAsync(own: null).WaitAsync(AttemptTimeout, time)),
         ];
         var found = new List<SignsOfLife>();
         int majority = (open.Count / 2) + 1;
@@ -63,17 +65,16 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
             }
         }
 
-        return found.Count == 0
-            ? throw new MetadataUnavailableException("no majority of the voters answers")
-            : new SignsOfLife(
-                found.Min(static signs => signs.Since),
-                [
-                    .. found
-                        .SelectMany(static signs => signs.Latest)
-                        .GroupBy(static sign => sign.Member)
-                        .Select(static signs => signs.MaxBy(static sign => sign.Time)!),
-                ]
-            );
+        if (found.Count == 0)
+        {
+            throw new MetadataUnavailableException("no majority of the voters answers");
+        }
+
+        IEnumerable<SignOfLife> latestOfEachMember = found
+            .SelectMany(static signs => signs.Latest)
+            .GroupBy(static sign => sign.Member)
+            .Select(static signs => signs.MaxBy(static sign => sign.Time)!);
+        return new SignsOfLife(found.Min(static signs => signs.Since), [.. latestOfEachMember]);
     }
 
     /// <summary>Reports to all voters that a member is alive. Fails only if none answers.</summary>
@@ -103,50 +104,56 @@ public sealed class MetadataClient(IVoterTransport transport, Func<IReadOnlyList
         while (true)
         {
             var calls = new List<Task<T>>();
-            foreach (string address in addresses().OrderBy(address => address != _last))
+            foreach (string address in addresses().OrderByDescending(address => address == _lastAnswered))
             {
                 calls.Add(CallOneAsync(address));
-                if (await FindReplyAsync(calls, Patience) is { } reply)
+                if (await FindReplyAsync(calls, HedgeDelay) is { } reply)
                 {
-                    return (reply.Result, isRepeated || calls.Count > 1);
+                    return (reply.Result, IsRepeated: isRepeated || calls.Count > 1);
                 }
             }
 
             if (await FindReplyAsync(calls, AttemptTimeout) is { } late)
             {
-                return (late.Result, true);
+                return (late.Result, IsRepeated: true);
             }
 
             if (time.GetElapsedTime(began) > Timeout)
             {
-                Exception[] failures =
-                [
-                    .. calls.Select(static call => call.Exception?.GetBaseException()).OfType<Exception>(),
-                ];
-                throw failures.FirstOrDefault(static failure => failure is MetadataUnavailableException)
-                    ?? new MetadataUnavailableException(
-                        $"no majority of the voters answers: {failures.LastOrDefault()?.Message}"
-                    );
+                throw FailureOf(calls);
             }
 
             isRepeated = true;
-            await Task.Delay(Pause, time);
+            await Task.Delay(RetryPause, time);
         }
 
         async Task<T> CallOneAsync(string address)
         {
             T reply = await call(transport.At(address)).WaitAsync(AttemptTimeout, time);
-            _last = address;
+            _lastAnswered = address;
             return reply;
         }
     }
 
-    // Returns the first call that succeeds within the time, or null.
-    private async Task<Task<T>?> FindReplyAsync<T>(List<Task<T>> calls, TimeSpan patience)
+    // Prefers a voter's own explanation to an error of the transport.
+    private static Exception FailureOf(IEnumerable<Task> calls)
+    {
+        Exception[] failures = [.. calls.Select(static call => call.Exception?.GetBaseException()).OfType<Exception>()];
+        if (failures.FirstOrDefault(static failure => failure is MetadataUnavailableException) is { } explained)
+        {
+            return explained;
+        }
+
+        string? lastError = failures.LastOrDefault()?.Message;
+        return new MetadataUnavailableException($"no majority of the voters answers: {lastError}");
+    }
+
+    // Returns the first call that succeeds within the timeout, or null.
+    private async Task<Task<T>?> FindReplyAsync<T>(List<Task<T>> calls, TimeSpan timeout)
     {
         try
         {
-            return await FindAsync([.. calls]).WaitAsync(patience, time);
+            return await FindAsync([.. calls]).WaitAsync(timeout, time);
         }
         catch (TimeoutException)
         {

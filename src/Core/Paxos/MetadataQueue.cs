@@ -3,8 +3,8 @@ using Diststore.Core.Concurrency;
 namespace Diststore.Core.Paxos;
 
 /// <summary>
-/// Does reads and changes of the register for all callers, one round after the other. What waits meanwhile shares the
-/// next round, so that many processes do not compete. Voter's scheduler only.
+/// Reads and changes the cluster metadata for all callers, one Paxos round at a time. Changes that arrive during a
+/// round share the next one, so that they do not compete. Voter's scheduler only.
 /// </summary>
 internal sealed class MetadataQueue
 {
@@ -22,10 +22,13 @@ internal sealed class MetadataQueue
         _reads = new SingleFlight<MetadataValue>(ReadAsync);
     }
 
-    /// <summary>Returns the value of the register at some time after the call.</summary>
+    /// <summary>Returns the cluster metadata as it was at some time after the call.</summary>
     public Task<MetadataValue> GetAsync() => _reads.NextAsync();
 
-    /// <summary>Changes the register. Without a change, returns its value after all that others have begun.</summary>
+    /// <summary>
+    /// Changes the cluster metadata. If <paramref name="change"/> is null, the round only completes changes that other
+    /// proposers have begun, and returns the value.
+    /// </summary>
     public Task<ChangeReply> ChangeAsync(MetadataChange? change)
     {
         if (_waiting.Count >= MaxWaiting)
@@ -44,7 +47,16 @@ internal sealed class MetadataQueue
         return waiting.Reply;
     }
 
-    private async Task<MetadataValue> ReadAsync() => await _proposer.TryReadAsync() ?? (await ChangeAsync(null)).Value;
+    private async Task<MetadataValue> ReadAsync()
+    {
+        if (await _proposer.TryReadAsync() is { } value)
+        {
+            return value;
+        }
+
+        ChangeReply reply = await ChangeAsync(change: null);
+        return reply.Value;
+    }
 
     private async Task RunRoundsAsync()
     {
@@ -84,12 +96,16 @@ internal sealed class MetadataQueue
             }
 
             MetadataValue? next = change.Apply(value);
-            _outcome =
-                next is not null ? ChangeOutcome.Done
-                : _wasProposed ? ChangeOutcome.Unknown
-                : ChangeOutcome.Refused;
-            _wasProposed |= next is not null;
-            return next ?? value;
+            if (next is null)
+            {
+                // If an earlier attempt proposed this change, it may have been chosen and overwritten since.
+                _outcome = _wasProposed ? ChangeOutcome.Unknown : ChangeOutcome.Refused;
+                return value;
+            }
+
+            _outcome = ChangeOutcome.Done;
+            _wasProposed = true;
+            return next;
         }
 
         public void Complete(MetadataValue chosen) => _reply.SetResult(new ChangeReply(_outcome, chosen));

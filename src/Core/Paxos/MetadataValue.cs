@@ -2,7 +2,7 @@ using System.Text.Json.Serialization;
 
 namespace Diststore.Core.Paxos;
 
-/// <summary>The documents of the register.</summary>
+/// <summary>The documents of the cluster metadata.</summary>
 public enum DocumentKind
 {
     /// <summary>Orleans' membership table.</summary>
@@ -12,7 +12,7 @@ public enum DocumentKind
     View = 1,
 }
 
-/// <summary>A document of the register.</summary>
+/// <summary>A document of the cluster metadata.</summary>
 /// <param name="Tag">A random id of this content, for compare-and-swap.</param>
 /// <param name="Content">The content.</param>
 public sealed record MetadataDocument(Guid Tag, byte[] Content)
@@ -41,7 +41,7 @@ public sealed record MetadataValue(Guid Register, VoterSet Voters, MetadataDocum
         kind == DocumentKind.View ? this with { View = document } : this with { Membership = document };
 }
 
-/// <summary>A change of the register. It can be repeated: the tag tells whether it was done.</summary>
+/// <summary>A change of the cluster metadata. It can be repeated: the tag tells whether it was done.</summary>
 /// <param name="Tag">A random id that the caller draws for this change.</param>
 [JsonDerivedType(typeof(DocumentChange), "document")]
 [JsonDerivedType(typeof(VotersChange), "voters")]
@@ -68,9 +68,12 @@ public sealed record DocumentChange(Guid Tag, DocumentKind Kind, Guid Expected, 
         }
 
         Guid stored = value.Get(Kind).Tag;
-        return stored == Tag ? value
-            : stored == Expected ? value.With(Kind, new MetadataDocument(Tag, Content))
-            : null;
+        if (stored == Tag)
+        {
+            return value;
+        }
+
+        return stored == Expected ? value.With(Kind, new MetadataDocument(Tag, Content)) : null;
     }
 }
 
@@ -80,13 +83,21 @@ public sealed record DocumentChange(Guid Tag, DocumentKind Kind, Guid Expected, 
 /// <param name="Members">The new voters. The change begins only if a majority of them answers with these ids.</param>
 public sealed record VotersChange(Guid Tag, long Expected, VoterId[] Members) : MetadataChange(Tag)
 {
-    internal override MetadataValue? Apply(MetadataValue value) =>
-        value.Voters.Members.SequenceEqual(Members) ? value
-        : Members.DistinctBy(static voter => voter.Id).Count() < Members.Length ? null // a voter with two seats would be a majority alone
-        : value.Voters.Number == Expected
-            ? value with
-            {
-                Voters = new VoterSet(Expected + 1, Members, value.Voters.Members),
-            }
-        : null;
+    internal override MetadataValue? Apply(MetadataValue value)
+    {
+        if (value.Voters.Members.SequenceEqual(Members))
+        {
+            return value;
+        }
+
+        // A voter that is listed twice would count twice, and could be a majority alone.
+        bool hasDuplicates = Members.DistinctBy(static voter => voter.Id).Count() < Members.Length;
+        if (hasDuplicates || value.Voters.Number != Expected)
+        {
+            return null;
+        }
+
+        var joint = new VoterSet(Expected + 1, Members, Leaving: value.Voters.Members);
+        return value with { Voters = joint };
+    }
 }

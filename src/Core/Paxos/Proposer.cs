@@ -4,14 +4,17 @@ using Diststore.Core.Model;
 namespace Diststore.Core.Paxos;
 
 /// <summary>
-/// Reads and changes the register by asking a majority of its voters. One change at a time. Voter's scheduler only.
+/// Reads and changes the cluster metadata by asking a majority of its voters. One change at a time. Voter's scheduler
+/// only.
 /// </summary>
+/// <param name="context">The voter's services.</param>
+/// <param name="own">The voter of this process.</param>
 internal sealed class Proposer(VoterContext context, Voter own)
 {
-    /// <summary>The time for one reply.</summary>
+    /// <summary>The timeout of one call to a voter.</summary>
     public static readonly TimeSpan ReplyTimeout = TimeSpan.FromMilliseconds(500);
 
-    /// <summary>The time for all attempts of a change.</summary>
+    /// <summary>The timeout of a change, with all its attempts.</summary>
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(2);
 
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(20);
@@ -19,15 +22,18 @@ internal sealed class Proposer(VoterContext context, Voter own)
 
     private volatile VoterId[] _silent = [];
 
-    // To these listed addresses.
+    // The new addresses of voters that no longer answer at their stored ones. See FindMoved.
     private volatile IReadOnlyDictionary<VoterId, string> _moved = new Dictionary<VoterId, string>();
-    private Dictionary<string, VoterInfo> _found = []; // the processes that answered last, by address
-    private string[] _foreign = []; // the addresses that answered last for another cluster
-    private Guid _metadata; // the own one, or that of the others; empty if there is none or they disagree
-    private long _highest; // number of the highest ballot seen
+
+    // These three hold the result of the last DescribeAllAsync.
+    private Dictionary<string, VoterInfo> _found = []; // the processes that answered, by address
+    private string[] _foreign = []; // the addresses at which another cluster answered
+    private Guid _metadataId; // see FindMetadataId
+
+    private long _highestBallotNumber;
 
     /// <summary>
-    /// A random id of this process. With it, no ballot is used twice, although the counter is not on disk.
+    /// A random id of this process. It keeps ballots unique across restarts, although their number is not on disk.
     /// </summary>
     public Guid Incarnation { get; } = RandomIds.Create(context.Random);
 
@@ -43,13 +49,14 @@ internal sealed class Proposer(VoterContext context, Voter own)
         }
 
         VoterReply[] replies = await AskAsync(voters, static (voter, id) => voter.ReadAcceptedAsync(id));
-        return
-            IsChosen(voters, replies)
-            && replies[0].Value is { } value
-            && value.Voters == voters
-            && voters.Leaving.Length == 0
-            ? value
-            : null;
+        if (!IsChosen(voters, replies))
+        {
+            return null;
+        }
+
+        MetadataValue value = replies[0].Value!;
+        bool areVotersUnchanged = value.Voters == voters && voters.Leaving.Length == 0;
+        return areVotersUnchanged ? value : null;
     }
 
     /// <summary>Returns whether a majority of these voters answers, and may vote.</summary>
@@ -58,8 +65,8 @@ internal sealed class Proposer(VoterContext context, Voter own)
 
     /// <summary>Changes the value and returns the chosen one.</summary>
     /// <param name="edit">
-    /// Returns the next value, or the same one. It is called again if an attempt fails; then the value may have its
-    /// change.
+    /// Returns the next value, or the same one. It is called again if an attempt fails, and may then get a value that
+    /// has its change already.
     /// </param>
     /// <exception cref="MetadataUnavailableException">No majority answers in time. The outcome is unknown.</exception>
     public async Task<MetadataValue> ChangeAsync(Func<MetadataValue, MetadataValue> edit)
@@ -78,10 +85,13 @@ internal sealed class Proposer(VoterContext context, Voter own)
 
             if (context.Time.GetElapsedTime(began) + pause > Timeout)
             {
-                return change.Chosen
-                    ?? throw new MetadataUnavailableException(
-                        $"no majority of the voters answers; missing: {TextOf(change.Asked!.All.Intersect(_silent))}"
-                    );
+                if (change.Chosen is { } chosen)
+                {
+                    return chosen;
+                }
+
+                string missing = TextOf(change.Asked!.All.Intersect(_silent));
+                throw new MetadataUnavailableException($"no majority of the voters answers; missing: {missing}");
             }
 
             if (!hasMajority)
@@ -93,11 +103,11 @@ internal sealed class Proposer(VoterContext context, Voter own)
         }
     }
 
-    // The missing view has the register's id as its tag. Otherwise an election that began in a lost register could end
-    // in the next one, although the nodes have a view by then.
+    // The empty view gets the metadata's id as its tag. Otherwise an election that read an empty view before the
+    // metadata was lost could store its view in the next generation, although the nodes have a view by then.
     private MetadataValue FirstValue(VoterSet voters)
     {
-        Guid id = _metadata != Guid.Empty ? _metadata : RandomIds.Create(context.Random);
+        Guid id = _metadataId != Guid.Empty ? _metadataId : RandomIds.Create(context.Random);
         return new MetadataValue(id, voters, MetadataDocument.None, MetadataDocument.None with { Tag = id });
     }
 
@@ -105,15 +115,16 @@ internal sealed class Proposer(VoterContext context, Voter own)
     private async Task<bool> RunRoundAsync(ChangeInProgress change)
     {
         VoterSet asked = change.Asked!;
-        var ballot = new Ballot(++_highest, Incarnation);
+        _highestBallotNumber++;
+        var ballot = new Ballot(_highestBallotNumber, Incarnation);
         VoterReply[] promises = await AskAsync(asked, (voter, id) => voter.PrepareAsync(id, ballot));
         if (!HasMajority(asked, promises))
         {
             return false;
         }
 
-        // Another set keeps the newest value. But if the leaving voters have left in it, these voters still decide
-        // about that.
+        // If the newest value names other voters, the next round must ask those. The exception is the value that
+        // completes a change of the voters: the members and the leaving voters must still accept it together.
         MetadataValue? newest = promises.MaxBy(static reply => reply.Accepted)!.Value;
         if (newest is not null && newest.Voters != asked && newest.Voters != asked.Completed)
         {
@@ -122,21 +133,22 @@ internal sealed class Proposer(VoterContext context, Voter own)
         }
 
         MetadataValue next = change.Next(newest ?? FirstValue(asked));
-        if (!ReferenceEquals(next, newest) || !IsChosen(asked, promises))
+        bool isChosenAlready = ReferenceEquals(next, newest) && IsChosen(asked, promises);
+        if (!isChosenAlready)
         {
             IReadOnlyDictionary<Guid, long> counts = own.CountsOf(next.Voters);
-            var hasEnded = new TaskCompletionSource();
+            var allCallsEnded = new TaskCompletionSource();
             VoterReply[] accepted = await AskAsync(
                 asked,
                 (voter, id) => voter.AcceptAsync(id, ballot, next, counts),
-                hasEnded
+                allCallsEnded
             );
             if (!HasMajority(asked, accepted))
             {
                 return false;
             }
 
-            _ = SendCountsAsync(asked, next.Voters, hasEnded.Task);
+            _ = SendCountsAsync(asked, next.Voters, allCallsEnded.Task);
         }
 
         // If this process cannot write, the others still have the value.
@@ -145,69 +157,72 @@ internal sealed class Proposer(VoterContext context, Voter own)
         return true;
     }
 
-    // If a voter is restored to a state before this change, the others must know that it has written more. The change
-    // does not wait for this.
-    private async Task SendCountsAsync(VoterSet asked, VoterSet next, Task repliesEnded)
+    // Sends the voters each other's write counts after a change. With them, they can detect a voter whose disk is
+    // restored to a state before this change. The change does not wait for this.
+    private async Task SendCountsAsync(VoterSet asked, VoterSet next, Task allCallsEnded)
     {
-        await repliesEnded;
+        await allCallsEnded;
         IReadOnlyDictionary<Guid, long> counts = own.CountsOf(next);
         await AskAsync(asked, (voter, id) => voter.KeepCountsAsync(id, counts));
     }
 
     /// <summary>Remembers whether a voter answers.</summary>
-    public void OnContact(VoterId voter, bool isThere)
+    public void OnContact(VoterId voter, bool hasAnswered)
     {
-        if (isThere == _silent.Contains(voter))
+        bool wasSilent = _silent.Contains(voter);
+        if (hasAnswered && wasSilent)
         {
-            _silent = isThere
-                ? [.. _silent.Except([voter])]
-                : [.. _silent.Where(one => one.Address != voter.Address), voter];
+            _silent = [.. _silent.Except([voter])];
+        }
+        else if (!hasAnswered && !wasSilent)
+        {
+            _silent = [.. _silent.Where(other => other.Address != voter.Address), voter];
         }
     }
 
     /// <summary>
-    /// Asks all listed addresses and the known voters for their ids, then the voters that these know. Returns null for
-    /// each one that does not answer, belongs to another cluster, or still has the register before the one that an
-    /// operator began.
+    /// Asks all listed addresses and the known voters for their ids, then the voters that these know. The result has
+    /// null for each process that does not answer, belongs to another cluster, or has an older generation of the
+    /// metadata. If another process has a newer generation, this one joins it.
     /// </summary>
-    public async Task<VoterInfo?[]> DescribeAsync(Guid asking)
+    public async Task<VoterInfo?[]> DescribeAllAsync(Guid asking)
     {
-        string[] addresses =
-        [
-            .. context.Listed.Union(own.NewestKnown?.Voters.All.Select(static voter => voter.Address) ?? []),
-        ];
-        VoterInfo?[] all = await Task.WhenAll(addresses.Select(address => DescribeAsync(address, asking)));
-        if (
-            FindNewest(all)?.Voters.All.Select(static voter => voter.Address).Except(addresses).ToArray() is
-            { Length: > 0 } others
-        )
+        string[] addresses = [.. context.Listed.Union(AddressesIn(own.NewestKnown))];
+        VoterInfo?[] replies = await Task.WhenAll(addresses.Select(address => DescribeAsync(address, asking)));
+        string[] further = [.. AddressesIn(FindNewest(replies)).Except(addresses)];
+        if (further.Length > 0)
         {
-            all = [.. all, .. await Task.WhenAll(others.Select(address => DescribeAsync(address, asking)))];
-            addresses = [.. addresses, .. others];
+            VoterInfo?[] furtherReplies = await Task.WhenAll(further.Select(address => DescribeAsync(address, asking)));
+            replies = [.. replies, .. furtherReplies];
+            addresses = [.. addresses, .. further];
         }
 
-        _metadata = FindMetadata(all);
-        bool IsForeign(VoterInfo? info) =>
-            info is not null && info.Register != Guid.Empty && info.Register != _metadata;
-        _foreign = [.. addresses.Where((_, i) => IsForeign(all[i]))];
-        VoterInfo?[] found = [.. all.Select(info => IsForeign(info) ? null : info)];
+        _metadataId = FindMetadataId(replies);
+        _foreign = [.. addresses.Where((_, i) => IsForeign(replies[i]))];
+        VoterInfo?[] found = [.. replies.Select(info => IsForeign(info) ? null : info)];
         long generation = found.Max(static info => info?.Generation ?? 0);
         VoterInfo? self = await TryAsync(() => own.StartNewClusterAsync(generation));
-        found =
-        [
-            .. found
-                .Select(
-                    (info, i) =>
-                        self is not null && (addresses[i] == context.Address || info?.Incarnation == Incarnation)
-                            ? self
-                            : info
-                )
-                .Select(info => info?.Generation == generation ? info : null),
-        ];
-        _found = addresses
-            .Zip(found)
-            .Where(static one => one.Second is not null)
-            .ToDictionary(static one => one.First, static one => one.Second!);
+
+        _found = [];
+        for (int i = 0; i < found.Length; i++)
+        {
+            // The earlier reply of this process is out of date if it has just joined a newer generation.
+            bool isThisProcess = addresses[i] == context.Address || found[i]?.Incarnation == Incarnation;
+            if (isThisProcess && self is not null)
+            {
+                found[i] = self;
+            }
+
+            if (found[i] is { } info && info.Generation == generation)
+            {
+                _found.Add(addresses[i], info);
+            }
+            else
+            {
+                found[i] = null;
+            }
+        }
+
         return found;
     }
 
@@ -215,20 +230,23 @@ internal sealed class Proposer(VoterContext context, Voter own)
     public bool LeadsHere(string address) =>
         address == context.Address || _found.GetValueOrDefault(address)?.Incarnation == Incarnation;
 
-    /// <summary>Returns the address of this process for the register: the listed one that leads here.</summary>
-    /// <param name="place">
-    /// The place of this process among the voters. Its address stays if it is right, or if its name may not be known
-    /// yet.
-    /// </param>
-    public string FindAddress(VoterId? place)
+    /// <summary>Returns the address of this process for the cluster metadata. Prefers a listed address.</summary>
+    /// <param name="slot">The member of the voter set that this process is or replaces, if any.</param>
+    public string FindAddress(VoterId? slot)
     {
-        bool IsListedName(string address) => context.Listed.Contains(address) && !IPEndPoint.TryParse(address, out _);
-        return context.Listed.FirstOrDefault(LeadsHere)
-            ?? (
-                place is not null && (LeadsHere(place.Address) || IsListedName(place.Address))
-                    ? place.Address
-                    : context.Address
-            );
+        if (context.Listed.FirstOrDefault(LeadsHere) is { } listed)
+        {
+            return listed;
+        }
+
+        if (slot is null)
+        {
+            return context.Address;
+        }
+
+        // A listed host name stays, because it may not resolve to this process yet.
+        bool isListedHostName = context.Listed.Contains(slot.Address) && !IPEndPoint.TryParse(slot.Address, out _);
+        return LeadsHere(slot.Address) || isListedHostName ? slot.Address : context.Address;
     }
 
     /// <summary>Returns the address at which a voter answers. Thread-safe.</summary>
@@ -242,19 +260,19 @@ internal sealed class Proposer(VoterContext context, Voter own)
             .OfType<KnownVoters>()
             .MaxBy(static known => known.Ballot);
 
-    /// <summary>Asks an address who it is. Returns null if it does not answer.</summary>
+    /// <summary>Asks the process at an address for its ids. Returns null if it does not answer.</summary>
     public Task<VoterInfo?> DescribeAsync(string address, Guid asking) =>
         TryAsync(() => At(address).DescribeAsync(asking));
 
     /// <summary>
-    /// Checks whether this process has joined another cluster than all that answer. It would stay alone, and look
-    /// healthy.
+    /// Throws if all other processes that answer belong to another cluster. Otherwise this process would stay alone,
+    /// and look healthy.
     /// </summary>
     /// <param name="id">The id of this process as a voter.</param>
-    /// <exception cref="MetadataUnavailableException">It has.</exception>
+    /// <exception cref="MetadataUnavailableException">The others belong to another cluster.</exception>
     public async Task CheckClusterAsync(Guid id)
     {
-        VoterInfo?[] found = await DescribeAsync(Guid.Empty);
+        VoterInfo?[] found = await DescribeAllAsync(Guid.Empty);
         bool isAlone = found.All(info => info is null || info.Id == id);
         if (_foreign.Length > 0 && isAlone)
         {
@@ -269,50 +287,83 @@ internal sealed class Proposer(VoterContext context, Voter own)
     {
         VoterId[] all = [.. voters.All];
         VoterInfo?[] found = await Task.WhenAll(all.Select(voter => DescribeAsync(voter.Address, Guid.Empty)));
-        // Some may have moved.
-        found = [.. found.Zip(all, (info, voter) => info ?? _found.Values.FirstOrDefault(one => one.Id == voter.Id))];
-        string silent = TextOf(all.Where((_, i) => found[i] is null));
-        string changed = TextOf(all.Where((voter, i) => found[i] is { Id: var id } && id != voter.Id));
-        bool canRecover = voters.HasMajority(
-            all.Where((voter, i) => found[i] is null || found[i]!.Id == voter.Id)
-                .Select(static voter => voter.Id)
-                .ToHashSet()
-        );
-        return "no majority of the voters answers"
-            + (own.Problem is { } problem ? $"; the voter of this node cannot write its state: {problem}" : "")
-            + (silent.Length > 0 ? $"; start the nodes at {silent}" : "")
-            + (canRecover ? "" : $"{(silent.Length > 0 ? " first; then" : ";")} run 'diststore voters new'")
-            + (
-                changed.Length > 0
-                    ? $"; these lost their folder or were restored to an earlier state, and do not count yet: {changed}"
-                    : ""
-            );
+        List<VoterId> silent = [];
+        List<VoterId> changed = []; // their address answers with another id
+        HashSet<Guid> mayVoteAgain = [];
+        for (int i = 0; i < all.Length; i++)
+        {
+            // A voter that is silent at its stored address may have answered at another one.
+            VoterId voter = all[i];
+            VoterInfo? info = found[i] ?? _found.Values.FirstOrDefault(other => other.Id == voter.Id);
+            if (info is null)
+            {
+                silent.Add(voter);
+                mayVoteAgain.Add(voter.Id);
+            }
+            else if (info.Id == voter.Id)
+            {
+                mayVoteAgain.Add(voter.Id);
+            }
+            else
+            {
+                changed.Add(voter);
+            }
+        }
+
+        string text = "no majority of the voters answers";
+        if (own.Problem is { } problem)
+        {
+            text += $"; the voter of this node cannot write its state: {problem}";
+        }
+
+        if (silent.Count > 0)
+        {
+            text += $"; start the nodes at {TextOf(silent)}";
+        }
+
+        if (!voters.HasMajority(mayVoteAgain))
+        {
+            text += silent.Count > 0 ? " first; then run 'diststore voters new'" : "; run 'diststore voters new'";
+        }
+
+        if (changed.Count > 0)
+        {
+            text += "; these lost their folder or were restored to an earlier state, and do not count yet: ";
+            text += TextOf(changed);
+        }
+
+        return text;
     }
 
     private static string TextOf(IEnumerable<VoterId> voters) =>
         string.Join(", ", voters.Select(static voter => voter.Address).Distinct().Order(StringComparer.Ordinal));
 
+    private static IEnumerable<string> AddressesIn(KnownVoters? known) =>
+        known?.Voters.All.Select(static voter => voter.Address) ?? [];
+
     private string ForeignText => $"{string.Join(", ", _foreign)} belongs to another cluster";
 
-    // A process without a register takes that of the others, if they agree.
-    private Guid FindMetadata(VoterInfo?[] found)
+    private bool IsForeign(VoterInfo? info) =>
+        info is not null && info.Register != Guid.Empty && info.Register != _metadataId;
+
+    // Returns the id of this process's metadata. Without one, returns the id that the others agree on, or empty.
+    private Guid FindMetadataId(VoterInfo?[] found)
     {
-        Guid[] others =
-        [
-            .. found
-                .Select(static info => info?.Register ?? Guid.Empty)
-                .Where(static id => id != Guid.Empty)
-                .Distinct(),
-        ];
-        return own.Register != Guid.Empty ? own.Register
-            : others is [var only] ? only
-            : Guid.Empty;
+        if (own.MetadataId != Guid.Empty)
+        {
+            return own.MetadataId;
+        }
+
+        IEnumerable<Guid> ids = found.OfType<VoterInfo>().Select(static info => info.Register);
+        Guid[] distinct = [.. ids.Where(static id => id != Guid.Empty).Distinct()];
+        return distinct.Length == 1 ? distinct[0] : Guid.Empty;
     }
 
-    // Every process may know the voters. Only if all listed ones are there and know none, the register begins.
+    // Returns the newest voters that any process knows. Creates the first set only if all listed processes answer
+    // and know no voters.
     private async Task<VoterSet> FindVotersAsync()
     {
-        VoterInfo?[] found = await DescribeAsync(Guid.Empty);
+        VoterInfo?[] found = await DescribeAllAsync(Guid.Empty);
         if (FindNewest(found) is { } newest)
         {
             _moved = FindMoved(newest.Voters);
@@ -337,61 +388,70 @@ internal sealed class Proposer(VoterContext context, Voter own)
             );
         }
 
-        for (int i = 0; i < context.Listed.Length; i++)
+        var members = new VoterId[context.Listed.Length];
+        for (int i = 0; i < members.Length; i++)
         {
-            if (!found[i]!.Listed.ToHashSet(StringComparer.Ordinal).SetEquals(context.Listed))
+            VoterInfo info = found[i]!;
+            if (!info.Listed.ToHashSet(StringComparer.Ordinal).SetEquals(context.Listed))
             {
                 throw new MetadataUnavailableException(
                     $"{context.Listed[i]} lists other voters than {context.Address}: "
-                        + $"{string.Join(", ", found[i]!.Listed)} and {string.Join(", ", context.Listed)}"
+                        + $"{string.Join(", ", info.Listed)} and {string.Join(", ", context.Listed)}"
                 );
             }
 
-            if (Array.FindIndex(found, other => other!.Id == found[i]!.Id) is var first && first < i)
+            int firstWithSameId = Array.FindIndex(found, other => other!.Id == info.Id);
+            if (firstWithSameId < i)
             {
+                bool isSameProcess = found[firstWithSameId]!.Incarnation == info.Incarnation;
+                string reason = isSameProcess
+                    ? "lead to the same node; Cluster:Join must name each voter once"
+                    : "are the same voter; one has a copy of the other's folder, which must be deleted";
                 throw new MetadataUnavailableException(
-                    $"{context.Listed[first]} and {context.Listed[i]} "
-                        + (
-                            found[first]!.Incarnation == found[i]!.Incarnation
-                                ? "lead to the same node; Cluster:Join must name each voter once"
-                                : "are the same voter; one has a copy of the other's folder, which must be deleted"
-                        )
+                    $"{context.Listed[firstWithSameId]} and {context.Listed[i]} {reason}"
                 );
             }
+
+            members[i] = new VoterId(context.Listed[i], info.Id);
         }
 
-        return new VoterSet(1, [.. context.Listed.Select((address, i) => new VoterId(address, found[i]!.Id))], []);
+        return new VoterSet(Number: 1, members, Leaving: []);
     }
 
-    // If all machines got other addresses, no majority answers at those in the register. As at the first start, all
-    // voters must answer then: with fewer, a copied folder could be a part of a second majority.
+    // Returns the voters' new addresses if no majority answers at the stored ones, for instance because all machines
+    // have moved. Every voter must answer then. Otherwise a copied folder could be a part of a second majority.
     private Dictionary<VoterId, string> FindMoved(VoterSet voters)
     {
         VoterId[] all = [.. voters.All];
-        if (
-            voters.HasMajority(
-                all.Where(voter => IsAt(voter.Address, voter)).Select(static voter => voter.Id).ToHashSet()
-            )
-        )
+        var unmoved = all.Where(voter => IsAt(voter.Address, voter)).Select(static voter => voter.Id).ToHashSet();
+        if (voters.HasMajority(unmoved))
         {
             return [];
         }
 
-        var moved = all.SelectMany(voter =>
-                context.Listed.Where(address => IsAt(address, voter)).Take(1).Select(address => (voter, address))
-            )
-            .ToDictionary();
-        return moved.Count == all.Length ? moved : [];
+        Dictionary<VoterId, string> moved = [];
+        foreach (VoterId voter in all)
+        {
+            string? newAddress = context.Listed.FirstOrDefault(address => IsAt(address, voter));
+            if (newAddress is null)
+            {
+                return [];
+            }
+
+            moved.Add(voter, newAddress);
+        }
+
+        return moved;
 
         bool IsAt(string address, VoterId voter) => _found.GetValueOrDefault(address)?.Id == voter.Id;
     }
 
-    // Returns the replies of the voters that did what was asked, as soon as they suffice. The others may still reply
-    // until hasEnded.
+    // Calls all voters, and returns the granted replies once they are a majority or all calls have ended. The other
+    // calls continue in the background. The last one completes allCallsEnded.
     private async Task<VoterReply[]> AskAsync(
         VoterSet voters,
         Func<IVoter, Guid, Task<VoterReply>> call,
-        TaskCompletionSource? hasEnded = null
+        TaskCompletionSource? allCallsEnded = null
     )
     {
         var granted = new Dictionary<Guid, VoterReply>();
@@ -415,7 +475,7 @@ internal sealed class Proposer(VoterContext context, Voter own)
             if (hasAnswered)
             {
                 own.OnCount(voter.Id, reply!.Syncs);
-                _highest = Math.Max(_highest, reply.Promised.Number);
+                _highestBallotNumber = Math.Max(_highestBallotNumber, reply.Promised.Number);
                 if (reply.IsGranted)
                 {
                     granted[voter.Id] = reply;
@@ -424,7 +484,7 @@ internal sealed class Proposer(VoterContext context, Voter own)
 
             if (open == 0)
             {
-                hasEnded?.TrySetResult();
+                allCallsEnded?.TrySetResult();
             }
 
             if (open == 0 || voters.HasMajority(granted.Keys.ToHashSet()))
@@ -445,7 +505,7 @@ internal sealed class Proposer(VoterContext context, Voter own)
         }
         catch (Exception)
         {
-            // A voter that fails is like one that does not answer. The others decide.
+            // A failed call counts as no answer. The other voters may still be a majority.
             return null;
         }
     }
@@ -453,17 +513,19 @@ internal sealed class Proposer(VoterContext context, Voter own)
     private static bool HasMajority(VoterSet voters, VoterReply[] replies) =>
         voters.HasMajority(replies.Select(static reply => reply.Voter).ToHashSet());
 
-    // A majority accepted the same value, and nobody a newer one.
+    // True if the replies are a majority, and all have the same accepted value.
     private static bool IsChosen(VoterSet voters, VoterReply[] replies) =>
         HasMajority(voters, replies)
         && replies.All(reply => reply.Accepted == replies[0].Accepted)
         && replies[0].Value is not null;
 
-    // A change of the voters takes three rounds more: the new and the leaving voters accept the value, then the leaving
-    // ones leave, then the new ones confirm.
+    // A change of the voters takes three more rounds, as in Raft's joint consensus:
+    // 1. The members and the leaving voters accept the value that names both.
+    // 2. They accept the value that names only the members.
+    // 3. The members alone confirm that value.
     private sealed class ChangeInProgress(Func<MetadataValue, MetadataValue> edit)
     {
-        private VoterSet? _settled; // chosen in an earlier round
+        private VoterSet? _lastChosenBy; // the voters of the last successful round
 
         /// <summary>The voters to ask next; null if they are unknown.</summary>
         public VoterSet? Asked { get; set; }
@@ -473,10 +535,17 @@ internal sealed class Proposer(VoterContext context, Voter own)
 
         public bool IsComplete { get; private set; }
 
-        public MetadataValue Next(MetadataValue value) =>
-            Asked!.Completed is not { } completed ? (Chosen is null ? edit(value) : value)
-            : _settled == Asked ? value with { Voters = completed }
-            : value;
+        /// <summary>Returns the value to propose, given the newest accepted one.</summary>
+        public MetadataValue Next(MetadataValue value)
+        {
+            if (Asked!.Completed is { } completed)
+            {
+                bool isJointValueChosen = _lastChosenBy == Asked;
+                return isJointValueChosen ? value with { Voters = completed } : value;
+            }
+
+            return Chosen is null ? edit(value) : value;
+        }
 
         public void OnChosen(MetadataValue value)
         {
@@ -486,7 +555,8 @@ internal sealed class Proposer(VoterContext context, Voter own)
                 IsComplete = value.Voters == Asked;
             }
 
-            (_settled, Asked) = (Asked, value.Voters);
+            _lastChosenBy = Asked;
+            Asked = value.Voters;
         }
     }
 }

@@ -4,8 +4,8 @@ using Microsoft.Extensions.Logging;
 
 namespace Diststore.Core.Paxos;
 
-/// <summary>What a voter needs to know and to reach.</summary>
-/// <param name="Address">The address at which this process listens. Names can lead there too.</param>
+/// <summary>The settings and services of a voter.</summary>
+/// <param name="Address">The address at which this process listens. Host names may lead to it too.</param>
 /// <param name="Listed">The addresses of the first voters, the same at all processes.</param>
 /// <param name="Transport">Connects to the others.</param>
 /// <param name="Storage">Keeps the state.</param>
@@ -23,7 +23,7 @@ public sealed record VoterContext(
 );
 
 /// <summary>
-/// One of the processes that keep the register: a value that any majority of them can read and change. The algorithm is
+/// One of the processes that keep the cluster metadata. Any majority of them can read and change it. The algorithm is
 /// CASPaxos (D. Rystsov, 2018, arXiv:1802.07000); a voter is its acceptor. Not thread-safe: all calls must run on one
 /// scheduler.
 /// </summary>
@@ -41,18 +41,22 @@ public sealed partial class Voter : IVoter
     private readonly Dictionary<string, SignOfLife> _alive = new(StringComparer.Ordinal);
     private readonly DateTime _started;
 
-    // How often each voter has written its state, as far as this process knows.
+    // The write count of each voter, as far as this process knows. See VoterState.Syncs.
     private readonly Dictionary<Guid, long> _counts;
     private readonly RetryLog _saveFailures = new();
     private VoterState _state;
     private VoterState? _saved;
     private bool _mayVote;
 
-    /// <summary>Creates a voter from its state on disk, or a new one from null.</summary>
+    /// <summary>
+    /// Creates a voter from its state on disk. If <paramref name="state"/> is null, the voter is new.
+    /// </summary>
     public Voter(VoterContext context, VoterState? state)
     {
         ArgumentNullException.ThrowIfNull(context);
-        (_context, _log, _saved) = (context, context.Log, state);
+        _context = context;
+        _log = context.Log;
+        _saved = state;
         _state = state ?? new VoterState(RandomIds.Create(context.Random));
         _started = context.Time.GetUtcNow().UtcDateTime;
         _saves = new SingleFlight<bool>(SaveOnceAsync);
@@ -65,90 +69,117 @@ public sealed partial class Voter : IVoter
     /// <summary>The newest voters that this process knows. Thread-safe.</summary>
     public KnownVoters? Known => _state.Known;
 
-    /// <summary>The voters, and who of them answered last. None if this process is no voter. Thread-safe.</summary>
+    /// <summary>
+    /// The voters, and whether each answered its last call. Empty if this process is not a voter. Thread-safe.
+    /// </summary>
     public VoterReport Report
     {
         get
         {
             IReadOnlyList<VoterId> silent = _proposer.Silent;
-            return Known?.Voters is { } known && known.Members.FirstOrDefault(voter => voter.Id == Id) is { } own
-                ? new VoterReport(
-                    known.Number,
-                    [.. known.Members.Select(voter => new VoterStatus(voter.Address, !silent.Contains(voter)))],
-                    own.Address
-                )
-                : VoterReport.None;
+            VoterSet? known = Known?.Voters;
+            VoterId? own = known?.Members.FirstOrDefault(voter => voter.Id == Id);
+            if (known is null || own is null)
+            {
+                return VoterReport.None;
+            }
+
+            VoterStatus[] statuses =
+            [
+                .. known.Members.Select(voter => new VoterStatus(voter.Address, !silent.Contains(voter))),
+            ];
+            return new VoterReport(known.Number, statuses, own.Address);
         }
     }
 
     /// <summary>
     /// The addresses of the voters, that of this process first. If none are known, those in the settings. Thread-safe.
     /// </summary>
-    public IReadOnlyList<string> Addresses =>
-        Known?.Voters.Members is { } members
-            ?
-            [
-                .. members
-                    .Select(voter => voter.Id == Id ? _context.Address : _proposer.AddressOf(voter))
-                    .OrderBy(address => address != _context.Address),
-            ]
-            : _context.Listed;
+    public IReadOnlyList<string> Addresses
+    {
+        get
+        {
+            if (Known?.Voters.Members is not { } members)
+            {
+                return _context.Listed;
+            }
 
-    /// <summary>The register that this process belongs to; empty if it has not joined any.</summary>
-    internal Guid Register => _state.Register;
+            IEnumerable<string> addresses = members.Select(CurrentAddressOf);
+            return [.. addresses.OrderByDescending(address => address == _context.Address)];
+        }
+    }
 
-    /// <summary>Why the state cannot be written; <see langword="null"/> if it can.</summary>
+    /// <summary>The id of this process's cluster metadata; empty if it has not joined a cluster.</summary>
+    internal Guid MetadataId => _state.Register;
+
+    /// <summary>The error of the last write of the state; <see langword="null"/> if it succeeded.</summary>
     internal string? Problem { get; private set; }
 
     private Guid Id => _state.Id;
 
-    /// <summary>The newest voters that this process knows, also if no majority has accepted their value.</summary>
-    internal KnownVoters? NewestKnown =>
-        _state.Value is { } value && !(Known?.Ballot > _state.Accepted)
-            ? new KnownVoters(_state.Accepted, value.Voters)
-            : Known;
+    /// <summary>The newest voters that this process knows, even if no majority has accepted their value.</summary>
+    internal KnownVoters? NewestKnown
+    {
+        get
+        {
+            bool isKnownNewer = Known?.Ballot > _state.Accepted;
+            if (_state.Value is null || isKnownNewer)
+            {
+                return Known;
+            }
+
+            return new KnownVoters(_state.Accepted, _state.Value.Voters);
+        }
+    }
 
     /// <summary>
-    /// Begins to vote, and takes the place of a voter that was at this address: its disk was lost or restored. If this
-    /// voter has moved to another address, tells the others. Returns whether this process has its place, if it has one
-    /// at all.
+    /// Starts to vote, and updates the slot of this process in the voter set. If its disk was lost or restored, it
+    /// replaces the former voter at its address. If it has moved, it stores its new address.
     /// </summary>
+    /// <returns>False if the slot needs an update that did not succeed. The caller should try again.</returns>
     /// <exception cref="MetadataUnavailableException">No majority answers. The message says what to do.</exception>
     public async Task<bool> TakePlaceAsync()
     {
         await _proposer.CheckClusterAsync(Id);
-        VoterSet voters =
-            await TryStartAsync() && await TryGetAsync() is { } value
-                ? value.Voters
-                : throw new MetadataUnavailableException(await _proposer.ExplainAsync(NewestKnown!.Voters));
-        VoterId? place = voters.Members.FirstOrDefault(voter => voter.Id == Id);
-        if (
-            place is not null
-            && place.Address != _context.Address
-            && await _proposer.DescribeAsync(place.Address, Guid.Empty) is { } there
-            && there.Id == Id
-            && there.Incarnation != _proposer.Incarnation
-        )
+        MetadataValue? value = null;
+        if (await TryStartAsync())
         {
-            LogCopied(Id);
-            BecomeAnother(_state.Known, _state.Generation);
-            place = null;
+            value = await TryGetAsync();
         }
 
-        place ??= voters.Members.FirstOrDefault(voter => _proposer.LeadsHere(voter.Address));
-        var own = new VoterId(_proposer.FindAddress(place), Id);
-        if (place is null || place == own)
+        if (value is null)
+        {
+            throw new MetadataUnavailableException(await _proposer.ExplainAsync(NewestKnown!.Voters));
+        }
+
+        VoterSet voters = value.Voters;
+        VoterId? slot = voters.Members.FirstOrDefault(voter => voter.Id == Id);
+        if (slot is not null && slot.Address != _context.Address)
+        {
+            // If another process answers there with the same id, this process has a copy of its folder.
+            VoterInfo? other = await _proposer.DescribeAsync(slot.Address, Guid.Empty);
+            if (other is not null && other.Id == Id && other.Incarnation != _proposer.Incarnation)
+            {
+                LogCopied(Id);
+                BecomeNewVoter(_state.Known, _state.Generation);
+                slot = null;
+            }
+        }
+
+        slot ??= voters.Members.FirstOrDefault(voter => _proposer.LeadsHere(voter.Address));
+        var own = new VoterId(_proposer.FindAddress(slot), Id);
+        if (slot is null || slot == own)
         {
             return true;
         }
 
-        VoterId[] next = [.. voters.Members.Select(voter => voter == place ? own : voter)];
+        VoterId[] next = [.. voters.Members.Select(voter => voter == slot ? own : voter)];
         ChangeReply reply = await _queue.ChangeAsync(
             new VotersChange(RandomIds.Create(_context.Random), voters.Number, next)
         );
         if (reply.Outcome == ChangeOutcome.Done)
         {
-            LogReplaced(place, own);
+            LogReplaced(slot, own);
         }
 
         return reply.Outcome == ChangeOutcome.Done;
@@ -161,7 +192,7 @@ public sealed partial class Voter : IVoter
         await SaveAsync();
         if (Known?.Voters.Members.FirstOrDefault(voter => voter.Id == asking) is { } starting)
         {
-            _proposer.OnContact(starting, isThere: true);
+            _proposer.OnContact(starting, hasAnswered: true);
         }
 
         return new VoterInfo(
@@ -171,7 +202,7 @@ public sealed partial class Voter : IVoter
             NewestKnown,
             _counts.GetValueOrDefault(asking),
             _state.Generation,
-            Register
+            MetadataId
         );
     }
 
@@ -181,15 +212,18 @@ public sealed partial class Voter : IVoter
         if (generation > _state.Generation)
         {
             LogNewCluster(generation);
-            BecomeAnother(known: null, generation);
+            BecomeNewVoter(known: null, generation);
         }
 
         return DescribeAsync(Guid.Empty);
     }
 
     /// <inheritdoc/>
-    public async Task<VoterReply> ReadAcceptedAsync(Guid voter) =>
-        await ReplyAsync(isGranted: await TryStartAsync() && voter == Id);
+    public async Task<VoterReply> ReadAcceptedAsync(Guid voter)
+    {
+        bool isGranted = await TryStartAsync() && voter == Id;
+        return await ReplyAsync(isGranted);
+    }
 
     /// <inheritdoc/>
     public async Task<VoterReply> PrepareAsync(Guid voter, Ballot ballot)
@@ -218,10 +252,8 @@ public sealed partial class Voter : IVoter
             KeepCounts(counts);
         }
 
-        return await ReplyAsync(isGranted) with
-        {
-            Value = null,
-        };
+        VoterReply reply = await ReplyAsync(isGranted);
+        return reply with { Value = null };
     }
 
     /// <inheritdoc/>
@@ -233,10 +265,8 @@ public sealed partial class Voter : IVoter
             KeepCounts(counts);
         }
 
-        return await ReplyAsync(isGranted) with
-        {
-            Value = null,
-        };
+        VoterReply reply = await ReplyAsync(isGranted);
+        return reply with { Value = null };
     }
 
     /// <inheritdoc/>
@@ -264,7 +294,9 @@ public sealed partial class Voter : IVoter
     /// <summary>Remembers the voters of a chosen value, so that this process finds them after a restart.</summary>
     internal async Task<VoterState> RememberAsync(Ballot ballot, MetadataValue chosen)
     {
-        if ((chosen.Voters != Known?.Voters || chosen.Register != Register) && !(Known?.Ballot > ballot))
+        bool isDifferent = chosen.Voters != Known?.Voters || chosen.Register != MetadataId;
+        bool isOutdated = Known?.Ballot > ballot;
+        if (isDifferent && !isOutdated)
         {
             _state = _state with { Known = new KnownVoters(ballot, chosen.Voters), Register = chosen.Register };
             await SaveAsync();
@@ -273,14 +305,17 @@ public sealed partial class Voter : IVoter
         return _state;
     }
 
-    /// <summary>Remembers how often a voter has written its state.</summary>
+    /// <summary>Remembers the write count of a voter.</summary>
     internal void OnCount(Guid voter, long syncs) => _counts[voter] = Math.Max(syncs, _counts.GetValueOrDefault(voter));
 
-    /// <summary>Returns how often these voters have written their state, as far as this process knows.</summary>
+    /// <summary>Returns the write counts of these voters, as far as this process knows.</summary>
     internal IReadOnlyDictionary<Guid, long> CountsOf(VoterSet voters) =>
         _counts.Where(count => voters.All.Any(voter => voter.Id == count.Key)).ToDictionary();
 
-    // Drops the counts of voters that have left. The sender knows the newest voters.
+    private string CurrentAddressOf(VoterId voter) => voter.Id == Id ? _context.Address : _proposer.AddressOf(voter);
+
+    // Merges a proposer's write counts into the state. The proposer knows the newest voters, so a voter has left if
+    // neither the proposer nor the accepted value names it.
     private void KeepCounts(IReadOnlyDictionary<Guid, long> counts)
     {
         foreach ((Guid voter, long syncs) in counts)
@@ -288,14 +323,11 @@ public sealed partial class Voter : IVoter
             OnCount(voter, syncs);
         }
 
-        foreach (
-            Guid left in _counts
-                .Keys.Except(counts.Keys)
-                .Except(_state.Value?.Voters.All.Select(static voter => voter.Id) ?? [])
-                .ToArray()
-        )
+        IEnumerable<Guid> acceptedVoters = _state.Value?.Voters.All.Select(static voter => voter.Id) ?? [];
+        Guid[] formerVoters = [.. _counts.Keys.Except(counts.Keys).Except(acceptedVoters)];
+        foreach (Guid former in formerVoters)
         {
-            _counts.Remove(left);
+            _counts.Remove(former);
         }
 
         if (_state.Counts is null || _counts.Except(_state.Counts).Any())
@@ -304,13 +336,21 @@ public sealed partial class Voter : IVoter
         }
     }
 
-    // A restored voter has its former id until it finds that out. A register that needs that id would be lost.
-    private async Task<ChangeReply> ChangeVotersAsync(VotersChange change) =>
-        await _proposer.IsMajorityVotingAsync(new VoterSet(change.Expected + 1, change.Members, []))
-            ? await _queue.ChangeAsync(change)
-            : throw new MetadataUnavailableException(
-                $"no majority of {string.Join(", ", change.Members.Select(static voter => voter.Address))} can vote now; start them, and try again"
+    // First checks that a majority of the new voters can vote. A restored voter reports its former id until it detects
+    // the restore. If the new majority depended on that id, the cluster metadata would be lost.
+    private async Task<ChangeReply> ChangeVotersAsync(VotersChange change)
+    {
+        var next = new VoterSet(change.Expected + 1, change.Members, Leaving: []);
+        if (!await _proposer.IsMajorityVotingAsync(next))
+        {
+            string addresses = string.Join(", ", change.Members.Select(static voter => voter.Address));
+            throw new MetadataUnavailableException(
+                $"no majority of {addresses} can vote now; start them, and try again"
             );
+        }
+
+        return await _queue.ChangeAsync(change);
+    }
 
     // Returns null if the voters are known, but no majority of them answers.
     private async Task<MetadataValue?> TryGetAsync()
@@ -327,8 +367,8 @@ public sealed partial class Voter : IVoter
 
     private Task<bool> TryStartAsync() => _mayVote ? Task.FromResult(true) : _starts.NextAsync();
 
-    // A voter does not vote before a majority, itself included, has answered it. If one of them knows a newer state of
-    // this voter, the disk was restored, and the promises since are lost. So this process becomes another voter.
+    // A voter votes only after a majority, itself included, has answered it. If one of them knows a newer state of this
+    // voter, its disk was restored and has lost promises. This process then becomes a new voter.
     private async Task<bool> TryStartOnceAsync()
     {
         if (_mayVote)
@@ -336,32 +376,55 @@ public sealed partial class Voter : IVoter
             return true;
         }
 
-        VoterInfo[] found = [.. (await _proposer.DescribeAsync(Id)).OfType<VoterInfo>()];
-        KnownVoters? own = NewestKnown;
+        VoterInfo?[] replies = await _proposer.DescribeAllAsync(Id);
+        VoterInfo[] found = [.. replies.OfType<VoterInfo>()];
+        VoterSet? remembered = NewestKnown?.Voters;
         if (_mayVote)
         {
-            return true; // an operator has begun a new register meanwhile
+            return true; // an operator has started a new generation meanwhile
         }
 
-        // The others drop the count of a voter that has left. But no change gets past its first step
-        // without the only voter.
         VoterSet? newest = _proposer.FindNewest(found)?.Voters;
-        bool hasForgottenChange =
-            own?.Voters.Members is [var only] && only.Id == Id && newest!.Number > own.Voters.Number + 1;
-        if (hasForgottenChange || found.Any(info => info.Syncs > _state.Syncs))
+        bool isRestored = HasForgottenChange(remembered, newest) || found.Any(info => info.Syncs > _state.Syncs);
+        if (isRestored)
         {
             LogCopied(Id);
-            BecomeAnother(_state.Known, _state.Generation);
+            BecomeNewVoter(_state.Known, _state.Generation);
         }
 
-        // The voters that it knows may have been replaced, and then know nothing of its later promises. They count only
-        // while they are leaving.
-        var there = found.Select(static info => info.Id).Append(Id).ToHashSet();
-        _mayVote |=
-            own is null
-            || newest!.HasMajority(there)
-            || (own.Voters.HasMajority(there) && own.Voters.Members.SequenceEqual(newest.Leaving));
+        var answered = found.Select(static info => info.Id).Append(Id).ToHashSet();
+        if (remembered is null || HasEnoughAnswers(answered, remembered, newest!))
+        {
+            _mayVote = true;
+        }
+
         return _mayVote;
+    }
+
+    // Write counts cannot reveal the restore of a voter that has left, because the others drop its count. But if it
+    // was the only voter, it must have accepted the first step of the next change. So if the voters are more than one
+    // step ahead of what it remembers, its disk was restored.
+    private bool HasForgottenChange(VoterSet? remembered, VoterSet? newest)
+    {
+        if (remembered is null)
+        {
+            return false;
+        }
+
+        bool wasOnlyVoter = remembered.Members.Length == 1 && remembered.Members[0].Id == Id;
+        return wasOnlyVoter && newest!.Number > remembered.Number + 1;
+    }
+
+    // The remembered voters may have been replaced, and then know nothing of this voter's later promises. So a majority
+    // of them suffices only while they are the leaving voters of the newest set.
+    private static bool HasEnoughAnswers(HashSet<Guid> answered, VoterSet remembered, VoterSet newest)
+    {
+        if (newest.HasMajority(answered))
+        {
+            return true;
+        }
+
+        return remembered.HasMajority(answered) && remembered.Members.SequenceEqual(newest.Leaving);
     }
 
     private async Task<VoterReply> ReplyAsync(bool isGranted)
@@ -378,13 +441,19 @@ public sealed partial class Voter : IVoter
         );
     }
 
-    // Before it votes, only a new voter writes. Otherwise a restored one could reach the count that the others know.
-    private Task SaveAsync() =>
-        ReferenceEquals(_state, _saved) || (!_mayVote && _saved is not null) ? Task.CompletedTask : _saves.NextAsync();
+    private Task SaveAsync()
+    {
+        // A voter with a state on disk writes only once it may vote. Otherwise a restored voter could catch up with the
+        // write count that the others know, and its restore would stay undetected.
+        bool mayWrite = _mayVote || _saved is null;
+        bool hasChanged = !ReferenceEquals(_state, _saved);
+        return hasChanged && mayWrite ? _saves.NextAsync() : Task.CompletedTask;
+    }
 
     private async Task<bool> SaveOnceAsync()
     {
-        VoterState next = _state = _state with { Syncs = _state.Syncs + 1 };
+        _state = _state with { Syncs = _state.Syncs + 1 };
+        VoterState next = _state;
         try
         {
             await _context.Storage.SaveAsync(next);
@@ -400,21 +469,22 @@ public sealed partial class Voter : IVoter
             throw;
         }
 
-        (_saved, Problem) = (next, null);
+        _saved = next;
+        Problem = null;
         _saveFailures.OnSuccess();
         return true;
     }
 
-    // The count goes on, so that the newer state is recognized on disk. The new voter has promised nothing, so it may
-    // vote at once.
-    private void BecomeAnother(KnownVoters? known, long generation)
+    // The write count continues, so that the storage can tell which state on disk is the newer one. The new voter has
+    // promised nothing, so it may vote at once.
+    private void BecomeNewVoter(KnownVoters? known, long generation)
     {
         _state = new VoterState(
             RandomIds.Create(_context.Random),
             _state.Syncs,
             Known: known,
             Generation: generation,
-            Register: Register
+            Register: MetadataId
         );
         _mayVote = true;
     }
@@ -432,14 +502,14 @@ public sealed partial class Voter : IVoter
     [LoggerMessage(
         202,
         LogLevel.Warning,
-        "An operator has begun register {Generation}. This process forgets the former one"
+        "An operator has begun cluster metadata {Generation}. This process forgets the former one"
     )]
     private partial void LogNewCluster(long generation);
 
     [LoggerMessage(
         201,
         LogLevel.Information,
-        "This process has another address or a new disk, and keeps its place among the voters: {Former} is now {Own}"
+        "This process has another address or a new disk, and keeps its slot among the voters: {Former} is now {Own}"
     )]
     private partial void LogReplaced(VoterId former, VoterId own);
 }

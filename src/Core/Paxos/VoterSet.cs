@@ -12,8 +12,8 @@ public sealed record VoterId(string Address, Guid Id)
 }
 
 /// <summary>
-/// The voters that keep the register. While they change, a majority of the new ones and a majority of the leaving ones
-/// are needed, as with joint consensus in Raft.
+/// The voters that keep the cluster metadata. While they change, a majority of the new ones and a majority of the
+/// leaving ones are needed, as with joint consensus in Raft.
 /// </summary>
 /// <param name="Number">Counts the changes of the voters.</param>
 /// <param name="Members">The voters.</param>
@@ -30,7 +30,7 @@ public sealed record VoterSet(long Number, VoterId[] Members, VoterId[] Leaving)
     [JsonIgnore]
     public VoterSet? Completed => Leaving.Length == 0 ? null : new VoterSet(Number + 1, Members, []);
 
-    /// <summary>Returns whether these voters suffice to change the register.</summary>
+    /// <summary>Returns whether these voters suffice to change the cluster metadata.</summary>
     public bool HasMajority(IReadOnlySet<Guid> voters) =>
         IsMajority(Members, voters) && (Leaving.Length == 0 || IsMajority(Leaving, voters));
 

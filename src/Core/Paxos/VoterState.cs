@@ -5,21 +5,23 @@ namespace Diststore.Core.Paxos;
 /// <param name="Voters">The voters.</param>
 public sealed record KnownVoters(Ballot Ballot, VoterSet Voters);
 
-/// <summary>What a voter keeps on disk.</summary>
+/// <summary>The state that a voter keeps on disk.</summary>
 /// <param name="Id">Its id.</param>
-/// <param name="Syncs">How often the state was written. A restored older state is recognized by it.</param>
+/// <param name="Syncs">
+/// Its write count: how often this state was written. If another voter knows a higher count, the disk was restored.
+/// </param>
 /// <param name="Promised">The highest ballot that it promised.</param>
 /// <param name="Accepted">The ballot of the value that it accepted last.</param>
 /// <param name="Value">That value.</param>
-/// <param name="Known">The newest voters that the process has seen. They outlive the id.</param>
+/// <param name="Known">The newest voters that the process has seen. They stay if it becomes a new voter.</param>
 /// <param name="Generation">
-/// How often an operator has begun a new register, because the voters of the former one were lost.
+/// How often an operator has started new cluster metadata, because the former voters were lost.
 /// </param>
 /// <param name="Register">
-/// The id of the register that the process belongs to. It outlives the voters, so that another cluster is recognized.
+/// The id of the cluster metadata. It stays if the voters change, so that the process can recognize another cluster.
 /// </param>
 /// <param name="Counts">
-/// The highest number of <paramref name="Syncs"/> that the process saw of each voter that keeps the register.
+/// The highest write count that the process has seen of each voter.
 /// </param>
 public sealed record VoterState(
     Guid Id,

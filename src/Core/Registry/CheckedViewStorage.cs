@@ -5,17 +5,16 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Registry;
 
 /// <summary>
-/// Detects a storage that can be read but refuses writes. <see cref="CheckAsync"/> stores the current view again, at
-/// most once per <see cref="Period"/>. It shares reads with the registry, because each node asks for a check every
-/// second. Each write also stores the newest committed position. So the content can change although the view stays.
-/// Registry scheduler only.
+/// The view's storage, with a check that detects if it can be read but refuses writes. <see cref="CheckAsync"/> stores
+/// the current view again, at most once per <see cref="Period"/>. It reuses the registry's recent reads, because each
+/// node asks for a check every second. Writes also store the committed position, so the content can change although
+/// the view stays the same. Registry scheduler only.
 /// </summary>
 internal sealed class CheckedViewStorage
 {
     private static readonly TimeSpan Period = TimeSpan.FromMilliseconds(750);
 
-    // Between two checks that store a new position. Voters sync their disks for a new content, but not for the same
-    // one.
+    // Checks store a new committed position at most this often, because new content costs each voter an fsync.
     private static readonly TimeSpan PositionPeriod = TimeSpan.FromSeconds(5);
 
     private readonly IViewStorage _storage;
@@ -24,9 +23,9 @@ internal sealed class CheckedViewStorage
     private readonly MasterRegistryLog _log;
     private readonly SingleFlight<StorageReport> _checks;
     private (StoredView Stored, long SentAt)? _lastRead;
-    private long? _lastWrite; // timestamp of its end
-    private long? _lastPosition; // timestamp of the last check that stored a new position
-    private bool _hasFailed; // the last write
+    private long? _lastWriteEndedAt;
+    private long? _positionStoredAt; // when a check last stored a new committed position
+    private bool _lastWriteFailed;
 
     /// <param name="storage">The storage.</param>
     /// <param name="committed">Returns the newest committed position that the registry knows.</param>
@@ -39,7 +38,10 @@ internal sealed class CheckedViewStorage
         MasterRegistryLog log
     )
     {
-        (_storage, _committed, _time, _log) = (storage, committed, time, log);
+        _storage = storage;
+        _committed = committed;
+        _time = time;
+        _log = log;
         _checks = new SingleFlight<StorageReport>(CheckOnceAsync);
     }
 
@@ -59,22 +61,32 @@ internal sealed class CheckedViewStorage
     public async Task<bool> TryReplaceAsync(StoredView read, MasterView next)
     {
         _lastRead = null; // the next check reads what is stored then
-        CommittedLog? committed = Newest(read, next);
+        CommittedLog? committed = NewestCommitted(read, next);
         if (await WriteAsync(read, next, committed))
         {
             return true;
         }
 
-        // If a check has stored the same view again, the decision still holds. But another registry may have stored a
-        // position that this one does not know, so it has to decide again before it replaces the primary.
-        return read.View is not null
-            && await ReadAsync() is var current
-            && current.View == read.View
-            && (
-                next.Primary == read.View.Primary
-                || CommittedLog.Newest(next.History, committed, current.Committed) == committed
-            )
-            && await WriteAsync(current, next, Newest(current, next));
+        if (read.View is null)
+        {
+            return false;
+        }
+
+        // If a check has only stored the same view again, the decision still holds.
+        StoredView current = await ReadAsync();
+        if (current.View != read.View)
+        {
+            return false;
+        }
+
+        // Another registry may have stored a newer committed position. A new primary must be checked against it first.
+        bool replacesPrimary = next.Primary != read.View.Primary;
+        if (replacesPrimary && CommittedLog.Newest(next.History, committed, current.Committed) != committed)
+        {
+            return false;
+        }
+
+        return await WriteAsync(current, next, NewestCommitted(current, next));
     }
 
     /// <summary>
@@ -85,20 +97,24 @@ internal sealed class CheckedViewStorage
 
     private async Task<StorageReport> CheckOnceAsync()
     {
-        StoredView stored =
-            !_hasFailed && _lastRead is { Stored.View: not null } last && _time.GetElapsedTime(last.SentAt) < Period
-                ? last.Stored
-                : await ReadAsync();
-        if (stored.View is { } view && HasPassed(Period, _hasFailed ? null : _lastWrite))
+        StoredView stored = FindRecentRead() ?? await ReadAsync();
+        if (stored.View is not { } view)
         {
-            CommittedLog? committed = HasPassed(PositionPeriod, _lastPosition)
-                ? Newest(stored, view)
+            // There is no view to store again, so the last attempt to store one decides.
+            return new StorageReport(stored.View, IsWritable: !_lastWriteFailed);
+        }
+
+        if (_lastWriteFailed || HasPassed(Period, _lastWriteEndedAt))
+        {
+            CommittedLog? committed = HasPassed(PositionPeriod, _positionStoredAt)
+                ? NewestCommitted(stored, view)
                 : stored.Committed;
             try
             {
-                if (await WriteAsync(stored, view, committed) && committed != stored.Committed)
+                bool isWritten = await WriteAsync(stored, view, committed);
+                if (isWritten && committed != stored.Committed)
                 {
-                    _lastPosition = _time.GetTimestamp();
+                    _positionStoredAt = _time.GetTimestamp();
                 }
             }
             catch (Exception exception)
@@ -108,13 +124,22 @@ internal sealed class CheckedViewStorage
             }
         }
 
-        // Without a view there is nothing to store again. The last attempt to store one decides.
-        return new StorageReport(stored.View, IsWritable: stored.View is not null || !_hasFailed);
+        return new StorageReport(view, IsWritable: true);
+    }
+
+    private StoredView? FindRecentRead()
+    {
+        if (_lastWriteFailed || _lastRead is not { } last || last.Stored.View is null)
+        {
+            return null;
+        }
+
+        return _time.GetElapsedTime(last.SentAt) < Period ? last.Stored : null;
     }
 
     private bool HasPassed(TimeSpan period, long? since) => since is not { } at || _time.GetElapsedTime(at) >= period;
 
-    private CommittedLog? Newest(StoredView stored, MasterView view) =>
+    private CommittedLog? NewestCommitted(StoredView stored, MasterView view) =>
         CommittedLog.Newest(view.History, stored.Committed, _committed());
 
     private async Task<bool> WriteAsync(StoredView read, MasterView next, CommittedLog? committed)
@@ -122,18 +147,18 @@ internal sealed class CheckedViewStorage
         try
         {
             bool isReplaced = await _storage.TryReplaceAsync(read, next, committed);
-            _hasFailed = false;
+            _lastWriteFailed = false;
             _log.StorageRecovered();
             return isReplaced;
         }
         catch (Exception)
         {
-            _hasFailed = true;
+            _lastWriteFailed = true;
             throw;
         }
         finally
         {
-            _lastWrite = _time.GetTimestamp();
+            _lastWriteEndedAt = _time.GetTimestamp();
         }
     }
 }

@@ -37,16 +37,15 @@ internal static class Election
                 .ThenByDescending(node => node.Keys + (node.Id.Name == writer ? 1 : 0))
                 .ThenBy(static node => node.Id.Name, StringComparer.Ordinal),
         ];
-        return ranked is not [{ IsEligible: true }, ..]
-            ? null
-            : new MasterView(
-                nodes.Max(static node => node.HighestEpoch) + 1,
-                history,
-                ranked[0].Id,
-                ranked.Skip(1).FirstOrDefault(static node => node.IsEligible)?.Id,
-                OtherInSync: false,
-                ClusterIdentity: cluster
-            );
+        if (ranked.Length == 0 || !ranked[0].IsEligible)
+        {
+            return null;
+        }
+
+        long epoch = nodes.Max(static node => node.HighestEpoch) + 1;
+        MasterId primary = ranked[0].Id;
+        MasterId? learner = ranked.Skip(1).FirstOrDefault(static node => node.IsEligible)?.Id;
+        return new MasterView(epoch, history, primary, learner, OtherInSync: false, ClusterIdentity: cluster);
     }
 
     /// <summary>
@@ -55,7 +54,7 @@ internal static class Election
     /// </summary>
     /// <param name="members">The replies of the members.</param>
     /// <param name="all">
-    /// The replies of all nodes. Of equal logs, the one whose clock agrees with theirs is chosen.
+    /// The replies of all nodes. If logs are equal, a member whose clock agrees with these nodes is preferred.
     /// </param>
     public static PingReply LongestLog(IEnumerable<PingReply> members, IEnumerable<PingReply> all) =>
         members

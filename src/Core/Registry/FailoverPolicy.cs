@@ -34,7 +34,7 @@ internal static class FailoverPolicy
     {
         if (view.IsContested)
         {
-            return new FailoverDecision(null, detector);
+            return FailoverDecision.KeepView(detector);
         }
 
         if (ViewRecovery.FindConflict(view, detector.Replies) is { } conflict)
@@ -46,14 +46,14 @@ internal static class FailoverPolicy
         {
             return detector.Replies.ContainsKey(view.Primary.Name)
                 ? DecideOther(view, detector, settings)
-                : new FailoverDecision(null, detector);
+                : FailoverDecision.KeepView(detector);
         }
 
         if (view.OtherInSync && view.Other is { } secondary && detector.IsAlive(secondary))
         {
             return detector.FindByStore(secondary) is { } reply
                 ? ElectInSync(view, [reply], "the primary is lost", detector)
-                : new FailoverDecision(null, detector);
+                : FailoverDecision.KeepView(detector);
         }
 
         return ReplaceAllMasters(view, detector, random);
@@ -71,12 +71,13 @@ internal static class FailoverPolicy
         };
 
     /// <summary>Returns the best learner for that primary, or <see langword="null"/> if no node is eligible.</summary>
-    public static MasterId? PickLearner(MasterId primary, FailureDetector detector) =>
-        Election.PickLearner(
-            detector.Replies.Values.Where(reply => reply.Id.StoreId != primary.StoreId && detector.CanLearn(reply))
-        );
+    public static MasterId? PickLearner(MasterId primary, FailureDetector detector)
+    {
+        IEnumerable<PingReply> others = detector.Replies.Values.Where(reply => reply.Id.StoreId != primary.StoreId);
+        return Election.PickLearner(others.Where(detector.CanLearn));
+    }
 
-    /// <summary>Returns a restart reservation for a master that stops, if its place may be kept.</summary>
+    /// <summary>Returns a restart reservation for a master that stops, or null if it cannot have one.</summary>
     public static RestartReservation? TryReserve(
         MasterView view,
         MasterId master,
@@ -87,12 +88,13 @@ internal static class FailoverPolicy
         Maintenance? planned = Maintenance.All(view.Maintenance).FirstOrDefault(one => one.StoreId == master.StoreId);
         TimeSpan maintenance = planned is null ? TimeSpan.Zero : detector.RemainingTime(planned);
         TimeSpan duration = maintenance > settings.RestartGrace ? maintenance : settings.RestartGrace;
-        if (
-            duration <= TimeSpan.Zero
-            || !view.OtherInSync
-            || detector.Replies.GetValueOrDefault(master.Name) is not { } reply
-            || reply.Id != master
-        )
+        if (duration <= TimeSpan.Zero || !view.OtherInSync)
+        {
+            return null;
+        }
+
+        PingReply? reply = detector.Replies.GetValueOrDefault(master.Name);
+        if (reply is null || reply.Id != master)
         {
             return null;
         }
@@ -121,10 +123,12 @@ internal static class FailoverPolicy
             PingReply? returned = detector.Replies.Values.FirstOrDefault(reply =>
                 reply.Id.StoreId == reservation.StoreId && !reply.IsLeaving
             );
-            return new FailoverDecision(
-                returned is null ? null : WithLearner(view, returned.Id, "the stopped master is back"),
-                detector
-            );
+            if (returned is null)
+            {
+                return FailoverDecision.KeepView(detector);
+            }
+
+            return new FailoverDecision(WithLearner(view, returned.Id, "the stopped master is back"), detector);
         }
 
         return view.Other is { } learner && detector.IsAlive(learner)
@@ -140,7 +144,9 @@ internal static class FailoverPolicy
             return new FailoverDecision(ChooseLearner(view, next), next);
         }
 
-        if (detector.Replies.GetValueOrDefault(learner.Name)?.Learner is not { IsFullSync: true, IsStreaming: false })
+        LearnerReport? report = detector.Replies.GetValueOrDefault(learner.Name)?.Learner;
+        bool isInFullSync = report is { IsFullSync: true, IsStreaming: false };
+        if (!isInFullSync)
         {
             return new FailoverDecision(EndMaintenance(view, detector), detector);
         }
@@ -155,39 +161,44 @@ internal static class FailoverPolicy
     private static ViewChange? ChooseLearner(MasterView view, FailureDetector detector)
     {
         MasterId? learner = PickLearner(view.Primary, detector);
-        return learner is null
-            ? EndReservation(view) ?? EndMaintenance(view, detector)
-            : WithLearner(view, learner, "a second master is needed");
+        if (learner is not null)
+        {
+            return WithLearner(view, learner, "a second master is needed");
+        }
+
+        if (view.Reservation is not null)
+        {
+            return new ViewChange(
+                view with
+                {
+                    Epoch = view.Epoch + 1,
+                    Reservation = null,
+                },
+                "the reservation has ended"
+            );
+        }
+
+        return EndMaintenance(view, detector);
     }
 
     private static ViewChange WithLearner(MasterView view, MasterId learner, string reason) =>
         new(view with { Epoch = view.Epoch + 1, Other = learner, OtherInSync = false, Reservation = null }, reason);
 
-    private static ViewChange? EndReservation(MasterView view) =>
-        view.Reservation is null
-            ? null
-            : new ViewChange(view with { Epoch = view.Epoch + 1, Reservation = null }, "the reservation has ended");
-
-    // No member of the in-sync set is alive as the process that the view names.
+    // Each member of the in-sync set has stopped or restarted. A restarted one is recognized by its store.
     private static FailoverDecision ReplaceAllMasters(MasterView view, FailureDetector detector, Guid random)
     {
         List<MasterId> members = [.. view.InSyncSet];
         List<PingReply> returned = [.. members.Select(detector.FindByStore).OfType<PingReply>()];
-        string reason =
-            returned.Count == members.Count
-                ? "the masters restarted"
-                : "all masters had stopped, and only this one is back";
-        return returned.Count == 0 || (returned.Count < members.Count && detector.OutageDuration < StoreWaitLimit)
-            ? new FailoverDecision(null, detector)
-            : ElectInSync(
-                view with
-                {
-                    Epoch = ViewRecovery.SkipEpochs(view.Epoch, random),
-                },
-                returned,
-                reason,
-                detector
-            );
+        bool areAllBack = returned.Count == members.Count;
+        bool waitsForOther = !areAllBack && detector.OutageDuration < StoreWaitLimit;
+        if (returned.Count == 0 || waitsForOther)
+        {
+            return FailoverDecision.KeepView(detector);
+        }
+
+        string reason = areAllBack ? "the masters restarted" : "all masters had stopped, and only this one is back";
+        MasterView skipped = view with { Epoch = ViewRecovery.SkipEpochs(view.Epoch, random) };
+        return ElectInSync(skipped, returned, reason, detector);
     }
 
     // Elects the master in sync with the longest log, unless each log misses acknowledged writes.
@@ -198,10 +209,10 @@ internal static class FailoverPolicy
         FailureDetector detector
     )
     {
-        PingReply[] whole = [.. inSync.Where(reply => !detector.IsOlder(reply, view))];
-        if (whole.Length > 0)
+        PingReply[] candidates = [.. inSync.Where(reply => !detector.LacksCommittedWrites(reply, view))];
+        if (candidates.Length > 0)
         {
-            MasterId elected = Election.LongestLog(whole, detector.Replies.Values).Id;
+            MasterId elected = Election.LongestLog(candidates, detector.Replies.Values).Id;
             return new FailoverDecision(new ViewChange(NextView(view, elected, detector), reason), detector);
         }
 
@@ -210,17 +221,17 @@ internal static class FailoverPolicy
         QuarantinedStore? damaged = missing is null
             ? null
             : detector.Replies.GetValueOrDefault(missing)?.DamagedStores.LastOrDefault();
-        return new FailoverDecision(
-            null,
-            detector,
-            new OlderStore(
-                longest.Id.Name,
-                longest.Last,
-                detector.Committed!.Position,
-                damaged?.Repair is null ? missing : null,
-                IsBeingRepaired: damaged is { Repair: null }
-            )
+
+        // If a repair of the missing master's store was tried already, waiting for that master does not help.
+        bool wasRepairTried = damaged?.Repair is not null;
+        var older = new OlderStore(
+            longest.Id.Name,
+            longest.Last,
+            detector.Committed!.Position,
+            Missing: wasRepairTried ? null : missing,
+            IsBeingRepaired: damaged is not null && !wasRepairTried
         );
+        return new FailoverDecision(Change: null, detector, older);
     }
 
     private static bool IsStillReserved(
@@ -230,6 +241,7 @@ internal static class FailoverPolicy
         RegistrySettings settings
     )
     {
+        // The master will not return if its store is back but not eligible, or if its name has another store.
         bool isGivenUp = detector.Replies.Values.Any(reply =>
             reply.Id.StoreId == reservation.StoreId ? !reply.IsEligible : reply.Id.Name == reservation.Name
         );
@@ -266,19 +278,18 @@ internal static class FailoverPolicy
     private static MasterId? FindReturnedMaster(MasterView view, MasterId learner, FailureDetector detector)
     {
         long compactedThrough = detector.Replies[view.Primary.Name].CompactedThrough;
-        return detector
-            .Replies.Values.Where(reply =>
-                reply.Id.StoreId != view.Primary.StoreId && reply.Id.StoreId != learner.StoreId
-            )
-            .Where(reply => detector.CanLearn(reply) && !reply.HasSteppedDown)
-            .Where(reply => reply.HasReached(view.Primary))
-            .Where(reply =>
-                reply.History == view.History
-                && reply.SyncPosition != LogPosition.Zero
-                && reply.SyncPosition.Sequence >= compactedThrough
-            )
-            .MaxBy(static reply => reply.SyncPosition)
-            ?.Id;
+        return detector.Replies.Values.Where(CanReplaceLearner).MaxBy(static reply => reply.SyncPosition)?.Id;
+
+        bool CanReplaceLearner(PingReply node)
+        {
+            bool isMaster = node.Id.StoreId == view.Primary.StoreId || node.Id.StoreId == learner.StoreId;
+            bool isAvailable = detector.CanLearn(node) && !node.HasSteppedDown && node.HasReached(view.Primary);
+            bool needsOnlyChanges =
+                node.History == view.History
+                && node.SyncPosition != LogPosition.Zero
+                && node.SyncPosition.Sequence >= compactedThrough;
+            return !isMaster && isAvailable && needsOnlyChanges;
+        }
     }
 }
 
@@ -291,4 +302,8 @@ internal sealed record ViewChange(MasterView Next, string Reason);
 /// <param name="Older">
 /// The store that cannot become the primary because acknowledged writes are missing in it, if any.
 /// </param>
-internal sealed record FailoverDecision(ViewChange? Change, FailureDetector Detector, OlderStore? Older = null);
+internal sealed record FailoverDecision(ViewChange? Change, FailureDetector Detector, OlderStore? Older = null)
+{
+    /// <summary>Returns the decision to keep the stored view.</summary>
+    public static FailoverDecision KeepView(FailureDetector detector) => new(Change: null, detector);
+}

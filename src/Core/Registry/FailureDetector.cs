@@ -36,10 +36,10 @@ internal sealed record FailureDetector
     public IReadOnlyDictionary<string, PingReply> Replies { get; private init; } =
         ImmutableSortedDictionary<string, PingReply>.Empty;
 
-    /// <summary>How long no member of the in-sync set has been alive.</summary>
+    /// <summary>The time for which no member of the in-sync set has been alive.</summary>
     public TimeSpan OutageDuration => Outage is { } outage ? Now - outage.Since : TimeSpan.Zero;
 
-    /// <summary>How long every round has lacked the reply of some member.</summary>
+    /// <summary>The time since the start of the current series of rounds in which some node did not reply.</summary>
     public TimeSpan SilenceDuration => SilentSince is { } since ? Now - since : TimeSpan.Zero;
 
     /// <summary>
@@ -50,9 +50,9 @@ internal sealed record FailureDetector
     /// <summary>The learner that was chosen because it needed only changes.</summary>
     public MasterId? ReturnedMaster { get; init; }
 
-    // The newest committed position that was known before the latest pings. The nodes have replied later, so the log of
-    // an intact store in sync reaches it.
-    private CommittedLog? Floor { get; init; }
+    // The newest committed position that was known before the latest pings. The nodes replied later, so the log of an
+    // intact in-sync store must reach it.
+    private CommittedLog? CommittedBeforePings { get; init; }
 
     // By node name. Lost nodes are removed.
     private ImmutableSortedDictionary<string, Heartbeat> Heartbeats { get; init; } =
@@ -69,12 +69,14 @@ internal sealed record FailureDetector
 
     private LearnerProgress? Progress { get; init; }
 
-    // When this activation first saw the reservation or maintenance. A new activation counts from zero.
+    // Since is the time at which this activation first saw the reservation or the maintenance.
     private (RestartReservation Reservation, TimeSpan Since)? Reservation { get; init; }
 
+    // By store id.
     private ImmutableDictionary<Guid, (TimeSpan Duration, TimeSpan Since)> Maintenances { get; init; } =
         ImmutableDictionary<Guid, (TimeSpan, TimeSpan)>.Empty;
 
+    // The time at which each master was dropped.
     private ImmutableDictionary<MasterId, TimeSpan> BackOffs { get; init; } =
         ImmutableDictionary<MasterId, TimeSpan>.Empty;
 
@@ -93,16 +95,29 @@ internal sealed record FailureDetector
     )
     {
         MasterView? view = stored.View;
-        CommittedLog? floor = view is null ? Committed : CommittedLog.Newest(view.History, stored.Committed, Committed);
+        CommittedLog? beforePings = Committed;
+        CommittedLog? afterPings = Committed;
+        if (view is not null)
+        {
+            beforePings = CommittedLog.Newest(view.History, stored.Committed, Committed);
+            afterPings = CommittedLog.After(beforePings, view.History, replies.Values, clock);
+        }
+
+        bool haveAllReplied = members.All(replies.ContainsKey);
         FailureDetector next = WithReplies(replies, members, now) with
         {
-            Floor = floor,
-            Committed = view is null ? floor : CommittedLog.After(floor, view.History, replies.Values, clock),
+            CommittedBeforePings = beforePings,
+            Committed = afterPings,
             Heartbeats = HeartbeatsAfter(replies, members, now),
             Rounds = Math.Min(Rounds + 1, MissedPingsLimit),
-            SilentSince = members.All(replies.ContainsKey) ? null : SilentSince ?? now,
+            SilentSince = haveAllReplied ? null : (SilentSince ?? now),
         };
-        return view is null or { IsContested: true } ? next : next.Under(view);
+        if (view is null || view.IsContested)
+        {
+            return next;
+        }
+
+        return next.WithTimersFor(view);
     }
 
     /// <summary>Returns the observations with the replies of an extra round, which counts no missed pings.</summary>
@@ -110,19 +125,23 @@ internal sealed record FailureDetector
         IReadOnlyDictionary<string, PingReply> replies,
         IReadOnlyCollection<string> members,
         TimeSpan now
-    ) => this with { Now = now, Members = members, Replies = replies, Floor = Committed };
+    ) => this with { Now = now, Members = members, Replies = replies, CommittedBeforePings = Committed };
 
     /// <summary>Marks a node as unreachable for the length of one ping. It counts as lost in the next round.</summary>
     public FailureDetector WithUnreachable(string name, TimeSpan now) => this with { Unreachable = (name, now) };
 
     /// <summary>Excludes a master from the choice of learners for a while.</summary>
-    public FailureDetector WithBackOff(MasterId master, TimeSpan now) =>
-        this with
+    public FailureDetector WithBackOff(MasterId master, TimeSpan now)
+    {
+        var unexpired = BackOffs.Where(one => now - one.Value < BackOff).ToImmutableDictionary();
+        FailureDetector next = this with { BackOffs = unexpired.SetItem(master, now), Progress = null };
+        if (ReturnedMaster == master)
         {
-            BackOffs = BackOffs.Where(one => now - one.Value < BackOff).ToImmutableDictionary().SetItem(master, now),
-            Progress = null,
-            ReturnedMaster = ReturnedMaster == master ? null : ReturnedMaster,
-        };
+            return next with { ReturnedMaster = null };
+        }
+
+        return next;
+    }
 
     /// <summary>Restarts the time of a store's maintenance, because an operator has set it again.</summary>
     public FailureDetector WithMaintenanceReset(Guid store) => this with { Maintenances = Maintenances.Remove(store) };
@@ -141,24 +160,34 @@ internal sealed record FailureDetector
     public bool IsResponsive(string name) => Heartbeats.ContainsKey(name);
 
     /// <summary>Returns whether acknowledged writes are missing in the store of a node that has replied.</summary>
-    public bool IsOlder(PingReply store, MasterView view) => Floor?.IsMissingIn(store, view) == true;
+    public bool LacksCommittedWrites(PingReply node, MasterView view) =>
+        CommittedBeforePings?.IsMissingIn(node, view) == true;
 
     /// <summary>Returns the reply of the node with the master's store, even after a restart with a new name.</summary>
     public PingReply? FindByStore(MasterId master) =>
         Replies.Values.FirstOrDefault(reply => reply.Id.StoreId == master.StoreId);
 
     /// <summary>Returns whether a node may be chosen as the learner. A node that was dropped has to wait.</summary>
-    public bool CanLearn(PingReply node) =>
-        node.CanTakeRole && (!BackOffs.TryGetValue(node.Id, out TimeSpan since) || Now - since >= BackOff);
+    public bool CanLearn(PingReply node)
+    {
+        bool isBackingOff = BackOffs.TryGetValue(node.Id, out TimeSpan since) && Now - since < BackOff;
+        return node.CanTakeRole && !isBackingOff;
+    }
 
     /// <summary>
-    /// Returns whether a learner has taken no page for too long, or is fully synced but was not added to the in-sync
-    /// set. Key count and log position cannot show this: changes of existing keys move neither.
+    /// Returns whether a learner has received no page for too long, or is fully synced but was not added to the in-sync
+    /// set. Its key count and log position cannot show progress, because a page of changed keys moves neither.
     /// </summary>
-    public bool HasStalled(MasterId learner) =>
-        Progress is { } progress
-        && progress.Learner == learner
-        && (progress.WasFullySynced ? progress.SyncedFor : progress.StalledFor) >= StallLimit;
+    public bool HasStalled(MasterId learner)
+    {
+        if (Progress is null || Progress.Learner != learner)
+        {
+            return false;
+        }
+
+        TimeSpan waited = Progress.WasFullySynced ? Progress.SyncedFor : Progress.StalledFor;
+        return waited >= StallLimit;
+    }
 
     /// <summary>Returns whether the <see cref="ReturnedMaster"/> has to do a full sync nevertheless.</summary>
     public bool NeedsFullSyncAfterAll(MasterId learner) =>
@@ -199,45 +228,61 @@ internal sealed record FailureDetector
 
         foreach (PingReply reply in replies.Values)
         {
-            next[reply.Id.Name] = new Heartbeat(reply, 0);
+            next[reply.Id.Name] = new Heartbeat(reply, Missed: 0);
         }
 
         return next.ToImmutable();
     }
 
-    // Keeps a start time for as long as the view has the same reservation, maintenance or outage.
-    private FailureDetector Under(MasterView view) =>
+    // Each timer keeps its start time for as long as its outage, reservation or maintenance stays the same.
+    private FailureDetector WithTimersFor(MasterView view) =>
         this with
         {
-            Outage =
-                view.InSyncSet.Any(IsAlive) ? null
-                : Outage is { } outage && outage.Epoch == view.Epoch ? outage
-                : (view.Epoch, Now),
-            Reservation =
-                view.Reservation is not { } reservation ? null
-                : Reservation is { } known && known.Reservation == reservation ? known
-                : (reservation, Now),
-            Maintenances = Maintenance
-                .All(view.Maintenance)
-                .ToImmutableDictionary(
-                    static one => one.StoreId,
-                    one =>
-                        Maintenances.TryGetValue(one.StoreId, out var known) && known.Duration == one.Duration
-                            ? known
-                            : (one.Duration, Now)
-                ),
+            Outage = OutageUnder(view),
+            Reservation = ReservationUnder(view),
+            Maintenances = Maintenance.All(view.Maintenance).ToImmutableDictionary(static one => one.StoreId, TimerOf),
             Progress = ProgressUnder(view),
         };
 
-    // A learner can progress only while the primary replies.
+    private (long Epoch, TimeSpan Since)? OutageUnder(MasterView view)
+    {
+        if (view.InSyncSet.Any(IsAlive))
+        {
+            return null;
+        }
+
+        return Outage?.Epoch == view.Epoch ? Outage : (view.Epoch, Now);
+    }
+
+    private (RestartReservation Reservation, TimeSpan Since)? ReservationUnder(MasterView view)
+    {
+        if (view.Reservation is not { } reservation)
+        {
+            return null;
+        }
+
+        return Reservation?.Reservation == reservation ? Reservation : (reservation, Now);
+    }
+
+    private (TimeSpan Duration, TimeSpan Since) TimerOf(Maintenance maintenance)
+    {
+        if (Maintenances.TryGetValue(maintenance.StoreId, out var known) && known.Duration == maintenance.Duration)
+        {
+            return known;
+        }
+
+        return (maintenance.Duration, Now);
+    }
+
     private LearnerProgress? ProgressUnder(MasterView view)
     {
-        if (
-            view.OtherInSync
-            || view.Other is not { } learner
-            || !Replies.ContainsKey(view.Primary.Name)
-            || !Replies.TryGetValue(learner.Name, out PingReply? reply)
-        )
+        if (view.OtherInSync || view.Other is not { } learner)
+        {
+            return Progress;
+        }
+
+        // A learner can progress only while the primary replies.
+        if (!Replies.ContainsKey(view.Primary.Name) || !Replies.TryGetValue(learner.Name, out PingReply? reply))
         {
             return Progress;
         }
@@ -268,16 +313,26 @@ internal sealed record LearnerProgress(
 )
 {
     /// <summary>Stands for the report of a learner that has not started under the view yet.</summary>
-    public static readonly LearnerReport NoReport = new(0, false, false, false);
+    public static readonly LearnerReport NoReport = new(
+        PagesTaken: 0,
+        WasFullySynced: false,
+        IsFullSync: false,
+        IsStreaming: false
+    );
 
     public static LearnerProgress Start(MasterId learner, TimeSpan now) =>
-        new(learner, -1, default, false, default, now);
+        new(learner, PagesTaken: -1, StalledFor: TimeSpan.Zero, WasFullySynced: false, SyncedFor: TimeSpan.Zero, now);
 
     public LearnerProgress After(LearnerReport report, TimeSpan now)
     {
-        // After a longer pause the registry itself was away, so no learner could be added to the in-sync set.
+        // A longer gap means that the registry itself was paused. That time must not count against the learner.
+        TimeSpan maxGap = 2 * MasterRegistry.TickPeriod;
         TimeSpan elapsed = now - UpdatedAt;
-        elapsed = elapsed < 2 * MasterRegistry.TickPeriod ? elapsed : 2 * MasterRegistry.TickPeriod;
+        if (elapsed > maxGap)
+        {
+            elapsed = maxGap;
+        }
+
         return new LearnerProgress(
             Learner,
             report.PagesTaken,

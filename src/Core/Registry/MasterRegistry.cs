@@ -14,7 +14,7 @@ namespace Diststore.Core.Registry;
 /// </summary>
 public sealed class MasterRegistry : IRegistry
 {
-    // Between two pings of a primary that a node has reported.
+    // The pause between two pings of a node that did not reply.
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
 
     // An idle master has to prove this often that it can write to its disk. A busy one reports a failed disk sooner.
@@ -31,10 +31,10 @@ public sealed class MasterRegistry : IRegistry
     private readonly long _startedAt;
     private readonly Dictionary<string, TimeSpan> _writeProofs = new(StringComparer.Ordinal); // by node name
     private FailureDetector _detector = FailureDetector.None;
-    private MasterId? _awaited; // must reply before a lost view is restored
-    private OlderStore? _older; // refused as the primary in the last round
-    private Task? _electing;
-    private Task? _checking;
+    private MasterId? _awaitedMaster; // must reply before a lost view is restored
+    private OlderStore? _olderStore; // refused as the primary in the last round
+    private Task? _firstElection;
+    private Task? _primaryCheck;
 
     /// <summary>Creates a registry.</summary>
     /// <param name="storage">Stores the view.</param>
@@ -86,12 +86,11 @@ public sealed class MasterRegistry : IRegistry
     public async Task<MasterView?> ReadAsync() => (await _reads.NextAsync()).View;
 
     /// <inheritdoc/>
-    public async Task<StorageReport> CheckStorageAsync() =>
-        await _storage.CheckAsync() with
-        {
-            Awaited = _awaited?.Name,
-            Older = _older,
-        };
+    public async Task<StorageReport> CheckStorageAsync()
+    {
+        StorageReport report = await _storage.CheckAsync();
+        return report with { Awaited = _awaitedMaster?.Name, Older = _olderStore };
+    }
 
     /// <inheritdoc/>
     public async Task<MasterView?> ElectAsync(string? writer)
@@ -99,7 +98,7 @@ public sealed class MasterRegistry : IRegistry
         MasterView? view = await ReadAsync();
         if (view is null)
         {
-            await ShareAsync(ref _electing, () => ElectFirstAsync(writer));
+            await ShareAsync(ref _firstElection, () => ElectFirstAsync(writer));
             view = await ReadAsync();
         }
 
@@ -120,68 +119,45 @@ public sealed class MasterRegistry : IRegistry
             _detector = _detector.WithBackOff(other, Now);
         }
 
-        return await ReplaceAsync(
-            stored,
-            view with
-            {
-                Epoch = epoch + 1,
-                Other = null,
-                OtherInSync = false,
-            },
-            EventRecorder.DroppedByPrimary
-        );
+        MasterView next = view with { Epoch = epoch + 1, Other = null, OtherInSync = false };
+        return await ReplaceAsync(stored, next, EventRecorder.DroppedByPrimary);
     }
 
     /// <inheritdoc/>
     public async Task<MasterView?> AddToInSyncAsync(long epoch, MasterId primary, MasterId learner, long sequence)
     {
         StoredView stored = await _storage.ReadAsync();
-        if (
-            stored.View is not { OtherInSync: false, IsContested: false } view
-            || view.Epoch != epoch
-            || view.Primary != primary
-            || view.Other != learner
-            || !await HoldsLogAsync(stored, learner, sequence)
-        )
+        if (stored.View is not { } view || view.Epoch != epoch || view.Primary != primary)
         {
             return stored.View;
         }
 
-        return await ReplaceAsync(
-            stored,
-            view with
-            {
-                Epoch = epoch + 1,
-                OtherInSync = true,
-            },
-            "the learner is in sync"
-        );
+        bool isLearner = view.Other == learner && !view.OtherInSync;
+        if (!isLearner || view.IsContested || !await HoldsLogAsync(stored, learner, sequence))
+        {
+            return view;
+        }
+
+        MasterView next = view with { Epoch = epoch + 1, OtherInSync = true };
+        return await ReplaceAsync(stored, next, "the learner is in sync");
     }
 
     /// <inheritdoc/>
     public async Task<MasterView?> HandOverAsync(long epoch, MasterId primary, long sequence)
     {
         StoredView stored = await _storage.ReadAsync();
-        if (
-            stored.View is not { OtherInSync: true } view
-            || view.Epoch != epoch
-            || view.Primary != primary
-            || !await HoldsLogAsync(stored, view.Other!, sequence)
-        )
+        if (stored.View is not { } view || view.Epoch != epoch || view.Primary != primary)
         {
             return stored.View;
         }
 
-        return await ReplaceAsync(
-            stored,
-            view with
-            {
-                Epoch = epoch + 1,
-                Primary = view.Other!,
-                Other = primary,
-            },
-            "the primary hands over"
-        );
+        if (!view.OtherInSync || !await HoldsLogAsync(stored, view.Other!, sequence))
+        {
+            return view;
+        }
+
+        MasterView next = view with { Epoch = epoch + 1, Primary = view.Other!, Other = primary };
+        return await ReplaceAsync(stored, next, "the primary hands over");
     }
 
     /// <inheritdoc/>
@@ -193,10 +169,8 @@ public sealed class MasterRegistry : IRegistry
             return stored.View;
         }
 
-        Dictionary<string, PingReply> replies = ClusterIdentity.ExcludeForeign(
-            view.ClusterIdentity,
-            await PingAsync([.. _transport.Members])
-        );
+        Dictionary<string, PingReply> replies = await PingAsync([.. _transport.Members]);
+        replies = ClusterIdentity.ExcludeForeign(view.ClusterIdentity, replies);
         _detector = _detector.WithBackOff(master, Now);
         if (replies.GetValueOrDefault(view.Primary.Name)?.Id != view.Primary)
         {
@@ -205,19 +179,20 @@ public sealed class MasterRegistry : IRegistry
 
         FailureDetector detector = _detector.WithReplies(replies, _transport.Members, Now);
         RestartReservation? reservation = stops ? FailoverPolicy.TryReserve(view, master, detector, _settings) : null;
-        MasterView next = reservation is null
-            ? FailoverPolicy.NextView(view, view.Primary, detector)
-            : view with
-            {
-                Epoch = epoch + 1,
-                Other = null,
-                OtherInSync = false,
-                Reservation = reservation,
-            };
-        string reason = reservation is null
-            ? $"{master.Name} leaves"
-            : $"{master.Name} stops, for at most {reservation.Duration}";
-        return await ReplaceAsync(stored, next, reason);
+        if (reservation is null)
+        {
+            MasterView replaced = FailoverPolicy.NextView(view, view.Primary, detector);
+            return await ReplaceAsync(stored, replaced, $"{master.Name} leaves");
+        }
+
+        MasterView reserved = view with
+        {
+            Epoch = epoch + 1,
+            Other = null,
+            OtherInSync = false,
+            Reservation = reservation,
+        };
+        return await ReplaceAsync(stored, reserved, $"{master.Name} stops, for at most {reservation.Duration}");
     }
 
     /// <inheritdoc/>
@@ -226,7 +201,7 @@ public sealed class MasterRegistry : IRegistry
         StoredView stored = await _reads.NextAsync();
         if (stored.View is { } view && view.Epoch == epoch)
         {
-            await ShareAsync(ref _checking, () => CheckPrimaryAsync(view));
+            await ShareAsync(ref _primaryCheck, () => CheckPrimaryAsync(view));
             stored = await _reads.NextAsync();
         }
 
@@ -236,7 +211,12 @@ public sealed class MasterRegistry : IRegistry
     // Lets concurrent callers share one run.
     private static Task ShareAsync(ref Task? running, Func<Task> run)
     {
-        return running is { IsCompleted: false } ? running : running = RunAsync(run);
+        if (running is null || running.IsCompleted)
+        {
+            running = RunAsync(run);
+        }
+
+        return running;
 
         static async Task RunAsync(Func<Task> run)
         {
@@ -245,20 +225,21 @@ public sealed class MasterRegistry : IRegistry
         }
     }
 
-    // Pings the primary several times, unless it has left. A dead process refuses at once, so the pings are spread out.
+    // Pings a reported primary until it replies or counts as lost. A ping of a dead process fails at once, so the
+    // pings are spread out.
     private async Task CheckPrimaryAsync(MasterView view)
     {
         long sentAt = _time.GetTimestamp();
         PingReply? reply = await PingAsync(view.Primary.Name);
-        for (
-            int missed = 1;
-            reply is null
-                && missed < FailureDetector.MissedPingsLimit
-                && _transport.Members.Contains(view.Primary.Name);
-            missed++
-        )
+        for (int missed = 1; missed < FailureDetector.MissedPingsLimit; missed++)
         {
-            if (RetryPause - _time.GetElapsedTime(sentAt) is var pause && pause > TimeSpan.Zero)
+            if (reply is not null || !_transport.Members.Contains(view.Primary.Name))
+            {
+                break;
+            }
+
+            TimeSpan pause = RetryPause - _time.GetElapsedTime(sentAt);
+            if (pause > TimeSpan.Zero)
             {
                 await Task.Delay(pause, _time);
             }
@@ -286,7 +267,16 @@ public sealed class MasterRegistry : IRegistry
         string[] names = [.. _transport.Members.Where(name => !_detector.IsUnreachable(name, Now))];
         Dictionary<string, PingReply> replies = await PingAsync(names, name => NeedsWriteProof(name, stored.View));
         string? conflict = null;
-        Guid cluster = stored.View?.ClusterIdentity ?? ClusterIdentity.Find(replies.Values, out conflict);
+        Guid cluster;
+        if (stored.View is null)
+        {
+            cluster = ClusterIdentity.Find(replies.Values, out conflict);
+        }
+        else
+        {
+            cluster = stored.View.ClusterIdentity;
+        }
+
         replies = ClusterIdentity.ExcludeForeign(cluster, replies);
         _detector = _detector.After(stored, replies, _transport.Members, Now, _time.GetUtcNow());
         foreach (string gone in _writeProofs.Keys.Except(_transport.Members).ToArray())
@@ -296,8 +286,16 @@ public sealed class MasterRegistry : IRegistry
 
         MasterView? remembered = ViewRecovery.HighestRemembered(replies.Values, stored.View);
         bool isViewLost = conflict is null && remembered?.Epoch > (stored.View?.Epoch ?? 0);
-        _awaited = isViewLost ? _awaited : null;
-        _older = stored.View is null || isViewLost ? null : _older;
+        if (!isViewLost)
+        {
+            _awaitedMaster = null;
+        }
+
+        if (stored.View is null || isViewLost)
+        {
+            _olderStore = null;
+        }
+
         if (conflict is not null)
         {
             _log.NotElected(conflict);
@@ -315,17 +313,8 @@ public sealed class MasterRegistry : IRegistry
                 decision = FailoverPolicy.Decide(view, await PingWritableAsync(replies.Keys), _settings, NewId());
             }
 
-            // One lost ping of the refused node must not hide the reason.
-            bool isStillRefused =
-                _older is { Name: var refused }
-                && !replies.ContainsKey(refused)
-                && decision.Detector.IsResponsive(refused);
-            (_detector, _older) = (decision.Detector, decision.Older ?? (isStillRefused ? _older : null));
-            if (decision.Older is { } older)
-            {
-                _log.NotElected(older.ToString());
-            }
-
+            _detector = decision.Detector;
+            UpdateOlderStore(decision.Older, replies);
             if (decision.Change is { } change)
             {
                 await ReplaceAsync(stored, change.Next, change.Reason);
@@ -335,10 +324,35 @@ public sealed class MasterRegistry : IRegistry
         return true;
     }
 
-    // A ping with a write syncs the disk, so an idle master gets one only once per period.
-    private bool NeedsWriteProof(string name, MasterView? view) =>
-        (name == view?.Primary.Name || name == view?.Other?.Name)
-        && !(_writeProofs.TryGetValue(name, out TimeSpan at) && Now - at < WriteProofPeriod);
+    private void UpdateOlderStore(OlderStore? older, Dictionary<string, PingReply> replies)
+    {
+        if (older is not null)
+        {
+            _olderStore = older;
+            _log.NotElected(older.ToString());
+        }
+        else if (_olderStore is not null)
+        {
+            // If the refused node has only missed a ping, operators must still see why there is no primary.
+            bool hasOnlyMissedPing = !replies.ContainsKey(_olderStore.Name) && _detector.IsResponsive(_olderStore.Name);
+            if (!hasOnlyMissedPing)
+            {
+                _olderStore = null;
+            }
+        }
+    }
+
+    // A ping with a write costs an fsync, so each master gets one only once per WriteProofPeriod.
+    private bool NeedsWriteProof(string name, MasterView? view)
+    {
+        bool isMaster = name == view?.Primary.Name || name == view?.Other?.Name;
+        if (!isMaster)
+        {
+            return false;
+        }
+
+        return !_writeProofs.TryGetValue(name, out TimeSpan provedAt) || Now - provedAt >= WriteProofPeriod;
+    }
 
     // Only nodes whose store accepts a write reply to this ping.
     private async Task<FailureDetector> PingWritableAsync(IEnumerable<string> names)
@@ -364,50 +378,59 @@ public sealed class MasterRegistry : IRegistry
         if (!isComplete || conflict is not null)
         {
             _log.NotElected(conflict ?? "a live node does not answer");
+            return;
         }
-        else if (ViewRecovery.HighestRemembered(replies.Values, null) is { } remembered)
+
+        if (ViewRecovery.HighestRemembered(replies.Values, stored: null) is { } remembered)
         {
             await RestoreViewAsync(stored, remembered, _detector.WithReplies(replies, members, Now));
+            return;
         }
-        else if (
-            !replies.Values.Any(static reply => reply.HasReplicatedData)
-            && replies.Values.FirstOrDefault(static reply => reply.DamagedStores.Any()) is { } keeper
-        )
+
+        // The view may have been lost together with the process whose store is damaged. The cluster is not new then.
+        int storesWithData = replies.Values.Count(static reply => reply.HasReplicatedData);
+        PingReply? damaged = replies.Values.FirstOrDefault(static reply => reply.DamagedStores.Any());
+        if (storesWithData == 0 && damaged is not null)
         {
-            // The registry may have lost its view together with the process whose store is damaged.
             _log.NotElected(
-                $"{keeper.Id.Name} keeps a damaged store, and no other node has its data; an operator has to force an election"
+                $"{damaged.Id.Name} keeps a damaged store, and no other node has its data; "
+                    + "an operator has to force an election"
             );
+            return;
         }
-        else if (
-            Election.CreateFirstView(replies.Values, writer, NewId(), cluster == Guid.Empty ? NewId() : cluster) is
-            { } first
-        )
+
+        Guid history = NewId();
+        if (cluster == Guid.Empty)
+        {
+            cluster = NewId();
+        }
+
+        if (Election.CreateFirstView(replies.Values, writer, history, cluster) is { } first)
         {
             await ReplaceAsync(stored, first, "the cluster had no masters");
         }
+        else if (storesWithData > 1)
+        {
+            _log.NotElected("more than one store holds replicated entries; an operator has to force an election");
+        }
         else
         {
-            _log.NotElected(
-                replies.Values.Count(static reply => reply.HasReplicatedData) > 1
-                    ? "more than one store holds replicated entries; an operator has to force an election"
-                    : "the node with the data, or every node, has Masters:Eligible=false"
-            );
+            _log.NotElected("the node with the data, or every node, has Masters:Eligible=false");
         }
     }
 
     // The storage has lost the view, or returned to an older one.
     private async Task RestoreViewAsync(StoredView stored, MasterView remembered, FailureDetector detector)
     {
-        _awaited = ViewRecovery.MissingForRecovery(remembered, detector);
-        if (_awaited is null)
+        _awaitedMaster = ViewRecovery.MissingForRecovery(remembered, detector);
+        if (_awaitedMaster is null)
         {
             long epoch = ViewRecovery.NextEpoch(remembered, detector.Replies);
             await ReplaceAsync(stored, remembered with { Epoch = epoch }, "the storage had lost the view");
         }
         else
         {
-            _log.WaitingForMaster(remembered, _awaited);
+            _log.WaitingForMaster(remembered, _awaitedMaster);
         }
     }
 
@@ -432,7 +455,8 @@ public sealed class MasterRegistry : IRegistry
             return (await _storage.ReadAsync()).View;
         }
 
-        (_awaited, _older) = (null, null);
+        _awaitedMaster = null;
+        _olderStore = null;
         _log.NewView(stored.View, next, reason);
         foreach (string member in _transport.Members)
         {
@@ -455,14 +479,18 @@ public sealed class MasterRegistry : IRegistry
         }
     }
 
-    // The committed position has to be read before the log.
+    // True if the master replies, and its log reaches both the sequence and the committed position.
     private async Task<bool> HoldsLogAsync(StoredView stored, MasterId master, long sequence)
     {
-        CommittedLog? floor = FindCommittedPosition(stored);
-        return await PingAsync(master.Name) is { } reply
-            && reply.Id == master
-            && reply.Last.Sequence >= sequence
-            && floor?.IsMissingIn(reply, stored.View!) != true;
+        // Read this before the ping. A later position could be ahead of the reply although the log is intact.
+        CommittedLog? committed = FindCommittedPosition(stored);
+        PingReply? reply = await PingAsync(master.Name);
+        if (reply is null || reply.Id != master || reply.Last.Sequence < sequence)
+        {
+            return false;
+        }
+
+        return committed is null || !committed.IsMissingIn(reply, stored.View!);
     }
 
     private CommittedLog? FindCommittedPosition(StoredView stored) =>
@@ -516,16 +544,16 @@ public sealed class MasterRegistry : IRegistry
         StoredView stored = await _storage.ReadAsync();
         if (time > TimeSpan.Zero && _settings.MinInSync > 1)
         {
-            return new OperatorReply(
-                RoleOutcome.Refused,
-                $"no place is kept with Masters:MinInSync={_settings.MinInSync}, because writes need another master at once",
-                stored.View
-            );
+            string detail =
+                $"no reservation is kept with Masters:MinInSync={_settings.MinInSync}, "
+                + "because writes need another master at once";
+            return new OperatorReply(RoleOutcome.Refused, detail, stored.View);
         }
 
         MasterId? master = stored.View?.InSyncSet.FirstOrDefault(member => member.Name == node);
         RestartReservation? reservation = stored.View?.Reservation?.Name == node ? stored.View.Reservation : null;
-        if (stored.View is not { IsContested: false } view || (master is null && reservation is null))
+        bool isMasterOrReserved = master is not null || reservation is not null;
+        if (stored.View is not { } view || view.IsContested || !isMasterOrReserved)
         {
             return _transport.Members.Contains(node)
                 ? new OperatorReply(RoleOutcome.Refused, $"{node} is not a master in sync", stored.View)
@@ -533,13 +561,11 @@ public sealed class MasterRegistry : IRegistry
         }
 
         Guid store = master?.StoreId ?? reservation!.StoreId;
-        if (
-            time == TimeSpan.Zero
-            && reservation is null
-            && Maintenance.All(view.Maintenance).All(one => one.StoreId != store)
-        )
+        bool endsMaintenance = time == TimeSpan.Zero;
+        bool hasMaintenance = Maintenance.All(view.Maintenance).Any(one => one.StoreId == store);
+        if (endsMaintenance && reservation is null && !hasMaintenance)
         {
-            return new OperatorReply(RoleOutcome.Done, null, view);
+            return new OperatorReply(RoleOutcome.Done, Detail: null, view);
         }
 
         _detector = _detector.WithMaintenanceReset(store);
@@ -549,34 +575,39 @@ public sealed class MasterRegistry : IRegistry
         MasterView next = view with
         {
             Epoch = view.Epoch + 1,
-            Reservation =
-                reservation is null ? view.Reservation
-                : time == TimeSpan.Zero ? null
-                : reservation with { Duration = time },
-            Maintenance = time == TimeSpan.Zero ? others : new Maintenance(store, time, others),
+            Maintenance = endsMaintenance ? others : new Maintenance(store, time, others),
         };
-        return await StoreAsync(
-            stored,
-            next,
-            time == TimeSpan.Zero ? $"the maintenance of {node} has ended" : $"{node} is maintained for {time}"
-        );
+        if (reservation is not null)
+        {
+            RestartReservation? changed = endsMaintenance ? null : reservation with { Duration = time };
+            next = next with { Reservation = changed };
+        }
+
+        string reason = endsMaintenance ? $"the maintenance of {node} has ended" : $"{node} is maintained for {time}";
+        return await ReplaceForOperatorAsync(stored, next, reason);
     }
 
     /// <inheritdoc/>
     public async Task<OperatorReply> ForceElectionAsync(string node, bool acceptsDataLoss)
     {
         StoredView stored = await _storage.ReadAsync();
-        CommittedLog? floor = FindCommittedPosition(stored);
-        (Dictionary<string, PingReply> writers, Dictionary<string, PingReply> readers) =
-            await PingForForcedElectionAsync();
+        CommittedLog? committed = FindCommittedPosition(stored);
+        ForcedElectionReplies replies = await PingForForcedElectionAsync();
 
-        // Without a stored view, the chosen node decides the cluster.
-        Guid cluster = stored.View?.ClusterIdentity ?? readers.GetValueOrDefault(node)?.ClusterIdentity ?? Guid.Empty;
-        (writers, readers) = (
-            ClusterIdentity.ExcludeForeign(cluster, writers),
-            ClusterIdentity.ExcludeForeign(cluster, readers)
+        // Without a stored view, the cluster is that of the chosen node.
+        Guid clusterOfNode = replies.Readers.GetValueOrDefault(node)?.ClusterIdentity ?? Guid.Empty;
+        Guid cluster = stored.View?.ClusterIdentity ?? clusterOfNode;
+        Dictionary<string, PingReply> writers = ClusterIdentity.ExcludeForeign(cluster, replies.Writers);
+        Dictionary<string, PingReply> readers = ClusterIdentity.ExcludeForeign(cluster, replies.Readers);
+        OperatorReply? problem = ViewRecovery.FindForceProblem(
+            node,
+            acceptsDataLoss,
+            stored.View,
+            committed,
+            writers,
+            readers
         );
-        if (ViewRecovery.FindForceProblem(node, acceptsDataLoss, stored.View, floor, writers, readers) is { } problem)
+        if (problem is not null)
         {
             return problem;
         }
@@ -592,27 +623,26 @@ public sealed class MasterRegistry : IRegistry
             IsForced: true,
             ClusterIdentity: cluster == Guid.Empty ? NewId() : cluster
         );
-        return await StoreAsync(stored, forced, "an operator forced it");
+        return await ReplaceForOperatorAsync(stored, forced, "an operator forced it");
     }
 
-    private async Task<OperatorReply> StoreAsync(StoredView stored, MasterView next, string reason)
+    private async Task<OperatorReply> ReplaceForOperatorAsync(StoredView stored, MasterView next, string reason)
     {
         MasterView? current = await ReplaceAsync(stored, next, reason);
-        return current == next
-            ? new OperatorReply(RoleOutcome.Done, null, current)
-            : new OperatorReply(
-                RoleOutcome.Unavailable,
-                "the storage did not answer, or stored another view; check the cluster before you try again",
-                current
-            );
+        if (current == next)
+        {
+            return new OperatorReply(RoleOutcome.Done, Detail: null, current);
+        }
+
+        return new OperatorReply(
+            RoleOutcome.Unavailable,
+            "the storage did not answer, or stored another view; check the cluster before you try again",
+            current
+        );
     }
 
-    // Writers can become the primary. Readers may have a failed disk, but still hold acknowledged writes.
     // A node counts as silent only after it has missed as many pings as a lost node.
-    private async Task<(
-        Dictionary<string, PingReply> Writers,
-        Dictionary<string, PingReply> Readers
-    )> PingForForcedElectionAsync()
+    private async Task<ForcedElectionReplies> PingForForcedElectionAsync()
     {
         var writers = new Dictionary<string, PingReply>(StringComparer.Ordinal);
         var readers = new Dictionary<string, PingReply>(StringComparer.Ordinal);
@@ -623,12 +653,15 @@ public sealed class MasterRegistry : IRegistry
                 [.. silent.Where(name => !readers.ContainsKey(name))],
                 write: false
             );
-            foreach (PingReply reply in (await PingAsync(silent)).Values)
+            Dictionary<string, PingReply> writeReplies = await PingAsync(silent, write: true);
+            foreach (PingReply reply in writeReplies.Values)
             {
-                writers[reply.Id.Name] = readers[reply.Id.Name] = reply;
+                writers[reply.Id.Name] = reply;
+                readers[reply.Id.Name] = reply;
             }
 
-            foreach (PingReply reply in (await reading).Values)
+            Dictionary<string, PingReply> readReplies = await reading;
+            foreach (PingReply reply in readReplies.Values)
             {
                 readers.TryAdd(reply.Id.Name, reply);
             }
@@ -639,6 +672,13 @@ public sealed class MasterRegistry : IRegistry
             }
         }
 
-        return (writers, readers);
+        return new ForcedElectionReplies(writers, readers);
     }
+
+    /// <param name="Writers">The nodes whose store accepts writes, by name. Only these can become the primary.</param>
+    /// <param name="Readers">All nodes that replied. A failed disk may still hold acknowledged writes.</param>
+    private sealed record ForcedElectionReplies(
+        Dictionary<string, PingReply> Writers,
+        Dictionary<string, PingReply> Readers
+    );
 }

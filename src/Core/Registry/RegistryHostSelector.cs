@@ -1,11 +1,13 @@
+using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
 
 namespace Diststore.Core.Registry;
 
 /// <summary>
-/// Chooses the node on which the registry runs, by pure functions. On a master, the registry would fail together with
-/// it, and writes would wait for the membership too. But it leaves the masters only for a node that has just reached
-/// both. Otherwise the two ends of a cut link would take the registry in turn, and replace each other as masters.
+/// Chooses the node on which the registry runs. Pure functions. The registry avoids the masters: if it failed together
+/// with one, the failover would also have to wait for the membership. But it moves off a master only to a node that
+/// has just reached both. Otherwise it would alternate between the ends of a cut link, and each end would replace the
+/// other as a master.
 /// </summary>
 internal static class RegistryHostSelector
 {
@@ -68,12 +70,15 @@ internal static class RegistryHostSelector
         return needsLearner && HasReplied(view.Primary, detector) ? view.Primary.Name : current;
     }
 
-    private static string? FindNodeThatReached(MasterId[] masters, FailureDetector detector) =>
-        detector
-            .Replies.Values.Where(reply => !masters.Contains(reply.Id) && !reply.IsStarting && !reply.IsLeaving)
+    private static string? FindNodeThatReached(MasterId[] masters, FailureDetector detector)
+    {
+        IEnumerable<PingReply> replies = detector.Replies.Values;
+        return replies
+            .Where(reply => !masters.Contains(reply.Id) && !reply.IsStarting && !reply.IsLeaving)
             .Where(reply => masters.All(reply.HasReached))
             .Select(static reply => reply.Id.Name)
             .Min(StringComparer.Ordinal);
+    }
 
     private static bool HasReplied(MasterId master, FailureDetector detector) =>
         detector.Replies.GetValueOrDefault(master.Name)?.Id == master;

@@ -10,7 +10,8 @@ internal static class ViewRecovery
     // A lost view may have had successors that no node remembers. Skipping epochs ensures that none is used twice.
     private const int EpochsSkipped = 1000;
 
-    // Two restarts from the same state choose the same epoch once in so many times.
+    // The range of the random part. Two restarts from one state choose the same epoch with a chance of 1 in this
+    // number.
     private const int MaxEpochsAdded = 9000;
 
     // One of the successors that no node remembers may have come from SkipEpochs.
@@ -29,9 +30,9 @@ internal static class ViewRecovery
         Math.Max(known?.Epoch ?? 0, replies.Values.Max(static reply => reply.HighestEpoch)) + RecoveryGap;
 
     /// <summary>
-    /// Skips a random number of epochs, after all masters were down. Their disks and those of the voters may have gone
-    /// back meanwhile. With the next epochs again, new writes would get the versions of lost ones, and no node could
-    /// notice the loss.
+    /// Skips a random number of epochs after all masters were down. Their disks and those of the voters may have been
+    /// restored to an older state. If epochs were reused, new writes would get the versions of lost ones, and no node
+    /// could notice the loss.
     /// </summary>
     public static long SkipEpochs(long epoch, Guid random) =>
         epoch + EpochsSkipped + (BitConverter.ToUInt32(random.ToByteArray()) % MaxEpochsAdded);
@@ -40,16 +41,16 @@ internal static class ViewRecovery
     public static ViewChange? FindConflict(MasterView view, IReadOnlyDictionary<string, PingReply> replies)
     {
         PingReply? other = replies.Values.FirstOrDefault(reply => reply.View?.ConflictsWith(view, reply.Id) == true);
-        return other is null || view.IsContested
-            ? null
-            : new ViewChange(
-                view with
-                {
-                    Epoch = NextEpoch(view, replies),
-                    IsContested = true,
-                },
-                $"{other.Id.Name} was in sync in another history ({other.View}); an operator has to force an election"
-            );
+        if (other is null || view.IsContested)
+        {
+            return null;
+        }
+
+        MasterView contested = view with { Epoch = NextEpoch(view, replies), IsContested = true };
+        return new ViewChange(
+            contested,
+            $"{other.Id.Name} was in sync in another history ({other.View}); an operator has to force an election"
+        );
     }
 
     /// <summary>
@@ -71,7 +72,7 @@ internal static class ViewRecovery
     /// <param name="node">The name of the node that the operator chose.</param>
     /// <param name="acceptsDataLoss">Whether the operator accepts that acknowledged writes are lost.</param>
     /// <param name="stored">The stored view.</param>
-    /// <param name="floor">
+    /// <param name="committed">
     /// The newest committed position that was known before the replies. A store without it counts as lost.
     /// </param>
     /// <param name="writers">The replies of nodes whose store accepts writes.</param>
@@ -80,7 +81,7 @@ internal static class ViewRecovery
         string node,
         bool acceptsDataLoss,
         MasterView? stored,
-        CommittedLog? floor,
+        CommittedLog? committed,
         Dictionary<string, PingReply> writers,
         Dictionary<string, PingReply> readers
     )
@@ -102,35 +103,44 @@ internal static class ViewRecovery
         MasterView? remembered = HighestRemembered(readers.Values, stored);
         bool isViewLost = remembered is not null && (stored is null || stored.Epoch < remembered.Epoch);
         MasterView? view = isViewLost ? remembered : stored;
-        MasterId[] inSync = view is null or { IsContested: true } ? [] : [.. view.InSyncSet];
-        PingReply[] alive =
-        [
-            .. readers.Values.Where(reply =>
-                inSync.Any(member => member.StoreId == reply.Id.StoreId) && floor?.IsMissingIn(reply, view!) != true
-            ),
-        ];
+        MasterId[] inSync = view is null || view.IsContested ? [] : [.. view.InSyncSet];
+        PingReply[] alive = [.. readers.Values.Where(HasAllAcknowledgedWrites)];
 
         // The registry restores a lost view once all members reply. If one never does, an operator may choose another.
         bool isStuck = isViewLost && alive.Length < inSync.Length;
-        string? problem =
-            alive.Length > 0 && !isStuck
-                ? $"{alive[0].Id.Name} was in sync and answers; no acknowledged write is lost yet"
-            : alive.Length > 0 && !alive.Any(member => member.Id == chosen.Id)
-                ? $"{alive[0].Id.Name} was in sync and answers; choose that node"
-            : !acceptsDataLoss ? "acknowledged writes may be lost; confirm with accept-data-loss=yes"
-            : null;
-        return problem is null
-            ? null
-            : new OperatorReply(RoleOutcome.Refused, $"{problem}. {DescribeStores(readers.Values)}", stored);
+        if (alive.Length > 0 && !isStuck)
+        {
+            return Refuse($"{alive[0].Id.Name} was in sync and answers; no acknowledged write is lost yet");
+        }
+
+        if (alive.Length > 0 && !alive.Any(member => member.Id == chosen.Id))
+        {
+            return Refuse($"{alive[0].Id.Name} was in sync and answers; choose that node");
+        }
+
+        if (!acceptsDataLoss)
+        {
+            return Refuse("acknowledged writes may be lost; confirm with accept-data-loss=yes");
+        }
+
+        return null;
+
+        bool HasAllAcknowledgedWrites(PingReply reply)
+        {
+            bool wasInSync = inSync.Any(member => member.StoreId == reply.Id.StoreId);
+            return wasInSync && (committed is null || !committed.IsMissingIn(reply, view!));
+        }
+
+        OperatorReply Refuse(string problem) =>
+            new(RoleOutcome.Refused, $"{problem}. {DescribeStores(readers.Values)}", stored);
     }
 
-    private static string DescribeStores(IEnumerable<PingReply> replies) =>
-        string.Join(
-            "; ",
-            replies
-                .OrderBy(static reply => reply.Id.Name, StringComparer.Ordinal)
-                .Select(static reply =>
-                    $"{reply.Id.Name} holds {reply.Keys} keys up to {reply.Last}, from {reply.View?.ToString() ?? "no view"}"
-                )
-        );
+    private static string DescribeStores(IEnumerable<PingReply> replies)
+    {
+        IEnumerable<PingReply> byName = replies.OrderBy(static reply => reply.Id.Name, StringComparer.Ordinal);
+        return string.Join("; ", byName.Select(DescribeStore));
+    }
+
+    private static string DescribeStore(PingReply reply) =>
+        $"{reply.Id.Name} holds {reply.Keys} keys up to {reply.Last}, from {reply.View?.ToString() ?? "no view"}";
 }

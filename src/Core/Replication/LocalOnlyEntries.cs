@@ -19,79 +19,76 @@ internal sealed class LocalOnlyEntries(NodeContext context)
     private static readonly TimeSpan MaxPause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan TimerResolution = TimeSpan.FromMilliseconds(1);
 
-    private long _lastNumber; // of the last report
-    private long _lastNone; // the number of the last report of "none"
-    private int _changing; // puts and deletes in progress
+    private long _lastReportNumber;
+    private long _lastNoneNumber; // the number of the last report of "none"
+    private int _changesInProgress; // puts and deletes
 
     // When "none" was last reported. An earlier incarnation may have reported it until this one started.
     private long _lastNoneAt = context.Time.GetTimestamp();
 
-    // When a later report of entries was first acknowledged by a primary.
+    // When a primary first acknowledged a report of entries that followed the last "none".
     private long? _acknowledgedAt;
 
     /// <summary>Requests a poll of the primary, which also sends a report.</summary>
     public Action? OnReportNeeded { get; set; }
 
     // An entry that is being deleted still counts.
-    private bool HasAny => _changing > 0 || context.Store.State.LocalEntries > 0;
+    private bool HasAny => _changesInProgress > 0 || context.Store.State.LocalEntries > 0;
 
-    /// <summary>How long a primary relies on a report, with a margin for the difference of the clocks.</summary>
+    // The time for which a primary relies on a report, with a margin for the difference of the clocks.
     private TimeSpan Bound => context.Settings.LocalOnlyBound * (1 + ClockMargin);
 
     /// <summary>Stores an entry. When it completes, reads on all nodes find the entry.</summary>
     public async Task<WriteResult> PutAsync(Entry entry)
     {
         string name = context.Settings.Name;
-        if (_changing >= MaxWaiting && !IsKnown)
+        if (_changesInProgress >= MaxWaiting && MustWait)
         {
-            return new WriteResult(
-                WriteOutcome.Unavailable,
-                default,
-                name,
-                "too many local-only entries are waiting to be acknowledged"
-            );
+            const string TooMany = "too many local-only entries are waiting to be acknowledged";
+            return new WriteResult(WriteOutcome.Unavailable, Version: default, name, TooMany);
         }
 
-        _changing++;
+        _changesInProgress++;
         try
         {
             WriteOutcome outcome = await context.Store.PutLocalOnlyAsync(entry, context.Settings.LocalMaxBytes);
             if (outcome == WriteOutcome.OverQuota)
             {
                 const string Full =
-                    "this node's local-only entries would exceed Data:LocalMaxBytes: delete some, or raise that setting";
-                return new WriteResult(outcome, default, name, Full);
+                    "this node's local-only entries would exceed Data:LocalMaxBytes: "
+                    + "delete some, or raise that setting";
+                return new WriteResult(outcome, Version: default, name, Full);
             }
 
             await WaitUntilReportedAsync();
-            return new WriteResult(outcome, default, name);
+            return new WriteResult(outcome, Version: default, name);
         }
         catch (OperationCanceledException) when (context.Stopping.IsCancellationRequested)
         {
             return new WriteResult(
                 WriteOutcome.Unknown,
-                default,
+                Version: default,
                 name,
                 "the node is stopping; the entry is stored, but other nodes may not see it yet"
             );
         }
         finally
         {
-            _changing--;
+            _changesInProgress--;
         }
     }
 
     /// <summary>Deletes an entry. Returns false if there is none.</summary>
     public async Task<bool> DeleteAsync(string key)
     {
-        _changing++;
+        _changesInProgress++;
         try
         {
             return await context.Store.DeleteLocalOnlyAsync(key);
         }
         finally
         {
-            _changing--;
+            _changesInProgress--;
         }
     }
 
@@ -99,16 +96,18 @@ internal sealed class LocalOnlyEntries(NodeContext context)
     public LocalEntriesReport CreateReport(PrimaryTimestamp timestamp)
     {
         bool hasAny = HasAny;
-        _lastNumber++;
+        _lastReportNumber++;
         if (!hasAny)
         {
-            (_lastNone, _lastNoneAt, _acknowledgedAt) = (_lastNumber, context.Time.GetTimestamp(), null);
+            _lastNoneNumber = _lastReportNumber;
+            _lastNoneAt = context.Time.GetTimestamp();
+            _acknowledgedAt = null;
         }
 
         return new LocalEntriesReport(
             context.Settings.Name,
             context.Self.IncarnationId,
-            _lastNumber,
+            _lastReportNumber,
             hasAny,
             timestamp
         );
@@ -117,39 +116,45 @@ internal sealed class LocalOnlyEntries(NodeContext context)
     /// <summary>Records that a current primary has received a report.</summary>
     public void OnAcknowledged(LocalEntriesReport report)
     {
-        if (report.HasAny && report.Number > _lastNone)
+        if (report.HasAny && report.Number > _lastNoneNumber)
         {
             _acknowledgedAt ??= context.Time.GetTimestamp();
         }
     }
 
-    private bool IsKnown => RemainingWait() <= TimeSpan.Zero;
+    private bool MustWait => RemainingWait() > TimeSpan.Zero;
 
-    // An earlier primary's responses expire one bound after the current primary has received the report. Without it,
-    // all responses that rely on "none" expire two bounds after that was last reported.
+    // Returns the time until no response of a primary relies on this node's last "none". That is one bound after the
+    // current primary has acknowledged a report of entries, and at the latest two bounds after the last "none".
     private TimeSpan RemainingWait()
     {
-        TimeSpan sinceNone = (2 * Bound) - context.Time.GetElapsedTime(_lastNoneAt);
-        TimeSpan sinceAcknowledged = _acknowledgedAt is { } at
-            ? Bound - context.Time.GetElapsedTime(at)
-            : TimeSpan.MaxValue;
-        return sinceAcknowledged < sinceNone ? sinceAcknowledged : sinceNone;
+        TimeSpan longestWait = (2 * Bound) - context.Time.GetElapsedTime(_lastNoneAt);
+        if (_acknowledgedAt is not { } acknowledgedAt)
+        {
+            return longestWait;
+        }
+
+        return Min(longestWait, Bound - context.Time.GetElapsedTime(acknowledgedAt));
     }
+
+    private static TimeSpan Min(TimeSpan left, TimeSpan right) => left < right ? left : right;
 
     private async Task WaitUntilReportedAsync()
     {
-        if (_acknowledgedAt is null && !IsKnown)
+        if (_acknowledgedAt is null && MustWait)
         {
             OnReportNeeded?.Invoke();
         }
 
-        // An acknowledgement shortens the wait. Nothing extends it: "none" is not reported while an entry is waiting.
-        while (RemainingWait() is var remaining && remaining > TimeSpan.Zero)
+        // An acknowledgement shortens the wait, so the loop checks often. Nothing extends the wait, because "none" is
+        // not reported while an entry is waiting.
+        TimeSpan checkPause = Min(Bound / 8, MaxPause);
+        TimeSpan remaining = RemainingWait();
+        while (remaining > TimeSpan.Zero)
         {
-            TimeSpan pause = Bound / 8 < MaxPause ? Bound / 8 : MaxPause;
-
             // Timers round down to whole milliseconds, so a shorter delay would not wait at all.
-            await context.Delay((remaining < pause ? remaining : pause) + TimerResolution);
+            await context.Delay(Min(remaining, checkPause) + TimerResolution);
+            remaining = RemainingWait();
         }
     }
 }

@@ -7,23 +7,20 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Replication;
 
 /// <summary>
-/// Finds out whether acknowledged writes were lost in an election, for instance because the new primary's disk has gone
-/// back in time. Asks each new primary whether its log has what this store has applied. The end of this store's log
-/// does not count, because it may never have been acknowledged. If writes were lost, the store is kept, and the node
-/// starts again with an empty one. Node scheduler only.
+/// Finds out whether acknowledged writes were lost in an election, for instance because the new primary's disk was
+/// restored to an older state. Asks each new primary whether its log has what this store has applied. Pending batches
+/// do not count, because they may never have been acknowledged. If writes were lost, the store is quarantined, and the
+/// node starts again with an empty one. Node scheduler only.
 /// </summary>
 internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
 {
     private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(1);
 
-    private MasterId? _checked; // the last primary whose log has all that this store has applied
+    private MasterId? _checkedPrimary; // the last primary whose log has all that this store has applied
 
-    // What this node had persisted as the secondary when its last process ended. The primary may have acknowledged it
-    // or not.
-    private ImmutableList<Batch> _unconfirmed =
-        context.Store.State is { View: { OtherInSync: true } last } state && last.Other!.StoreId == context.Store.Id
-            ? state.Pending
-            : [];
+    // The pending batches that this node had as the secondary when its last process ended. The primary may or may not
+    // have acknowledged them.
+    private ImmutableList<Batch> _unconfirmed = PendingAsSecondary(context.Store);
 
     /// <summary>Repeats the check until it succeeds or a newer view is known.</summary>
     public async Task RunAsync(MasterView view)
@@ -35,12 +32,12 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
     }
 
     /// <summary>
-    /// Returns whether the node's store has no lost writes. If the primary cannot tell yet, this is also
-    /// <see langword="false"/>.
+    /// Returns true if the primary has all writes that this store has applied. Returns false if it lacks some, or
+    /// cannot tell yet.
     /// </summary>
     public async Task<bool> CheckAsync(MasterView view)
     {
-        if (_checked == view.Primary)
+        if (_checkedPrimary == view.Primary)
         {
             return true;
         }
@@ -56,67 +53,92 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
             return true;
         }
 
-        // A log that has the end of this one has all of it.
-        bool? hasEnd =
-            _unconfirmed.Count > 0 && _unconfirmed[^1].Last > applied
-                ? Has(view, await AskAsync(view, _unconfirmed[^1].Last))
-                : false;
-        bool? hasApplied = hasEnd == false ? Has(view, await AskAsync(view, applied)) : hasEnd;
-        if (hasApplied == false)
+        // If the primary has the last unconfirmed batch, it also has everything before that batch.
+        bool? hasUnconfirmed = false;
+        if (_unconfirmed.Count > 0 && _unconfirmed[^1].Last > applied)
         {
-            context.Log.WritesLost(applied, view.Primary.Name);
-            context.Events.WritesLost(applied, view.Primary.Name);
-            context.KeepStore(QuarantineReason.LostWrites, LossText(view, applied));
+            hasUnconfirmed = PrimaryHasPosition(view, await AskAsync(view, _unconfirmed[^1].Last));
         }
-        else if (hasApplied == true)
+
+        if (hasUnconfirmed is null)
         {
-            Entry[] dropped =
-            [
-                .. _unconfirmed
-                    .Where(batch => hasEnd == false && batch.Last > applied)
-                    .SelectMany(static batch => batch.Entries),
-            ];
-            if (dropped.Length > 0)
+            return false;
+        }
+
+        if (hasUnconfirmed == false)
+        {
+            bool? hasApplied = PrimaryHasPosition(view, await AskAsync(view, applied));
+            if (hasApplied is null)
             {
-                context.Log.DroppingWrites(dropped[0].Version, dropped[^1].Version, view.Primary.Name);
-                context.Events.DroppingWrites(dropped[0].Version, dropped[^1].Version, view.Primary.Name);
+                return false;
             }
 
-            (_checked, _unconfirmed) = (view.Primary, []);
+            if (hasApplied == false)
+            {
+                ReportLoss(view, applied);
+                context.KeepStore(QuarantineReason.LostWrites, LossText(view, applied));
+                return false;
+            }
+
+            ReportDroppedBatches(view, applied);
         }
 
-        return hasApplied == true;
+        _checkedPrimary = view.Primary;
+        _unconfirmed = [];
+        return true;
+    }
+
+    private static ImmutableList<Batch> PendingAsSecondary(IStore store)
+    {
+        StoreState state = store.State;
+        bool wasSecondary = state.View is { } view && view.OtherInSync && view.Other!.StoreId == store.Id;
+        return wasSecondary ? state.Pending : [];
     }
 
     private static string LossText(MasterView view, LogPosition applied) =>
         $"it has applied acknowledged writes through {applied}, which the primary {view.Primary.Name} does not have";
 
-    // A damaged store is deleted some time later, unless it has lost writes. Returns false if the primary cannot tell
-    // yet.
+    private void ReportLoss(MasterView view, LogPosition applied)
+    {
+        context.Log.WritesLost(applied, view.Primary.Name);
+        context.Events.WritesLost(applied, view.Primary.Name);
+    }
+
+    private void ReportDroppedBatches(MasterView view, LogPosition applied)
+    {
+        Entry[] dropped =
+        [
+            .. _unconfirmed.Where(batch => batch.Last > applied).SelectMany(static batch => batch.Entries),
+        ];
+        if (dropped.Length > 0)
+        {
+            context.Log.DroppingWrites(dropped[0].Version, dropped[^1].Version, view.Primary.Name);
+            context.Events.DroppingWrites(dropped[0].Version, dropped[^1].Version, view.Primary.Name);
+        }
+    }
+
+    // Marks each damaged quarantined store that has writes which the primary lacks. Otherwise the scrubber would delete
+    // it later. Returns false if the primary cannot tell yet.
     private async Task<bool> CheckDamagedAsync(MasterView view)
     {
-        IQuarantine kept = context.Quarantine;
-        foreach (
-            QuarantinedStore damaged in kept
-                .All.Where(static store => store.HasDamagedData && store.Applied != LogPosition.Zero)
-                .ToArray()
-        )
+        IQuarantine quarantine = context.Quarantine;
+        QuarantinedStore[] damagedStores =
+        [
+            .. quarantine.All.Where(static store => store.HasDamagedData && store.Applied != LogPosition.Zero),
+        ];
+        foreach (QuarantinedStore damaged in damagedStores)
         {
-            switch (Has(view, await AskAsync(view, damaged.Applied)))
+            bool? hasApplied = PrimaryHasPosition(view, await AskAsync(view, damaged.Applied));
+            if (hasApplied is null)
             {
-                case null:
-                    return false;
-                case false:
-                    context.Log.WritesLost(damaged.Applied, view.Primary.Name);
-                    context.Events.WritesLost(damaged.Applied, view.Primary.Name);
-                    kept.Describe(
-                        damaged with
-                        {
-                            Reason = QuarantineReason.LostWrites,
-                            Text = $"{LossText(view, damaged.Applied)}; also {damaged.Text}",
-                        }
-                    );
-                    break;
+                return false;
+            }
+
+            if (hasApplied == false)
+            {
+                ReportLoss(view, damaged.Applied);
+                string text = $"{LossText(view, damaged.Applied)}; also {damaged.Text}";
+                quarantine.Describe(damaged with { Reason = QuarantineReason.LostWrites, Text = text });
             }
         }
 
@@ -130,8 +152,8 @@ internal sealed class LostWritesCheck(NodeContext context, ViewTracker views)
             context.Settings.ReplyTimeout
         );
 
-    // Returns whether the primary's log has the position; null if it cannot tell now. Adopts a newer view of the reply.
-    private bool? Has(MasterView view, LogReply? reply)
+    // Returns whether the primary's log has the position, or null if it cannot tell now. Adopts the reply's view.
+    private bool? PrimaryHasPosition(MasterView view, LogReply? reply)
     {
         if (reply?.View is { } newer)
         {

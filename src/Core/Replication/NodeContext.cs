@@ -19,13 +19,13 @@ internal sealed class NodeContext
     // Cancelled with Cancel and not CancelAsync, so that its callbacks run on the node's scheduler.
     private readonly CancellationTokenSource _stopping = new();
 
-    // Member names that are remembered. Beyond this number the node forgets those that have left.
-    private const int MaxSeen = 4096;
+    // The maximum number of remembered member names. Beyond it, the node forgets the members that have left.
+    private const int MaxSeenMembers = 4096;
 
-    private readonly HashSet<string> _seen = new(StringComparer.Ordinal);
+    private readonly HashSet<string> _seenMembers = new(StringComparer.Ordinal);
 
-    // In sync; now or before.
-    private readonly Dictionary<string, (MasterId Id, CancellationTokenSource Calls)> _primaries = [];
+    // The current primary, and former ones that are still in sync, by name.
+    private readonly Dictionary<string, PrimaryCalls> _primaries = [];
     private IReadOnlyList<string>? _lastMembers;
     private volatile Relay? _relay;
 
@@ -37,7 +37,7 @@ internal sealed class NodeContext
     /// <summary>The node's store. It reports failures to the node.</summary>
     public required IStore Store { get; init; }
 
-    /// <summary>The stores that the node has set aside.</summary>
+    /// <summary>The node's quarantined stores.</summary>
     public IQuarantine Quarantine => Store.Quarantine;
 
     public required ITransport Transport { get; init; }
@@ -71,51 +71,54 @@ internal sealed class NodeContext
 
     /// <summary>
     /// Returns the node of that name, see <see cref="ITransport.Peer"/>. Calls to the primary pass the
-    /// <see cref="Relay"/>, if there is one. Calls between the masters use <see cref="Transport"/> instead. Any thread.
+    /// <see cref="Relay"/>, if there is one. Calls between the masters use <see cref="Transport"/> instead.
+    /// Thread-safe.
     /// </summary>
     public IPeer Peer(string node) =>
         Relay is { } relay && relay.Primary == node ? Transport.PeerThrough(relay.Name, node) : Transport.Peer(node);
 
-    /// <summary>Runs work on the node's scheduler. Any thread.</summary>
+    /// <summary>Runs work on the node's scheduler. Thread-safe.</summary>
     public Task<T> OnSchedulerAsync<T>(Func<Task<T>> work) => NodeScheduler.RunAsync(Scheduler, work);
 
     /// <summary>
-    /// Records the newest view. If a former primary is no longer in sync, calls to it end soon, because it may hang.
-    /// The delay is for replies that are on their way.
+    /// Records the newest view. If a former primary is no longer in sync, it may hang, so calls to it are cancelled. A
+    /// short delay lets replies arrive that are already on their way.
     /// </summary>
     public void OnView(MasterView view)
     {
-        foreach (
-            (MasterId former, CancellationTokenSource calls) in _primaries
-                .Values.Where(one => !view.InSyncSet.Contains(one.Id))
-                .ToArray()
-        )
+        PrimaryCalls[] outOfSync = [.. _primaries.Values.Where(primary => !view.InSyncSet.Contains(primary.Id))];
+        foreach (PrimaryCalls former in outOfSync)
         {
-            _primaries.Remove(former.Name);
-            RunInBackground(EndCallsAsync(calls));
+            _primaries.Remove(former.Id.Name);
+            RunInBackground(EndCallsAsync(former.Cancellation));
         }
 
-        _primaries.TryAdd(view.Primary.Name, (view.Primary, new CancellationTokenSource()));
+        _primaries.TryAdd(view.Primary.Name, new PrimaryCalls(view.Primary, new CancellationTokenSource()));
     }
 
-    /// <summary>Ends the calls to the primary that are in progress soon, because they took a way that is cut.</summary>
+    /// <summary>Cancels the running calls to the primary after a short delay, because they use a cut link.</summary>
     public void EndEarlierCallsTo(string primary)
     {
-        if (_primaries.TryGetValue(primary, out (MasterId Id, CancellationTokenSource Calls) earlier))
+        if (_primaries.TryGetValue(primary, out PrimaryCalls earlier))
         {
-            _primaries[primary] = (earlier.Id, new CancellationTokenSource());
-            RunInBackground(EndCallsAsync(earlier.Calls));
+            _primaries[primary] = new PrimaryCalls(earlier.Id, new CancellationTokenSource());
+            RunInBackground(EndCallsAsync(earlier.Cancellation));
         }
     }
 
     /// <summary>
-    /// Returns the token that ends a call to a node: if this node stops, or if that one was the primary and is lost.
+    /// Returns the token for a call to a node. It is cancelled if this node stops, or if the called node was the
+    /// primary and is lost.
     /// </summary>
-    public CancellationToken EndOfCallsTo(string node) =>
-        !Stopping.IsCancellationRequested
-        && _primaries.TryGetValue(node, out (MasterId, CancellationTokenSource Calls) primary)
-            ? primary.Calls.Token
-            : Stopping;
+    public CancellationToken EndOfCallsTo(string node)
+    {
+        if (!Stopping.IsCancellationRequested && _primaries.TryGetValue(node, out PrimaryCalls primary))
+        {
+            return primary.Cancellation.Token;
+        }
+
+        return Stopping;
+    }
 
     /// <summary>Remembers the current members, for <see cref="HasLeft"/>.</summary>
     public void RecordMembers()
@@ -124,28 +127,30 @@ internal sealed class NodeContext
         if (!ReferenceEquals(members, _lastMembers))
         {
             _lastMembers = members;
-            if (_seen.Count > MaxSeen)
+            if (_seenMembers.Count > MaxSeenMembers)
             {
-                _seen.Clear();
+                _seenMembers.Clear();
             }
 
-            _seen.UnionWith(members);
+            _seenMembers.UnionWith(members);
         }
     }
 
-    /// <summary>Whether this node has seen <paramref name="node"/> as a member, and it is none any more.</summary>
-    public bool HasLeft(string node) => _seen.Contains(node) && !Transport.Members.Contains(node);
+    /// <summary>
+    /// True if <paramref name="node"/> was a member when this node looked earlier, and is not one now.
+    /// </summary>
+    public bool HasLeft(string node) => _seenMembers.Contains(node) && !Transport.Members.Contains(node);
 
     public void Stop()
     {
         _stopping.Cancel();
-        foreach ((_, CancellationTokenSource calls) in _primaries.Values)
+        foreach (PrimaryCalls primary in _primaries.Values)
         {
-            calls.Cancel();
+            primary.Cancellation.Cancel();
         }
     }
 
-    /// <summary>Ends the node, so that its next start sets the store aside.</summary>
+    /// <summary>Ends the node, so that its next start quarantines the store.</summary>
     /// <param name="reason">The reason, for programs.</param>
     /// <param name="text">The reason as a sentence without a full stop.</param>
     public void KeepStore(QuarantineReason reason, string text)
@@ -155,8 +160,8 @@ internal sealed class NodeContext
     }
 
     /// <summary>
-    /// Waits on the node's clock. Throws <see cref="OperationCanceledException"/> if the node stops. Not for
-    /// <see cref="Task.WhenAny(Task[])"/>, which a cancelled delay completes on the thread pool.
+    /// Waits on the node's clock. Throws <see cref="OperationCanceledException"/> if the node stops. Do not pass it to
+    /// <see cref="Task.WhenAny(Task[])"/>: a cancelled delay would complete that task on the thread pool.
     /// </summary>
     public Task Delay(TimeSpan delay) => Task.Delay(delay, Time, Stopping);
 
@@ -210,12 +215,14 @@ internal sealed class NodeContext
     }
 
     /// <summary>Pings all other members. The result has <see langword="null"/> for those that did not answer.</summary>
-    public Task<PingReply?[]> PingOthersAsync() =>
-        Task.WhenAll(
-            Transport
-                .Members.Where(name => name != Self.Name)
-                .Select(name => CallAsync(name, static peer => peer.PingAsync(write: false), Settings.ReplyTimeout))
-        );
+    public Task<PingReply?[]> PingOthersAsync()
+    {
+        IEnumerable<string> others = Transport.Members.Where(name => name != Self.Name);
+        return Task.WhenAll(others.Select(PingAsync));
+
+        Task<PingReply?> PingAsync(string name) =>
+            CallAsync(name, static peer => peer.PingAsync(write: false), Settings.ReplyTimeout);
+    }
 
     /// <summary>Reads the stored view. <c>IsAnswered</c> is false if the registry did not answer.</summary>
     public async Task<(bool IsAnswered, MasterView? View)> ReadViewAsync()
@@ -261,4 +268,7 @@ internal sealed class NodeContext
             Fail(e);
         }
     }
+
+    // A primary, with the source that cancels the calls to it.
+    private readonly record struct PrimaryCalls(MasterId Id, CancellationTokenSource Cancellation);
 }

@@ -71,25 +71,7 @@ internal sealed class NodeInstruments
     public void BatchOrdered() => _batches?.Add(1, _node);
 
     /// <summary>Counts the reply to a write, as the primary.</summary>
-    public void WriteAnswered(WriteOutcome status) =>
-        _writes?.Add(
-            1,
-            _node,
-            status switch
-            {
-                WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done =>
-                    Acknowledged,
-                WriteOutcome.NotFound
-                or WriteOutcome.ConditionFailed
-                or WriteOutcome.OverQuota
-                or WriteOutcome.Conflict
-                or WriteOutcome.TooLarge
-                or WriteOutcome.IdempotencyKeyReused => Refused,
-                WriteOutcome.NotPrimary or WriteOutcome.Busy or WriteOutcome.Unavailable or WriteOutcome.Outdated =>
-                    NotTaken,
-                _ => Unknown,
-            }
-        );
+    public void WriteAnswered(WriteOutcome status) => _writes?.Add(1, _node, OutcomeTagOf(status));
 
     public void EntryExpired() => _expired?.Add(1, _node);
 
@@ -106,8 +88,19 @@ internal sealed class NodeInstruments
 
     public void QueryTimedOut() => _queriesTimedOut?.Add(1, _node);
 
-    /// <summary>Any thread.</summary>
+    /// <summary>Counts a dropped datagram. Thread-safe.</summary>
     public void DatagramRefused() => _datagrams?.Add(1, _node);
+
+    private static KeyValuePair<string, object?> OutcomeTagOf(WriteOutcome status) =>
+        status switch
+        {
+            WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done => Acknowledged,
+            WriteOutcome.NotFound or WriteOutcome.ConditionFailed or WriteOutcome.Conflict => Refused,
+            WriteOutcome.OverQuota or WriteOutcome.TooLarge or WriteOutcome.IdempotencyKeyReused => Refused,
+            WriteOutcome.NotPrimary or WriteOutcome.Busy or WriteOutcome.Unavailable or WriteOutcome.Outdated =>
+                NotTaken,
+            _ => Unknown,
+        };
 
     private Counter<long>? Counter(string name, string unit, string description) =>
         Meter?.CreateCounter<long>(name, unit, description);

@@ -53,7 +53,8 @@ internal static partial class NodeLog
     [LoggerMessage(
         12,
         LogLevel.Error,
-        "{View} has another history than {Remembered}, in which this node was in sync. An operator must force an election"
+        "{View} has another history than {Remembered}, in which this node was in sync. "
+            + "An operator must force an election"
     )]
     public static partial void ConflictingHistory(this ILogger log, MasterView view, MasterView remembered);
 
@@ -112,21 +113,23 @@ internal static partial class NodeLog
     [LoggerMessage(
         25,
         LogLevel.Error,
-        "Acknowledged writes were lost: this node has applied the log through {Applied}, which {Primary} does not have. It keeps its data aside"
+        "Acknowledged writes were lost: this node has applied the log through {Applied}, "
+            + "which {Primary} does not have. It quarantines its data"
     )]
     public static partial void WritesLost(this ILogger log, LogPosition applied, string primary);
 
     [LoggerMessage(
         26,
         LogLevel.Warning,
-        "This node drops writes from {First} to {Last}, because {Primary} lacks some or all. Those were acknowledged only if a disk has gone back"
+        "This node drops writes from {First} to {Last}, because {Primary} lacks some or all. "
+            + "Those were acknowledged only if a disk has gone back"
     )]
     public static partial void DroppingWrites(this ILogger log, LogPosition first, LogPosition last, string primary);
 
     [LoggerMessage(
         30,
         LogLevel.Warning,
-        "No whole master is left: repairing the store that is kept in {Folder}, with what {Nodes} have"
+        "No intact master is left: repairing the store that is quarantined in {Folder}, with what {Nodes} have"
     )]
     public static partial void Repairing(this ILogger log, string folder, string nodes);
 
@@ -139,22 +142,26 @@ internal static partial class NodeLog
     [LoggerMessage(33, LogLevel.Warning, "The repair of the store in {Folder} ended: {Reason}")]
     public static partial void RepairEnded(this ILogger log, string folder, string reason);
 
-    [LoggerMessage(40, LogLevel.Information, "A scrub found the store whole at {Position}, after {Duration}")]
-    public static partial void Whole(this ILogger log, LogPosition position, TimeSpan duration);
+    [LoggerMessage(40, LogLevel.Information, "A scrub found the store intact at {Position}, after {Duration}")]
+    public static partial void Intact(this ILogger log, LogPosition position, TimeSpan duration);
 
-    [LoggerMessage(41, LogLevel.Error, "A scrub found that the store is not whole at {Position}: {Difference}")]
+    [LoggerMessage(41, LogLevel.Error, "A scrub found that the store is not intact at {Position}: {Difference}")]
     public static partial void NotIntact(this ILogger log, LogPosition position, string difference);
 
     [LoggerMessage(42, LogLevel.Error, "The data of this node differs from that of {Primary} at {Position}")]
     public static partial void Differs(this ILogger log, string primary, LogPosition position);
 
-    [LoggerMessage(43, LogLevel.Error, "This node gives up its store, because that of {Master} is whole: {Difference}")]
+    [LoggerMessage(
+        43,
+        LogLevel.Error,
+        "This node gives up its store, because that of {Master} is intact: {Difference}"
+    )]
     public static partial void GivingUpStore(this ILogger log, string master, string difference);
 
     [LoggerMessage(
         44,
         LogLevel.Information,
-        "The damaged store {Folder} is deleted, because the data of {Master} is whole"
+        "The damaged store {Folder} is deleted, because the data of {Master} is intact"
     )]
     public static partial void DeletingQuarantinedStore(this ILogger log, string folder, string master);
 

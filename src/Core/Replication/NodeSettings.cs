@@ -9,10 +9,10 @@ public sealed record NodeSettings
     /// <summary>The node's name. It must stay the same across restarts.</summary>
     public required string Name { get; init; }
 
-    /// <summary>How long a who-has query waits for an answer. Afterwards the node asks the primary.</summary>
+    /// <summary>The timeout of a who-has query. Afterwards the node asks the primary.</summary>
     public TimeSpan WhoHasTimeout { get; init; } = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>Whether the node may become a master. If false, it only keeps copies.</summary>
+    /// <summary>True if the node may become a master. If false, it only keeps copies.</summary>
     public bool IsEligible { get; init; } = true;
 
     /// <summary>The primary refuses writes while the in-sync set has fewer members than this: 1 or 2.</summary>
@@ -24,61 +24,64 @@ public sealed record NodeSettings
     /// <summary>Limit of the keys and values of local-only entries on this node.</summary>
     public long LocalMaxBytes { get; init; } = 64L << 20;
 
-    /// <summary>How long tombstones are kept.</summary>
+    /// <summary>The time for which tombstones are kept.</summary>
     public TimeSpan TombstoneRetention { get; init; } = TimeSpan.FromHours(1);
 
-    /// <summary>How much longer tombstones are kept for a learner. A slower one needs a full sync.</summary>
+    /// <summary>
+    /// The extra time for which tombstones are kept for a learner. A slower learner needs a full sync.
+    /// </summary>
     public TimeSpan SyncRetention { get; init; } = TimeSpan.FromHours(6);
 
     /// <summary>The minimum time that idempotency records are kept. It starts again when the primary changes.</summary>
     public TimeSpan IdempotencyRetention { get; init; } = TimeSpan.FromMinutes(10);
 
     /// <summary>
-    /// How long short-lived idempotency records are kept. This is 15 seconds more than the longest
+    /// The retention time of short-lived idempotency records. This is 15 seconds more than the longest
     /// <see cref="IdempotencyToken.Lifetime"/>: the position in a token can be that much older than its first attempt.
     /// </summary>
     internal TimeSpan ShortIdempotencyRetention { get; init; } =
         IdempotencyToken.MaxShortLifetime + TimeSpan.FromSeconds(15);
 
     /// <summary>
-    /// Limit of the short-lived idempotency records, expired ones included. Enough for 30,000 writes a second during
-    /// twice the retention, because a new primary counts it from zero: 2.7 million records of 150 bytes.
+    /// The maximum size of the short-lived idempotency records, expired ones included. A new primary restarts their
+    /// retention time, so the limit allows for twice that time at 30,000 writes a second: 2.7 million records of 150
+    /// bytes.
     /// </summary>
     internal long ShortIdempotencyMaxBytes { get; init; } = 512L << 20;
 
-    /// <summary>How long a master waits for another one before it considers it lost.</summary>
+    /// <summary>The timeout of a call to another node. A master that exceeds it counts as lost.</summary>
     public TimeSpan ReplyTimeout { get; init; } = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// How long a primary may fail to persist or verify before it reports that it accepts no writes, and how long a
-    /// stopping master waits for silent nodes.
+    /// The time after which a primary that cannot persist or verify reports that it accepts no writes. A stopping
+    /// master also waits this long for silent nodes.
     /// </summary>
     internal TimeSpan StallLimit => 2 * ReplyTimeout;
 
     /// <summary>
-    /// How long a node waits for the primary's answer to a write. Long enough for the primary to lose its secondary and
-    /// go on alone.
+    /// The time for which a node waits for the primary's answer to a write. It is long enough for the primary to drop a
+    /// lost secondary and continue alone.
     /// </summary>
     internal TimeSpan WriteTimeout => 4 * ReplyTimeout;
 
     /// <summary>Memory limit of the copies.</summary>
     public long CopiesMaxBytes { get; init; } = 256L << 20;
 
-    /// <summary>How long a copy is kept at most.</summary>
+    /// <summary>The maximum time for which a copy is kept.</summary>
     public static TimeSpan CopiesTimeToLive { get; } = TimeSpan.FromMinutes(5);
 
     /// <summary>The maximum age of the result of a normal read.</summary>
     public TimeSpan MaxStaleness { get; init; } = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// How long a node's report about its local-only entries is valid. At most <see cref="MaxStaleness"/>, and at most
-    /// one second, because a write of such an entry may have to wait that long.
+    /// The time for which a node's report about its local-only entries is valid. At most <see cref="MaxStaleness"/>,
+    /// and at most one second, because a write of such an entry may have to wait that long.
     /// </summary>
     internal TimeSpan LocalOnlyBound => MaxStaleness < MaxLocalOnlyBound ? MaxStaleness : MaxLocalOnlyBound;
 
     private static TimeSpan MaxLocalOnlyBound { get; } = TimeSpan.FromSeconds(1);
 
-    /// <summary>How long the registry reserves the place of a master that stopped gracefully.</summary>
+    /// <summary>The duration of the restart reservation for a master that stopped gracefully.</summary>
     public TimeSpan RestartGrace { get; init; }
 
     /// <summary>Evaluates commands while this node is the primary. Without it, runs of commands are refused.</summary>
@@ -91,17 +94,17 @@ public sealed record NodeSettings
     public string? Version { get; init; }
 
     /// <summary>
-    /// Returns the problems that the operator should act on, such as an expiring certificate. Any thread.
+    /// Returns the problems that the operator should act on, such as an expiring certificate. Thread-safe.
     /// </summary>
     public Func<IReadOnlyList<string>> Warnings { get; init; } = static () => [];
 
-    /// <summary>Returns the voters that this node sees. Any thread.</summary>
+    /// <summary>Returns the voters that this node sees. Thread-safe.</summary>
     public Func<VoterReport> Voters { get; init; } = static () => VoterReport.None;
 
-    /// <summary>Returns the nodes that are down. Any thread.</summary>
+    /// <summary>Returns the nodes that are down. Thread-safe.</summary>
     public Func<IReadOnlyList<DownNode>> Down { get; init; } = static () => [];
 
-    /// <summary>Whether the node's HTTP API requires a bearer token, for operators.</summary>
+    /// <summary>True if the node's HTTP API requires a bearer token, for operators.</summary>
     public bool RequiresToken { get; init; }
 
     /// <summary>

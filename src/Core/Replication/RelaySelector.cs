@@ -13,11 +13,11 @@ internal sealed record Relay(string Name, string Primary);
 /// </summary>
 internal sealed class RelaySelector(NodeContext context, ViewTracker views)
 {
-    // Nodes that one round tries as the relay. Later rounds try the others.
+    // The maximum number of nodes that one round tries as the relay. Later rounds try the others.
     private const int MaxCandidates = 3;
 
-    // Rounds in a row with a direct reply, before the node gives up a relay that works. Otherwise a link that loses
-    // most packets would be used again and again.
+    // The node gives up a working relay only after this many direct replies in a row. Otherwise it would return again
+    // and again to a link that loses most packets.
     private const int RoundsBeforeDirect = 3;
 
     private static readonly TimeSpan RoundPause = TimeSpan.FromMilliseconds(250);
@@ -50,9 +50,7 @@ internal sealed class RelaySelector(NodeContext context, ViewTracker views)
     {
         if (context.Relay is { } former && former.Primary != primary)
         {
-            context.Relay = null;
-            context.Log.RelayEnded(primary);
-            context.Events.RelayEnded();
+            EndRelay(primary);
         }
 
         if (primary == context.Self.Name)
@@ -74,32 +72,50 @@ internal sealed class RelaySelector(NodeContext context, ViewTracker views)
             return;
         }
 
-        bool keepsRelay = working == context.Relay?.Name && _directRounds < RoundsBeforeDirect;
-        if (!isDirect && working is not null && working != context.Relay?.Name)
+        if (isDirect)
+        {
+            bool keepsRelay = working == context.Relay?.Name && _directRounds < RoundsBeforeDirect;
+            if (context.Relay is not null && !keepsRelay)
+            {
+                EndRelay(primary);
+            }
+        }
+        else if (working is not null && working != context.Relay?.Name)
         {
             context.Relay = new Relay(working, primary);
             context.EndEarlierCallsTo(primary);
             context.Log.Relaying(primary, working);
             context.Events.Relaying(primary, working);
         }
-        else if (isDirect && context.Relay is not null && !keepsRelay)
-        {
-            context.Relay = null;
-            context.Log.RelayEnded(primary);
-            context.Events.RelayEnded();
-        }
+    }
+
+    private void EndRelay(string primary)
+    {
+        context.Relay = null;
+        context.Log.RelayEnded(primary);
+        context.Events.RelayEnded();
     }
 
     // In the order of preference: the present relay, the other master, then the other members in turn.
     private string[] NextCandidates(string primary)
     {
         string[] others = [.. context.Transport.Members.Where(name => name != primary && name != context.Self.Name)];
-        _nextCandidate = _nextCandidate + 1 < others.Length ? _nextCandidate + 1 : 0;
-        string?[] preferred = [context.Relay?.Name, views.Newest!.Other?.Name];
-        IEnumerable<string> inTurn = others.Skip(_nextCandidate).Concat(others);
-        return [.. preferred.OfType<string>().Intersect(others).Union(inTurn).Take(MaxCandidates)];
+        _nextCandidate++;
+        if (_nextCandidate >= others.Length)
+        {
+            _nextCandidate = 0;
+        }
+
+        string?[] preferredNames = [context.Relay?.Name, views.Newest!.Other?.Name];
+        IEnumerable<string> preferred = preferredNames.OfType<string>().Intersect(others);
+        IEnumerable<string> roundRobin = others.Skip(_nextCandidate).Concat(others);
+        return [.. preferred.Union(roundRobin).Take(MaxCandidates)];
     }
 
-    private Task<PingReply?> PingAsync(string primary, Func<ITransport, IPeer> way) =>
-        context.CallAsync(primary, transport => way(transport).PingAsync(write: false), context.Settings.ReplyTimeout);
+    private Task<PingReply?> PingAsync(string primary, Func<ITransport, IPeer> route) =>
+        context.CallAsync(
+            primary,
+            transport => route(transport).PingAsync(write: false),
+            context.Settings.ReplyTimeout
+        );
 }

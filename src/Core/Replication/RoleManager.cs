@@ -5,13 +5,12 @@ using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Replication.Primary;
 using Diststore.Core.Replication.Secondary;
-using Microsoft.Extensions.Logging;
 
 namespace Diststore.Core.Replication;
 
 /// <summary>
-/// One pair of masters as this node sees it: the view, the node's role, the work of that role, and the source of its
-/// reads. There is one partition, number 0. Node scheduler only, except for members that are marked as thread-safe.
+/// Holds this node's view, its role in that view, the work of that role, and the source of its reads. Node scheduler
+/// only, except for members that are marked as thread-safe.
 /// </summary>
 internal sealed class RoleManager
 {
@@ -33,7 +32,7 @@ internal sealed class RoleManager
         _onApplied = onApplied;
         Copies = copies;
         LocalEntries = locals;
-        Views = new ViewTracker(context, Act);
+        Views = new ViewTracker(context, EnterActiveView);
         Replication = new ReplicationHandler(context, this);
         LostWrites = new LostWritesCheck(context, Views);
         Scrubber = new Scrubber(context, this);
@@ -61,10 +60,10 @@ internal sealed class RoleManager
     /// <summary>Finds out whether writes that this node had applied were lost.</summary>
     public LostWritesCheck LostWrites { get; }
 
-    /// <summary>Checks whether the node's store is whole.</summary>
+    /// <summary>Checks whether the node's store is intact.</summary>
     public Scrubber Scrubber { get; }
 
-    /// <summary>Whether this node is a learner that receives new batches.</summary>
+    /// <summary>True if this node is a learner that receives new batches.</summary>
     public bool IsStreaming => Role == NodeRole.Learner && Learner is { IsStreaming: true };
 
     /// <summary>The copies of a node that is not in sync.</summary>
@@ -110,7 +109,9 @@ internal sealed class RoleManager
         }
     }
 
-    /// <summary>Starts to limit the freshness of a primary that another master can replace now.</summary>
+    /// <summary>
+    /// Lets the data of this primary age from now on. It was always current while no other master could replace it.
+    /// </summary>
     public void EndAlwaysCurrent()
     {
         if (_source.CurrentAsOf == FreshnessTimestamp.Always)
@@ -159,7 +160,7 @@ internal sealed class RoleManager
         }
     }
 
-    /// <summary>Stops to serve reads and ends the primary's work, so that its callers get an answer.</summary>
+    /// <summary>Stops serving reads and ends the primary's work, so that its callers get an answer.</summary>
     public void Stop()
     {
         _hasStopped = true;
@@ -167,11 +168,11 @@ internal sealed class RoleManager
         UpdateReadSource(FreshnessTimestamp.Never);
     }
 
-    private void Act(MasterView? former)
+    private void EnterActiveView(MasterView? former)
     {
         MasterView view = Views.Active!;
-        NodeRole formerRole = former?.RoleOf(_context.Self) ?? NodeRole.Copies,
-            role = Role;
+        NodeRole formerRole = former?.RoleOf(_context.Self) ?? NodeRole.Copies;
+        NodeRole role = Role;
         bool isNewHistory = former is not null && former.History != view.History;
         _context.Log.Acting(role, view);
         if (role == NodeRole.Secondary && Learner is { } learner)
@@ -181,7 +182,7 @@ internal sealed class RoleManager
         }
         else if (role == NodeRole.Primary && formerRole is (NodeRole.Secondary or NodeRole.Learner))
         {
-            OnReplacement(former!.Primary, view);
+            OnBecamePrimary(former!.Primary, view);
         }
 
         _enteredAt = FreshnessTimestamp.Now(_context.Time);
@@ -223,7 +224,7 @@ internal sealed class RoleManager
         OnDataChanged?.Invoke();
     }
 
-    private void OnReplacement(MasterId former, MasterView view)
+    private void OnBecamePrimary(MasterId former, MasterView view)
     {
         if (view.InSyncSet.Contains(former))
         {
@@ -250,14 +251,22 @@ internal sealed class RoleManager
         }
     }
 
-    // Without a clock the former estimate is dropped: it was valid only in the view that it was received in.
-    private void UpdateReadSource(FreshnessTimestamp currentAsOf, PrimaryClockEstimate? clock = null)
+    // A call without a clock drops the former estimate, which was valid only in the view in which it was received.
+    private void UpdateReadSource(FreshnessTimestamp currentAsOf, PrimaryClockEstimate? clock = null) =>
+        _source = new ReadSource(ChooseReadSourceKind(), Views.Active?.History ?? Guid.Empty, currentAsOf, clock);
+
+    private ReadSourceKind ChooseReadSourceKind()
     {
-        ReadSourceKind kind =
-            _hasStopped ? ReadSourceKind.None
-            : !IsInSyncMaster(Role) || !_context.Store.State.IsFullySynced ? ReadSourceKind.Copies
-            : Primary is { IsReady: true } ? ReadSourceKind.StoreAsPrimary
-            : ReadSourceKind.Store;
-        _source = new ReadSource(kind, Views.Active?.History ?? Guid.Empty, currentAsOf, clock);
+        if (_hasStopped)
+        {
+            return ReadSourceKind.None;
+        }
+
+        if (!IsInSyncMaster(Role) || !_context.Store.State.IsFullySynced)
+        {
+            return ReadSourceKind.Copies;
+        }
+
+        return Primary is { IsReady: true } ? ReadSourceKind.StoreAsPrimary : ReadSourceKind.Store;
     }
 }

@@ -1,16 +1,15 @@
 using Diststore.Core.Model;
 using Diststore.Core.Model.Views;
-using Microsoft.Extensions.Logging;
 
 namespace Diststore.Core.Replication;
 
 /// <summary>
 /// Tracks the views that this node knows. The store persists a new view before the node acts in it. Otherwise a
-/// restarted node could act in an older view than before. Properties: any thread. The rest: node scheduler only.
+/// restarted node could act in an older view than before. Node scheduler only, but the properties are thread-safe.
 /// </summary>
 /// <param name="context">The node's services.</param>
-/// <param name="act">Called with the former view after <see cref="Active"/> has changed.</param>
-internal sealed class ViewTracker(NodeContext context, Action<MasterView?> act)
+/// <param name="onActiveChanged">Called with the former view after <see cref="Active"/> has changed.</param>
+internal sealed class ViewTracker(NodeContext context, Action<MasterView?> onActiveChanged)
 {
     private Task _adopting = Task.CompletedTask;
     private volatile MasterView? _newest;
@@ -61,9 +60,15 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> act)
             return;
         }
 
-        // An announcement may arrive before this node has started with the view that its store remembers.
+        if (view.Epoch <= Newest?.Epoch)
+        {
+            return;
+        }
+
+        // An announcement may arrive before this node has adopted the view that its store remembers. It must not be
+        // older than that view.
         MasterView? known = Newest ?? context.Store.State.View;
-        if (known is not null && (Newest is null ? view.Epoch < known.Epoch : view.Epoch <= known.Epoch))
+        if (view.Epoch < known?.Epoch)
         {
             return;
         }
@@ -87,7 +92,7 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> act)
         context.RunInBackground(_adopting);
     }
 
-    /// <summary>Observes a view and waits until this node acts in it or in a newer one.</summary>
+    /// <summary>Adopts a view and waits until this node acts in it or in a newer one.</summary>
     public async Task AdoptAndWaitAsync(MasterView view)
     {
         Adopt(view);
@@ -104,7 +109,7 @@ internal sealed class ViewTracker(NodeContext context, Action<MasterView?> act)
         if (former is null || view.Epoch > former.Epoch)
         {
             Active = view;
-            act(former);
+            onActiveChanged(former);
         }
     }
 }

@@ -28,17 +28,24 @@ internal sealed record ChangeScan(
     /// <summary>Returns the last scanned position, for a watcher that was at <paramref name="from"/>.</summary>
     public LogPosition ThroughPosition(LogPosition from)
     {
-        if ((IsComplete ? Applied : Epochs.PositionAt(Through)) is { } known)
+        LogPosition? known = IsComplete ? Applied : Epochs.PositionAt(Through);
+        if (known is not null)
         {
-            return known;
+            return known.Value;
         }
 
-        // An epoch is unknown only in a watcher's first pass, over compacted changes. An earlier epoch is harmless
+        // The epoch is unknown only in a watcher's first pass, over compacted changes. Too low an epoch is harmless
         // there, because all following positions are higher.
-        LogPosition last =
-            Heads is { Length: > 0 } ? Heads[^1].Version
-            : Entries.Length > 0 ? Entries[^1].Version
-            : from;
+        LogPosition last = from;
+        if (Heads is { Length: > 0 })
+        {
+            last = Heads[^1].Version;
+        }
+        else if (Entries.Length > 0)
+        {
+            last = Entries[^1].Version;
+        }
+
         return new LogPosition(Math.Max(from.Epoch, last.Epoch), Through);
     }
 }
@@ -50,27 +57,29 @@ internal sealed record ChangeScan(
 /// </remarks>
 internal sealed class ChangeReader
 {
-    /// <summary>Reads of entries in progress.</summary>
+    /// <summary>The maximum number of concurrent reads of entries.</summary>
     public const int MaxReads = 4;
 
-    /// <summary>Scans of the change index in progress.</summary>
+    /// <summary>The maximum number of concurrent scans of the change index.</summary>
     public const int MaxScans = 2;
 
-    /// <summary>Reads, and scans, that wait for a slot.</summary>
+    /// <summary>The maximum number of reads that wait for a slot. The same limit applies to scans.</summary>
     public const int MaxWaiting = 1024;
 
-    /// <summary>Rows of the change index per scan.</summary>
+    /// <summary>The maximum number of rows in one scan of the change index.</summary>
     public const int MaxRows = 4096;
 
-    /// <summary>Matching keys whose values one scan reads. Their sizes are unknown before the read.</summary>
+    /// <summary>The maximum number of values that one scan reads. Their sizes are unknown before the read.</summary>
     public const int MaxFound = 256;
 
     private readonly NodeContext _context;
     private readonly ConcurrencyLimiter _reads;
     private readonly ConcurrencyLimiter _scans;
-    private readonly SingleFlight<long, ChangeScan?> _pages = new(); // by the sequence before them
-    private readonly SingleFlight<long, IndexPageSearch?> _indexes = new(); // by the sequence before them
-    private readonly SingleFlight<(long Since, ChangeFilter Filter), ChangeScan?> _found = new();
+
+    // The reads in progress, by the sequence after which they start.
+    private readonly SingleFlight<long, ChangeScan?> _pages = new();
+    private readonly SingleFlight<long, IndexPageSearch?> _indexes = new();
+    private readonly SingleFlight<(long Since, ChangeFilter Filter), ChangeScan?> _matches = new();
 
     public ChangeReader(NodeContext context)
     {
@@ -84,22 +93,31 @@ internal sealed class ChangeReader
     /// Scans the changes after a sequence. Returns <see langword="null"/> if no slot became free in time. A running
     /// scan also serves later callers, because newer changes come after its result.
     /// </summary>
-    public Task<ChangeScan?> ScanAsync(long since, ChangeFilter filter) =>
-        filter == default
-            ? _pages.JoinAsync(since, () => _reads.RunAsync(() => ReadPageAsync(since), static () => null), out _)
-            : SearchAsync(since, filter);
+    public Task<ChangeScan?> ScanAsync(long since, ChangeFilter filter)
+    {
+        if (filter != default)
+        {
+            return SearchAsync(since, filter);
+        }
+
+        return _pages.JoinAsync(since, () => RunInSlotAsync(_reads, () => ReadPageAsync(since)), out _);
+    }
+
+    // Returns null if no slot became free in time.
+    private static Task<T?> RunInSlotAsync<T>(ConcurrencyLimiter limiter, Func<Task<T?>> read)
+        where T : class => limiter.RunAsync(read, static () => null);
 
     private async Task<ChangeScan?> ReadPageAsync(long since)
     {
         ChangePage page = await _context.Store.ReadChangesAsync(since, ChangesQuery.MaxBytes);
-        Entry[] shown = [.. page.Entries.Where(static entry => !InternalKeys.Is(entry.Key))];
+        Entry[] entries = [.. page.Entries.Where(static entry => !InternalKeys.Is(entry.Key))];
         return new ChangeScan(
-            shown,
-            null,
+            entries,
+            Heads: null,
             page.Through,
             page.IsComplete,
             page.Applied,
-            page.Applied,
+            ReadAt: page.Applied,
             page.Epochs,
             page.CompactedThrough
         );
@@ -109,13 +127,7 @@ internal sealed class ChangeReader
     {
         IndexPageSearch? index = await _indexes.JoinAsync(
             since,
-            () =>
-                _scans.RunAsync(
-                    async () =>
-                        (IndexPageSearch?)
-                            new IndexPageSearch(await _context.Store.ReadChangeIndexAsync(since, MaxRows)),
-                    static () => null
-                ),
+            () => RunInSlotAsync(_scans, () => ReadIndexAsync(since)),
             out _
         );
         if (index is null)
@@ -124,13 +136,22 @@ internal sealed class ChangeReader
         }
 
         IReadOnlyList<IndexedChange> found = index.Find(filter);
-        return found.Count == 0
-            ? CreateScan(index.Page, [], null, default, index.Page.Through)
-            : await _found.JoinAsync(
-                (since, filter),
-                () => _reads.RunAsync(() => ReadFoundAsync(index.Page, found, filter), static () => null),
-                out _
-            );
+        if (found.Count == 0)
+        {
+            return CreateScan(index.Page, entries: [], heads: null, later: default, index.Page.Through);
+        }
+
+        return await _matches.JoinAsync(
+            (since, filter),
+            () => RunInSlotAsync(_reads, () => ReadFoundAsync(index.Page, found, filter)),
+            out _
+        );
+    }
+
+    private async Task<IndexPageSearch?> ReadIndexAsync(long since)
+    {
+        ChangeIndexPage page = await _context.Store.ReadChangeIndexAsync(since, MaxRows);
+        return new IndexPageSearch(page);
     }
 
     private async Task<ChangeScan?> ReadFoundAsync(
@@ -139,53 +160,55 @@ internal sealed class ChangeReader
         ChangeFilter filter
     )
     {
-        string[] keys = [.. found.Take(filter.OmitsValues ? MaxRows : MaxFound).Select(static row => row.Key)];
+        int maxKeys = filter.OmitsValues ? MaxRows : MaxFound;
+        string[] keys = [.. found.Take(maxKeys).Select(static row => row.Key)];
         if (filter.OmitsValues)
         {
             IReadOnlyList<EntryHead?> heads = await _context.Store.ReadHeadsAsync(keys);
-            (EntryHead[] shown, LaterChanges later) = SelectUnchanged(found, heads, static head => head.Version);
-            return CreateScan(page, [], shown, later, page.Through);
+            (EntryHead[] unchanged, LaterChanges later) = SelectUnchanged(found, heads, static head => head.Version);
+            return CreateScan(page, entries: [], unchanged, later, page.Through);
         }
 
-        IReadOnlyList<Entry?> entries = (await _context.Store.ReadManyAsync(keys, ChangesQuery.MaxBytes)).Entries;
+        ManyEntries read = await _context.Store.ReadManyAsync(keys, ChangesQuery.MaxBytes);
+        IReadOnlyList<Entry?> entries = read.Entries;
         (Entry[] matches, LaterChanges laterChanges) = SelectUnchanged(found, entries, static entry => entry.Version);
-        return CreateScan(
-            page,
-            matches,
-            null,
-            laterChanges,
-            entries.Count < found.Count ? found[entries.Count - 1].Sequence : page.Through
-        );
+
+        // If only some of the matches were read, the scan ends at the last of these.
+        long through = entries.Count < found.Count ? found[entries.Count - 1].Sequence : page.Through;
+        return CreateScan(page, matches, heads: null, laterChanges, through);
     }
 
     // The entries are read after the index, so they may be newer. Omit a key that has changed again: its change comes
     // later. If an entry is missing, its tombstone was purged.
-    private static (T[] Shown, LaterChanges Later) SelectUnchanged<T>(
+    private static (T[] Unchanged, LaterChanges Later) SelectUnchanged<T>(
         IReadOnlyList<IndexedChange> found,
         IReadOnlyList<T?> read,
         Func<T, LogPosition> versionOf
     )
         where T : class
     {
-        var shown = new List<T>(read.Count);
+        var unchanged = new List<T>(read.Count);
         LaterChanges later = default;
         for (int i = 0; i < read.Count; i++)
         {
-            if (read[i] is not { } now)
+            if (read[i] is not { } current)
             {
                 later = later with { PurgedThrough = found[i].Sequence };
+                continue;
             }
-            else if (versionOf(now) is var version && version.Sequence == found[i].Sequence)
+
+            LogPosition version = versionOf(current);
+            if (version.Sequence == found[i].Sequence)
             {
-                shown.Add(now);
+                unchanged.Add(current);
             }
-            else
+            else if (version > later.Latest)
             {
-                later = later with { Latest = version > later.Latest ? version : later.Latest };
+                later = later with { Latest = version };
             }
         }
 
-        return ([.. shown], later);
+        return ([.. unchanged], later);
     }
 
     private static ChangeScan CreateScan(
@@ -201,7 +224,7 @@ internal sealed class ChangeReader
             through,
             page.IsComplete && through == page.Through,
             page.Applied,
-            later.Latest > page.Applied ? later.Latest : page.Applied,
+            ReadAt: later.Latest > page.Applied ? later.Latest : page.Applied,
             page.Epochs,
             Math.Max(page.CompactedThrough, later.PurgedThrough)
         );

@@ -16,25 +16,38 @@ internal sealed class IndexPageSearch(ChangeIndexPage page)
     public ChangeIndexPage Page => page;
 
     /// <summary>Returns the matching rows, in sequence order.</summary>
-    public IReadOnlyList<IndexedChange> Find(in ChangeFilter filter)
+    public IReadOnlyList<IndexedChange> Find(ChangeFilter filter)
     {
-        ChangeFilter shown = filter;
-        if (shown.Text is null || !_hasSearched)
+        if (filter.Text is null)
         {
-            _hasSearched |= shown.Text is not null;
-            return [.. page.Rows.Where(row => shown.Matches(row.Key))];
+            return Scan(filter);
         }
 
-        var found = new List<int>();
-        int[] byKey = _byKey ??= SortByKey(page.Rows);
-        for (int i = FindFirst(byKey, shown.Text); i < byKey.Length && shown.Matches(page.Rows[byKey[i]].Key); i++)
+        // Sorting pays off only if several watchers search this page.
+        if (!_hasSearched)
         {
-            found.Add(byKey[i]);
+            _hasSearched = true;
+            return Scan(filter);
+        }
+
+        _byKey ??= SortByKey(page.Rows);
+        var found = new List<int>();
+        for (int i = FindFirst(_byKey, filter.Text); i < _byKey.Length; i++)
+        {
+            int row = _byKey[i];
+            if (!filter.Matches(page.Rows[row].Key))
+            {
+                break;
+            }
+
+            found.Add(row);
         }
 
         found.Sort();
         return found.ConvertAll(row => page.Rows[row]);
     }
+
+    private IndexedChange[] Scan(ChangeFilter filter) => [.. page.Rows.Where(row => filter.Matches(row.Key))];
 
     // Ordinal order keeps keys with a common prefix together, too.
     private static int[] SortByKey(ImmutableArray<IndexedChange> rows)
@@ -47,13 +60,19 @@ internal sealed class IndexPageSearch(ChangeIndexPage page)
     // Returns the index of the first key that is not less than the text.
     private int FindFirst(int[] byKey, string text)
     {
-        int low = 0,
-            high = byKey.Length;
+        int low = 0;
+        int high = byKey.Length;
         while (low < high)
         {
             int middle = (low + high) / 2;
-            (low, high) =
-                string.CompareOrdinal(page.Rows[byKey[middle]].Key, text) < 0 ? (middle + 1, high) : (low, middle);
+            if (string.CompareOrdinal(page.Rows[byKey[middle]].Key, text) < 0)
+            {
+                low = middle + 1;
+            }
+            else
+            {
+                high = middle;
+            }
         }
 
         return low;

@@ -24,13 +24,19 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
     private Task _pause = Task.CompletedTask; // the current pause
 
     /// <summary>
-    /// Returns applied changes after a position, each key's latest, that match the filter. Committed changes are never
-    /// rolled back, so the primary need not be verified.
+    /// Returns the latest applied change after a position for each key that matches the filter. Committed changes are
+    /// never rolled back, so the primary need not be verified.
     /// </summary>
     public async Task<WatchReply> WatchAsync(ChangesQuery query)
     {
+        if (!primary.IsReady)
+        {
+            return NotPrimary();
+        }
+
+        // If the watcher has seen a higher epoch, this node may have been deposed.
         LogPosition historyBound = query.Since.HistoryBound;
-        if (!primary.IsReady || (historyBound.Epoch > primary.View.Epoch && !await primary.IsStoredAsync()))
+        if (historyBound.Epoch > primary.View.Epoch && !await primary.IsStoredAsync())
         {
             return NotPrimary();
         }
@@ -49,6 +55,7 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
             WatchReply reply = await ScanAsync(token, query.Filter, GetRemaining);
             if (reply.IsBusy && token != query.Since)
             {
+                // Return the progress of the earlier scans, so that the watcher does not repeat them.
                 return Page(EmptyPage(token));
             }
 
@@ -73,15 +80,18 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
     /// <summary>Wakes all waiting requests, because more is applied or the role has ended.</summary>
     public void Wake() => _change.NotifyAll();
 
-    private static WatchReply Gone => new(null, true, null);
+    private static WatchReply Gone => new(Page: null, IsGone: true, View: null);
 
     private async Task<WatchReply> ScanAsync(ResumeToken since, ChangeFilter filter, Func<TimeSpan> getRemaining)
     {
-        while (
-            !primary.HasEnded
-            && context.Store.State.Applied.Sequence <= since.Position.Sequence
-            && await WaitForChangeAsync(getRemaining())
-        ) { }
+        while (!primary.HasEnded && context.Store.State.Applied.Sequence <= since.Position.Sequence)
+        {
+            bool hasChanged = await WaitForChangeAsync(getRemaining());
+            if (!hasChanged)
+            {
+                break;
+            }
+        }
 
         StoreState state = context.Store.State;
         if (primary.HasEnded)
@@ -101,35 +111,61 @@ internal sealed class WatchHandler(NodeContext context, PrimaryRole primary)
 
         // The role may end during the scan, and another history may begin.
         ChangeScan? scan = await _reads.ScanAsync(since.Position.Sequence, filter);
-        return primary.HasEnded ? NotPrimary()
-            : scan is null ? new WatchReply(null, false, null, IsBusy: true)
-            : !since.IsStart && since.CompactionBound.Sequence < scan.CompactedThrough ? Gone
-            : Page(ResultOf(scan, since));
+        if (primary.HasEnded)
+        {
+            return NotPrimary();
+        }
+
+        if (scan is null)
+        {
+            return new WatchReply(Page: null, IsGone: false, View: null, IsBusy: true);
+        }
+
+        bool mayMissTombstones = !since.IsStart && since.CompactionBound.Sequence < scan.CompactedThrough;
+        return mayMissTombstones ? Gone : Page(ResultOf(scan, since));
     }
 
-    // A position that this store has not reached yet may still come, so the watcher waits. After the end
-    // of a finished epoch it never will.
+    // True if the watcher cannot resume from its token.
     private bool IsGone(ResumeToken since, StoreState state)
     {
-        bool isAhead = since.HistoryBound.Sequence > state.Applied.Sequence;
-        bool isOver = isAhead && since.HistoryBound.Epoch < primary.View.Epoch;
-        bool isForeign =
+        bool isOfAnotherLog =
             since.Position != since.HistoryBound
             && state.Epochs.PositionAt(since.Position.Sequence) is { } position
             && position != since.Position;
-        bool isKnown =
-            since.CompactionBound.Sequence >= state.CompactedThrough
-            && state.Epochs.Contains(since.HistoryBound, state.Applied);
-        return isOver || isForeign || (!isAhead && !since.IsStart && !isKnown);
+        if (isOfAnotherLog)
+        {
+            return true;
+        }
+
+        if (since.HistoryBound.Sequence > state.Applied.Sequence)
+        {
+            // This store may still reach a position of the current epoch, but never one of an epoch that has ended.
+            return since.HistoryBound.Epoch < primary.View.Epoch;
+        }
+
+        if (since.IsStart)
+        {
+            return false;
+        }
+
+        bool mayMissTombstones = since.CompactionBound.Sequence < state.CompactedThrough;
+        return mayMissTombstones || !state.Epochs.Contains(since.HistoryBound, state.Applied);
     }
 
-    // Starts a common pause, or joins the current one.
-    private Task PauseAsync() =>
-        _pause = _pause.IsCompleted ? Task.Delay(ScanPause, context.Time, context.Stopping) : _pause;
+    // Starts a shared pause, or joins the current one.
+    private Task PauseAsync()
+    {
+        if (_pause.IsCompleted)
+        {
+            _pause = Task.Delay(ScanPause, context.Time, context.Stopping);
+        }
 
-    private WatchReply NotPrimary() => new(null, false, primary.Newest);
+        return _pause;
+    }
 
-    private static WatchReply Page(ChangesResult page) => new(page, false, null);
+    private WatchReply NotPrimary() => new(Page: null, IsGone: false, primary.Newest);
+
+    private static WatchReply Page(ChangesResult page) => new(page, IsGone: false, View: null);
 
     private ChangesResult EmptyPage(ResumeToken scanned) =>
         new(

@@ -29,7 +29,7 @@ internal sealed class IdempotencyExpiry(NodeContext context, PrimaryRole primary
     }
 
     /// <summary>
-    /// Notes the applied position, and expires the records that were applied for their retention time.
+    /// Takes a checkpoint of the applied position, and expires the records that are older than their retention time.
     /// </summary>
     public async Task ExpireAsync()
     {

@@ -18,16 +18,17 @@ namespace Diststore.Core.Replication.Idempotency;
 /// <param name="isShort">Whether this is the range of short-lived records.</param>
 internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryRole primary, bool isShort)
 {
-    // Positions noted in one retention time. Records expire late by one such interval at most, and never early.
-    private const int MaxNotes = 1000;
+    // The maximum number of checkpoints in one retention time. A record expires at most one interval late, never early.
+    private const int MaxCheckpoints = 1000;
 
-    private readonly Queue<(long Sequence, long Timestamp)> _applied = new(); // ascending
+    // Each checkpoint says that the log was applied through a sequence at a time. The oldest comes first.
+    private readonly Queue<(long Sequence, long Timestamp)> _checkpoints = new();
 
     // These writes are not counted as users' writes.
     private readonly NodeInstruments _noMetrics = new(context.Settings.Name, meters: null);
-    private long? _notedAt; // timestamp of the last note
-    private bool _hasNewRecords = true; // since the last note; at first, the records of a former primary
-    private long _expiredThrough; // by age; the row may not be written yet
+    private long? _lastCheckpointAt;
+    private bool _hasNewRecords = true; // since the last checkpoint; true at first, for the records of a former primary
+    private long _expiredThrough; // the internal row may still have a lower sequence
 
     private TimeSpan Retention =>
         isShort ? context.Settings.ShortIdempotencyRetention : context.Settings.IdempotencyRetention;
@@ -36,24 +37,27 @@ internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryRole pr
         isShort ? context.Store.State.ShortIdempotency : context.Store.State.Idempotency;
 
     /// <summary>Records that a batch is applied.</summary>
-    public void OnApplied(Batch batch) =>
-        _hasNewRecords =
-            _hasNewRecords
-            || batch.Entries.Any(entry =>
-                isShort ? InternalKeys.IsShortIdempotencyRecord(entry.Key) : InternalKeys.IsIdempotencyRecord(entry.Key)
-            );
+    public void OnApplied(Batch batch)
+    {
+        if (!_hasNewRecords)
+        {
+            _hasNewRecords = batch.Entries.Any(IsRecord);
+        }
+    }
 
-    /// <summary>Notes the applied position, and expires the records that were applied for the retention time.</summary>
+    /// <summary>
+    /// Takes a checkpoint if one is due, and expires the records that are older than the retention time.
+    /// </summary>
     public async Task ExpireAsync()
     {
-        NoteApplied();
+        TakeCheckpointIfDue();
         long through = 0;
         while (
-            _applied.TryPeek(out (long Sequence, long Timestamp) oldest)
+            _checkpoints.TryPeek(out (long Sequence, long Timestamp) oldest)
             && context.Time.GetElapsedTime(oldest.Timestamp) >= Retention
         )
         {
-            through = _applied.Dequeue().Sequence;
+            through = _checkpoints.Dequeue().Sequence;
         }
 
         // If the primary cannot write now, a later call writes the row.
@@ -65,14 +69,18 @@ internal sealed class IdempotencyRangeExpiry(NodeContext context, PrimaryRole pr
         }
     }
 
-    private void NoteApplied()
+    private bool IsRecord(Entry entry) =>
+        isShort ? InternalKeys.IsShortIdempotencyRecord(entry.Key) : InternalKeys.IsIdempotencyRecord(entry.Key);
+
+    private void TakeCheckpointIfDue()
     {
-        bool isDue = _notedAt is not { } last || context.Time.GetElapsedTime(last) >= Retention / MaxNotes;
+        bool isDue =
+            _lastCheckpointAt is not { } last || context.Time.GetElapsedTime(last) >= Retention / MaxCheckpoints;
         if (primary.IsReady && isDue && _hasNewRecords && Records.Count > 0)
         {
             _hasNewRecords = false;
-            _notedAt = context.Time.GetTimestamp();
-            _applied.Enqueue((context.Store.State.Applied.Sequence, _notedAt.Value));
+            _lastCheckpointAt = context.Time.GetTimestamp();
+            _checkpoints.Enqueue((context.Store.State.Applied.Sequence, _lastCheckpointAt.Value));
         }
     }
 

@@ -18,8 +18,15 @@ internal static class IdempotencyRecord
     private const int MaxRepliesBytes = 4 << 10;
     private const int FingerprintBytes = 32;
     private const int PositionBytes = 16;
-    private const int HeaderBytes = 1 + 1 + PositionBytes + 2; // without the fingerprint
-    private const int ResultBytes = 1 + PositionBytes + 1 + 8;
+
+    // The format version, the status, the version and the number of results. The fingerprint is not counted.
+    private const int HeaderBytes = sizeof(byte) + sizeof(byte) + PositionBytes + sizeof(short);
+
+    // The outcome, the version, a flag for the number, and the number.
+    private const int ResultBytes = sizeof(byte) + PositionBytes + sizeof(byte) + sizeof(long);
+
+    // Stored as the number of results if they are null.
+    private const int NoResults = -1;
 
     /// <summary>Encodes the record of a request. The indexes of failed conditions come last, one byte each.</summary>
     public static byte[] Of(WriteEvaluation evaluation, byte[] fingerprint, bool isShort)
@@ -37,15 +44,16 @@ internal static class IdempotencyRecord
         rest = rest[storedFingerprint.Length..];
         Put(ref rest, (byte)evaluation.Status);
         Put(ref rest, evaluation.Version);
-        BinaryPrimitives.WriteInt16LittleEndian(rest, (short)(evaluation.Results is null ? -1 : results.Length));
-        rest = rest[2..];
+        int resultCount = evaluation.Results is null ? NoResults : results.Length;
+        BinaryPrimitives.WriteInt16LittleEndian(rest, (short)resultCount);
+        rest = rest[sizeof(short)..];
         foreach (OperationResult result in results)
         {
             Put(ref rest, (byte)result.Outcome);
             Put(ref rest, result.Version);
             Put(ref rest, result.Number is null ? (byte)0 : (byte)1);
             BinaryPrimitives.WriteInt64LittleEndian(rest, result.Number ?? 0);
-            rest = rest[8..];
+            rest = rest[sizeof(long)..];
         }
 
         foreach (int index in failed)
@@ -59,7 +67,7 @@ internal static class IdempotencyRecord
     /// <summary>Returns the stored outcome, if the key was used for the same request.</summary>
     public static WriteEvaluation Replay(byte[] record, byte[] fingerprint)
     {
-        int fingerprintBytes = record is [byte formatVersion, ..] ? FingerprintBytesOf(formatVersion) : 0;
+        int fingerprintBytes = record.Length > 0 ? FingerprintBytesOf(record[0]) : 0;
         if (fingerprintBytes == 0 || record.Length < HeaderBytes + fingerprintBytes)
         {
             return new WriteEvaluation(
@@ -78,19 +86,16 @@ internal static class IdempotencyRecord
         var status = (WriteOutcome)Take(ref rest);
         LogPosition version = TakePosition(ref rest);
         int count = BinaryPrimitives.ReadInt16LittleEndian(rest);
-        rest = rest[2..];
+        rest = rest[sizeof(short)..];
         OperationResult[]? results = count < 0 ? null : new OperationResult[count];
         for (int i = 0; i < count; i++)
         {
             var outcome = (WriteOutcome)Take(ref rest);
             LogPosition written = TakePosition(ref rest);
             bool hasNumber = Take(ref rest) != 0;
-            results![i] = new OperationResult(
-                outcome,
-                written,
-                hasNumber ? BinaryPrimitives.ReadInt64LittleEndian(rest) : null
-            );
-            rest = rest[8..];
+            long? number = hasNumber ? BinaryPrimitives.ReadInt64LittleEndian(rest) : null;
+            rest = rest[sizeof(long)..];
+            results![i] = new OperationResult(outcome, written, number);
         }
 
         var replay = new WriteEvaluation(status, version, Results: results, IsReplay: true);
@@ -104,9 +109,9 @@ internal static class IdempotencyRecord
     }
 
     /// <summary>
-    /// Encodes the record of a run of commands: the number of its replies, then each after its length. Has only the
-    /// number if they are longer than 4 KiB together, or if <paramref name="keepsReplies"/> is false. The token of a
-    /// run is random, so it needs no fingerprint.
+    /// Encodes the record of a run of commands: the number of replies, then the length and bytes of each. The replies
+    /// are omitted if they exceed 4 KiB together, or if <paramref name="keepsReplies"/> is false. The token of a run is
+    /// random, so the record needs no fingerprint.
     /// </summary>
     public static byte[] OfRun(byte[]?[] replies, bool keepsReplies)
     {
@@ -115,8 +120,13 @@ internal static class IdempotencyRecord
         byte[] record = new byte[1 + sizeof(int) + (keepsReplies ? bytes : 0)];
         record[0] = RunFormatVersion;
         BinaryPrimitives.WriteInt32LittleEndian(record.AsSpan(1), replies.Length);
+        if (!keepsReplies)
+        {
+            return record;
+        }
+
         Span<byte> rest = record.AsSpan(1 + sizeof(int));
-        foreach (byte[]? reply in keepsReplies ? replies : [])
+        foreach (byte[]? reply in replies)
         {
             BinaryPrimitives.WriteUInt16LittleEndian(rest, (ushort)reply!.Length);
             reply.CopyTo(rest[sizeof(ushort)..]);
@@ -127,12 +137,12 @@ internal static class IdempotencyRecord
     }
 
     /// <summary>
-    /// Returns the replies in the record of a run, null for each that was not kept; <see langword="null"/> for another
-    /// record.
+    /// Returns the replies in the record of a run; an omitted reply is null. Returns <see langword="null"/> if the
+    /// record is not that of a run.
     /// </summary>
     public static byte[]?[]? RepliesOf(byte[] record)
     {
-        if (record is not [RunFormatVersion, ..])
+        if (record.Length == 0 || record[0] != RunFormatVersion)
         {
             return null;
         }
@@ -141,9 +151,9 @@ internal static class IdempotencyRecord
         ReadOnlySpan<byte> rest = record.AsSpan(1 + sizeof(int));
         for (int i = 0; !rest.IsEmpty; i++)
         {
-            byte[] reply = replies[i] = rest.Slice(sizeof(ushort), BinaryPrimitives.ReadUInt16LittleEndian(rest))
-                .ToArray();
-            rest = rest[(sizeof(ushort) + reply.Length)..];
+            int length = BinaryPrimitives.ReadUInt16LittleEndian(rest);
+            replies[i] = rest.Slice(sizeof(ushort), length).ToArray();
+            rest = rest[(sizeof(ushort) + length)..];
         }
 
         return replies;

@@ -31,7 +31,7 @@ internal sealed class BatchBuilder(
     private long _commandBytes; // of loaded values, new entries and replies
 
     /// <summary>
-    /// Whether commands have filled the batch. The size of their results is not known before they are evaluated.
+    /// True if commands have filled the batch. The size of their results is not known before they are evaluated.
     /// </summary>
     public bool IsFull => _commandBytes >= Command.MaxBytes;
 
@@ -52,24 +52,17 @@ internal sealed class BatchBuilder(
             return Expire(request.Operations[0].Key, version);
         }
 
-        if (
-            request.IdempotencyToken is { } token
-            && states[waiting.RecordKey!] is { Value: { } record, Live: { } head }
-            && head.Version.Sequence > limits.Of(token).ExpiredThrough
-        )
+        if (request.IdempotencyToken is { } token)
         {
-            return request.Commands is null ? IdempotencyRecord.Replay(record, token.Fingerprint)
-                : IdempotencyRecord.RepliesOf(record) is { } replies
-                    ? Done(request.Commands, replies, wrote: false) with
-                    {
-                        IsReplay = true,
-                    }
-                : new WriteEvaluation(WriteOutcome.IdempotencyKeyReused);
-        }
+            if (FindRecord(waiting, token) is { } record)
+            {
+                return Replay(request, token, record);
+            }
 
-        if (request.IdempotencyToken is { } unrecorded && MayHaveLostRecord(unrecorded))
-        {
-            return new WriteEvaluation(WriteOutcome.Outdated);
+            if (MayHaveLostRecord(token))
+            {
+                return new WriteEvaluation(WriteOutcome.Outdated);
+            }
         }
 
         // Write tombstones for expired keys now. A later primary with a slower clock would otherwise see them as live.
@@ -77,7 +70,7 @@ internal sealed class BatchBuilder(
         {
             if (states[key].Live?.HasExpired(now) == true)
             {
-                Add(key, null, null, null);
+                AddTombstone(key);
             }
         }
 
@@ -86,47 +79,89 @@ internal sealed class BatchBuilder(
             return WriteOrRefuse(request, waiting.RecordKey);
         }
 
-        return evaluator is null
-            ? new WriteEvaluation(WriteOutcome.ConditionFailed, Failed: [0])
-            : RecordRefusal(request) ?? Run(request, waiting.RecordKey);
+        if (evaluator is null)
+        {
+            // A run carries one condition that never holds, for nodes that cannot evaluate commands.
+            return new WriteEvaluation(WriteOutcome.ConditionFailed, Failed: [0]);
+        }
+
+        if (RefusalIfRecordsAreFull(request) is { } refusal)
+        {
+            return refusal;
+        }
+
+        return RunCommands(request, waiting.RecordKey);
     }
 
-    // A paused process can deliver a request at any later time. Without this check it would be done a second time.
+    // Returns the idempotency record of an earlier attempt, unless it has expired.
+    private byte[]? FindRecord(WaitingWrite waiting, IdempotencyToken token)
+    {
+        KeyState record = states[waiting.RecordKey!];
+        if (record.Live is not { } head || head.Version.Sequence <= limits.Of(token).ExpiredThrough)
+        {
+            return null;
+        }
+
+        return record.Value;
+    }
+
+    // Returns the stored outcome of an earlier attempt.
+    private WriteEvaluation Replay(Transaction request, IdempotencyToken token, byte[] record)
+    {
+        if (request.Commands is null)
+        {
+            return IdempotencyRecord.Replay(record, token.Fingerprint);
+        }
+
+        if (IdempotencyRecord.RepliesOf(record) is not { } replies)
+        {
+            return new WriteEvaluation(WriteOutcome.IdempotencyKeyReused);
+        }
+
+        WriteEvaluation evaluation = OutcomeOfRun(request.Commands, replies, wrote: false);
+        return evaluation with { IsReplay = true };
+    }
+
+    // A paused process can deliver a request after its record has expired. The request must not be done twice then.
     private bool MayHaveLostRecord(IdempotencyToken token) =>
         token.Position is not { } position
         || position.History != History
         || position.Sequence < limits.Of(token).ExpiredThrough;
 
-    // A repeat is recorded even if it changes nothing. Otherwise its first attempt could arrive later, and succeed.
     private WriteEvaluation WriteOrRefuse(Transaction request, string? recordKey)
     {
-        WriteEvaluation evaluation = Refusal(request) ?? Write(request);
-        if (request.IdempotencyToken is not { } token || !(evaluation.Wrote || request.IsRepeat))
+        WriteEvaluation? evaluation = FindRefusal(request);
+        evaluation ??= Write(request);
+
+        // A repeated request gets a record even if it changes nothing. Otherwise its first attempt could arrive later,
+        // and succeed.
+        bool needsRecord = evaluation.Wrote || request.IsRepeat;
+        if (request.IdempotencyToken is not { } token || !needsRecord)
         {
             return evaluation;
         }
 
-        if (RecordRefusal(request) is { } full)
+        // FindRefusal has checked this limit, unless it refused the request for another reason first.
+        if (RefusalIfRecordsAreFull(request) is { } refusal)
         {
-            return full; // only a refused repeat gets here
+            return refusal;
         }
 
-        Add(recordKey!, IdempotencyRecord.Of(evaluation, token.Fingerprint, token.IsShortLived), null, null);
+        Add(recordKey!, IdempotencyRecord.Of(evaluation, token.Fingerprint, token.IsShortLived));
         return evaluation with { Wrote = true };
     }
 
     // Evaluates the first command, and further ones until the batch is full. Each key gets one entry, however often it
     // has changed.
-    private WriteEvaluation Run(Transaction request, string? recordKey)
+    private WriteEvaluation RunCommands(Transaction request, string? recordKey)
     {
         var keys = new KeySpace(states, now, request.MaxBytes, limits.IsNearlyFull);
         var replies = new List<byte[]?>(request.Commands!.Length);
         foreach (Command command in request.Commands)
         {
-            if (
-                replies.Count > 0
-                && (_commandBytes + keys.UsedBytes >= Command.MaxBytes || !keys.HasValuesFor(command))
-            )
+            bool isFirst = replies.Count == 0;
+            bool isBatchFull = _commandBytes + keys.UsedBytes >= Command.MaxBytes;
+            if (!isFirst && (isBatchFull || !keys.HasValuesFor(command)))
             {
                 break;
             }
@@ -143,25 +178,18 @@ internal sealed class BatchBuilder(
             Add(key, state.Value, state.Head!.ContentType, state.Head.ExpiresAt);
         }
 
-        WriteEvaluation evaluation = Done(
-            request.Commands,
-            [.. replies],
-            wrote: keys.Changes.Count > 0 || request.IsRepeat
-        );
-        if (evaluation.Wrote && recordKey is not null)
+        bool wrote = keys.Changes.Count > 0 || request.IsRepeat;
+        WriteEvaluation evaluation = OutcomeOfRun(request.Commands, [.. replies], wrote);
+        if (wrote && recordKey is not null)
         {
-            Add(
-                recordKey,
-                IdempotencyRecord.OfRun(evaluation.Run!.Replies, keepsReplies: !limits.ShortIdempotency.IsHalfFull),
-                null,
-                null
-            );
+            bool keepsReplies = !limits.ShortIdempotency.IsHalfFull;
+            Add(recordKey, IdempotencyRecord.OfRun(evaluation.Run!.Replies, keepsReplies));
         }
 
         return evaluation;
     }
 
-    private WriteEvaluation Done(Command[] commands, byte[]?[] replies, bool wrote)
+    private WriteEvaluation OutcomeOfRun(Command[] commands, byte[]?[] replies, bool wrote)
     {
         IEnumerable<string> keys = commands.Take(replies.Length).SelectMany(static command => command.AllKeys);
         KeyVersion[] versions =
@@ -171,13 +199,19 @@ internal sealed class BatchBuilder(
         return new WriteEvaluation(WriteOutcome.Done, Last, wrote, Run: new RunResult(replies, versions));
     }
 
-    private WriteEvaluation Expire(string key, LogPosition version) =>
-        states[key].Head is { } head && head.Version == version && head.HasExpired(now)
-            ? new WriteEvaluation(WriteOutcome.Deleted, Add(key, null, null, null), Wrote: true)
-            : new WriteEvaluation(WriteOutcome.NotFound);
+    private WriteEvaluation Expire(string key, LogPosition version)
+    {
+        if (states[key].Head is { } head && head.Version == version && head.HasExpired(now))
+        {
+            LogPosition tombstone = AddTombstone(key);
+            return new WriteEvaluation(WriteOutcome.Deleted, tombstone, Wrote: true);
+        }
+
+        return new WriteEvaluation(WriteOutcome.NotFound);
+    }
 
     // Returns the reason to refuse the request, or null.
-    private WriteEvaluation? Refusal(Transaction request)
+    private WriteEvaluation? FindRefusal(Transaction request)
     {
         if (FailedConditions(request) is { } failed)
         {
@@ -190,39 +224,51 @@ internal sealed class BatchBuilder(
             Write operation = request.Operations[i];
             if (GetProblem(operation) is { } problem)
             {
-                return !request.IsSingleKey
-                    ? new WriteEvaluation(
-                        WriteOutcome.Conflict,
-                        Detail: $"operation {i} ('{operation.Key}'): {problem}"
-                    )
-                    : new WriteEvaluation(
-                        operation.Kind == WriteKind.Add ? WriteOutcome.Conflict : WriteOutcome.NotFound,
-                        Detail: problem
-                    );
+                if (request.IsSingleKey)
+                {
+                    WriteOutcome outcome =
+                        operation.Kind == WriteKind.Add ? WriteOutcome.Conflict : WriteOutcome.NotFound;
+                    return new WriteEvaluation(outcome, Detail: problem);
+                }
+
+                return new WriteEvaluation(
+                    WriteOutcome.Conflict,
+                    Detail: $"operation {i} ('{operation.Key}'): {problem}"
+                );
             }
 
-            storesMore |=
-                operation is { Kind: WriteKind.Add } or { Kind: WriteKind.PutOrDelete, Value: not null }
-                && !InternalKeys.Is(operation.Key);
+            storesMore |= CountsAgainstQuota(operation);
         }
 
         long bytes = BatchPlanner.ValueBytes(request, states);
-        return bytes > request.MaxBytes
-                ? new WriteEvaluation(
-                    WriteOutcome.TooLarge,
-                    Detail: $"its values come to {bytes} bytes, more than the limit of {request.MaxBytes}"
-                )
-            : limits.IsFull && storesMore
-                ? new WriteEvaluation(WriteOutcome.OverQuota, Detail: RefusalText.QuotaReached)
-            : RecordRefusal(request);
+        if (bytes > request.MaxBytes)
+        {
+            string detail = $"its values come to {bytes} bytes, more than the limit of {request.MaxBytes}";
+            return new WriteEvaluation(WriteOutcome.TooLarge, Detail: detail);
+        }
+
+        if (limits.IsFull && storesMore)
+        {
+            return new WriteEvaluation(WriteOutcome.OverQuota, Detail: RefusalText.QuotaReached);
+        }
+
+        return RefusalIfRecordsAreFull(request);
     }
 
-    private WriteEvaluation? RecordRefusal(Transaction request) =>
+    private static bool CountsAgainstQuota(Write operation)
+    {
+        bool isPut = operation.Kind == WriteKind.PutOrDelete && operation.Value is not null;
+        bool storesValue = isPut || operation.Kind == WriteKind.Add;
+        return storesValue && !InternalKeys.Is(operation.Key);
+    }
+
+    private WriteEvaluation? RefusalIfRecordsAreFull(Transaction request) =>
         request.IdempotencyToken is { } token && limits.Of(token).IsFull
             ? new WriteEvaluation(WriteOutcome.Busy, Detail: RefusalText.IdempotencyFull)
             : null;
 
-    // Returns the indexes of conditions that do not hold: null if all hold, empty if only an operation's does not.
+    // Returns the indexes of the request's conditions that fail, or null if all hold. The condition of an operation
+    // has no index, so the result is empty if only such a condition fails.
     private int[]? FailedConditions(Transaction request)
     {
         List<int>? failed = null;
@@ -230,7 +276,8 @@ internal sealed class BatchBuilder(
         {
             if (!Holds(request.Conditions[i]))
             {
-                (failed ??= []).Add(i);
+                failed ??= [];
+                failed.Add(i);
             }
         }
 
@@ -245,11 +292,16 @@ internal sealed class BatchBuilder(
         return failed?.ToArray();
     }
 
-    // The planner reads a stored value only if its length matches.
-    private bool Holds(KeyCondition condition) =>
-        condition.Value is { } value
-            ? states[condition.Key].Value is { } current && current.AsSpan().SequenceEqual(value)
-            : Holds(condition.Key, condition.Condition);
+    private bool Holds(KeyCondition condition)
+    {
+        if (condition.Value is not { } expected)
+        {
+            return Holds(condition.Key, condition.Condition);
+        }
+
+        // BatchPlanner loads the stored value only if it has the expected length. A value that is not loaded differs.
+        return states[condition.Key].Value is { } current && current.AsSpan().SequenceEqual(expected);
+    }
 
     private bool Holds(string key, Condition condition) => condition.Holds(states[key].Live?.Version);
 
@@ -272,52 +324,55 @@ internal sealed class BatchBuilder(
         }
 
         bool wrote = _entries.Count > first;
-        LogPosition last = wrote || !request.IsSingleKey ? Last : default;
-        return request.IsSingleKey
-            ? new WriteEvaluation(results[0].Outcome, last, wrote, results[0].Number is null ? null : results)
-            : new WriteEvaluation(WriteOutcome.Done, last, wrote, results);
+        if (!request.IsSingleKey)
+        {
+            return new WriteEvaluation(WriteOutcome.Done, Last, wrote, results);
+        }
+
+        // Outcome and version describe a single write completely, unless it returns a number.
+        OperationResult result = results[0];
+        LogPosition version = wrote ? Last : default;
+        return new WriteEvaluation(result.Outcome, version, wrote, Results: result.Number is null ? null : results);
     }
 
     private OperationResult Apply(Write operation)
     {
         KeyState state = states[operation.Key];
         EntryHead? live = state.Live;
-        WriteOutcome stored = live is null ? WriteOutcome.Created : WriteOutcome.Replaced;
+        WriteOutcome outcome = live is null ? WriteOutcome.Created : WriteOutcome.Replaced;
+        LogPosition version;
         switch (operation.Kind)
         {
             case WriteKind.Touch:
-                return new OperationResult(
-                    stored,
-                    Add(operation.Key, state.Value, live!.ContentType, operation.ExpiryFrom(now))
-                );
+                version = Add(operation.Key, state.Value, live!.ContentType, operation.ExpiryFrom(now));
+                return new OperationResult(outcome, version);
             case WriteKind.Add:
-                _ = IntegerValue.TryAdd(state, operation.Increment, out long number);
-                byte[] text = IntegerValue.Text(number);
-                LogPosition version = live is null
-                    ? Add(operation.Key, text, NumberType, operation.ExpiryFrom(now))
-                    : Add(operation.Key, text, live.ContentType, live.ExpiresAt);
-                return new OperationResult(stored, version, number);
+                _ = IntegerValue.TryAdd(state, operation.Increment, out long number); // GetProblem has checked it
+                string? contentType = live is null ? NumberType : live.ContentType;
+                DateTimeOffset? expiresAt = live is null ? operation.ExpiryFrom(now) : live.ExpiresAt;
+                version = Add(operation.Key, IntegerValue.Text(number), contentType, expiresAt);
+                return new OperationResult(outcome, version, number);
             case WriteKind.PutOrDelete when operation.Value is not null:
-                return new OperationResult(
-                    stored,
-                    Add(operation.Key, operation.Value, operation.ContentType, operation.ExpiryFrom(now))
-                );
-            default:
-                return live is null
-                    ? new OperationResult(WriteOutcome.NotFound, default)
-                    : new OperationResult(WriteOutcome.Deleted, Add(operation.Key, null, null, null));
+                version = Add(operation.Key, operation.Value, operation.ContentType, operation.ExpiryFrom(now));
+                return new OperationResult(outcome, version);
+            default: // a delete
+                if (live is null)
+                {
+                    return new OperationResult(WriteOutcome.NotFound, Version: default);
+                }
+
+                version = AddTombstone(operation.Key);
+                return new OperationResult(WriteOutcome.Deleted, version);
         }
     }
 
-    private LogPosition Add(string key, byte[]? value, string? contentType, DateTimeOffset? expiresAt)
+    private LogPosition AddTombstone(string key) => Add(key, value: null);
+
+    // Adds an entry to the batch, and returns its version.
+    private LogPosition Add(string key, byte[]? value, string? contentType = null, DateTimeOffset? expiresAt = null)
     {
-        var entry = new Entry(
-            key,
-            value,
-            contentType,
-            new LogPosition(epoch, before.Sequence + _entries.Count + 1),
-            expiresAt
-        );
+        var version = new LogPosition(epoch, before.Sequence + _entries.Count + 1);
+        var entry = new Entry(key, value, contentType, version, expiresAt);
         _entries.Add(entry);
         states[key] = KeyState.Of(entry);
         return entry.Version;

@@ -4,12 +4,14 @@ using Diststore.Core.Model.Stores;
 namespace Diststore.Core.Replication.Primary;
 
 /// <summary>
-/// Chooses the requests of the next batch by the size of what they write. Values that a touch carries over count too. A
-/// request is never split, and the first one is always taken.
+/// Chooses the requests of the next batch by the size of what they write. A touch writes the key's value again, so that
+/// value counts too. A request is never split, and the first one is always taken.
 /// </summary>
 internal static class BatchPlanner
 {
-    /// <summary>Entries of one batch, tombstones included. Only its first request may exceed this.</summary>
+    /// <summary>
+    /// The maximum number of entries in a batch, tombstones included. Only its first request may exceed it.
+    /// </summary>
     public const int MaxEntries = 1024;
 
     /// <summary>
@@ -23,23 +25,28 @@ internal static class BatchPlanner
     )
     {
         var states = new Dictionary<string, KeyState>(StringComparer.Ordinal);
-        string[] keys = [.. writes.SelectMany(static write => write.Keys).Where(key => states.TryAdd(key, default))];
-        IReadOnlyList<EntryHead?> heads = await store.ReadHeadsAsync(keys);
-        for (int i = 0; i < keys.Length; i++)
+        List<string> keys = [];
+        foreach (string key in writes.SelectMany(static write => write.Keys))
         {
-            states[keys[i]] = new KeyState(heads[i], null);
+            if (states.TryAdd(key, default))
+            {
+                keys.Add(key);
+            }
+        }
+
+        IReadOnlyList<EntryHead?> heads = await store.ReadHeadsAsync(keys);
+        for (int i = 0; i < keys.Count; i++)
+        {
+            states[keys[i]] = new KeyState(heads[i], Value: null);
         }
 
         int fitting = CountFitting(writes, states, now);
-        keys =
-        [
-            .. KeysOfValues(writes[..fitting], states)
-                .Where(key => states[key].Live is not null)
-                .Distinct(StringComparer.Ordinal),
-        ];
-        for (int index = 0; index < keys.Length; )
+        IEnumerable<string> needed = KeysOfValues(writes[..fitting], states);
+        string[] keysToLoad = [.. needed.Where(key => states[key].Live is not null).Distinct(StringComparer.Ordinal)];
+        int index = 0;
+        while (index < keysToLoad.Length)
         {
-            ManyEntries read = await store.ReadManyAsync(keys[index..], WriteQueue.MaxBatchBytes);
+            ManyEntries read = await store.ReadManyAsync(keysToLoad[index..], WriteQueue.MaxBatchBytes);
             index += read.Entries.Count;
 
             // An expired idempotency record may have been purged since its head was read.
@@ -64,7 +71,8 @@ internal static class BatchPlanner
             return writes.Count;
         }
 
-        var earlier = new Dictionary<string, int>(StringComparer.Ordinal); // largest values of earlier requests
+        // The size of the largest value that an earlier request of this batch writes, by key.
+        var earlier = new Dictionary<string, int>(StringComparer.Ordinal);
         long bytes = 0;
         int entries = 0;
         for (int i = 0; i < writes.Count; i++)
@@ -79,7 +87,9 @@ internal static class BatchPlanner
                 bytes += command.SizeBytes + command.ValueKeys.Sum(key => (long)CarriedBytes(key));
             }
 
-            entries += writes[i].KeyCount + writes[i].Keys.Count(key => states[key].Live?.HasExpired(now) == true);
+            // Each expired key needs a tombstone first.
+            int expiredKeys = writes[i].Keys.Count(key => states[key].Live?.HasExpired(now) == true);
+            entries += writes[i].KeyCount + expiredKeys;
             if (i > 0 && (bytes > WriteQueue.MaxBatchBytes || entries > MaxEntries))
             {
                 return i;
@@ -96,6 +106,7 @@ internal static class BatchPlanner
 
         return writes.Count;
 
+        // The most bytes that the key's value can have at this point of the batch.
         int CarriedBytes(string key) => Math.Max(earlier.GetValueOrDefault(key), states[key].Live?.ValueBytes ?? 0);
     }
 
@@ -108,10 +119,9 @@ internal static class BatchPlanner
         {
             bytes += write.SizeBytes;
             keys += write.KeyCount;
-            if (
-                Array.Exists(write.Transaction.Operations, static operation => operation.Kind == WriteKind.Touch)
-                || Array.Exists(write.Transaction.Commands ?? [], static command => command.ValueKeys.Any())
-            )
+            Transaction request = write.Transaction;
+            bool hasTouch = Array.Exists(request.Operations, static operation => operation.Kind == WriteKind.Touch);
+            if (hasTouch || Array.Exists(request.Commands ?? [], static command => command.ValueKeys.Any()))
             {
                 return false;
             }
@@ -121,8 +131,7 @@ internal static class BatchPlanner
     }
 
     /// <summary>
-    /// Returns the bytes of the values that a request writes, including those that it carries over, and of the values
-    /// in its conditions.
+    /// Returns the bytes of the values that a request writes or compares. A touch writes the stored value again.
     /// </summary>
     public static long ValueBytes(Transaction request, Dictionary<string, KeyState> states)
     {
@@ -155,15 +164,12 @@ internal static class BatchPlanner
             // A request that is too large is refused without its values. This holds only if it is alone: an earlier
             // request in the batch could make a value shorter.
             bool isTooLarge = writes.Count == 1 && ValueBytes(request, states) > request.MaxBytes;
-            foreach (Write operation in isTooLarge ? [] : request.Operations)
+            Write[] operations = isTooLarge ? [] : request.Operations;
+            foreach (Write operation in operations)
             {
-                if (
-                    operation.Kind == WriteKind.Touch
-                    || (
-                        operation.Kind == WriteKind.Add
-                        && states[operation.Key].Live?.ValueBytes <= IntegerValue.MaxBytes
-                    )
-                )
+                bool addsToNumber =
+                    operation.Kind == WriteKind.Add && states[operation.Key].Live?.ValueBytes <= IntegerValue.MaxBytes;
+                if (operation.Kind == WriteKind.Touch || addsToNumber)
                 {
                     yield return operation.Key;
                 }
@@ -177,9 +183,12 @@ internal static class BatchPlanner
                 }
             }
 
-            foreach (string key in request.Commands is null ? [] : KeysOfValues(request, states))
+            if (request.Commands is not null)
             {
-                yield return key;
+                foreach (string key in KeysOfCommandValues(request, states))
+                {
+                    yield return key;
+                }
             }
 
             if (write.RecordKey is { } record)
@@ -189,16 +198,25 @@ internal static class BatchPlanner
         }
     }
 
-    // The values for the first commands of a run, as many as a batch may load. One value of the largest size always
-    // fits.
-    private static IEnumerable<string> KeysOfValues(Transaction run, Dictionary<string, KeyState> states)
+    // Returns the keys whose values the first commands of a run need, as many as a batch may load. One value of the
+    // largest size always fits.
+    private static IEnumerable<string> KeysOfCommandValues(Transaction run, Dictionary<string, KeyState> states)
     {
-        HashSet<string>? loaded = null;
+        HashSet<string>? seen = null;
         long bytes = 0;
         foreach (Command command in run.Commands!.Where(static command => command.ValueKeys.Any()))
         {
-            string[] keys = [.. command.ValueKeys.Where((loaded ??= []).Add)];
-            bytes += keys.Sum(key => (long)(states[key].Live?.ValueBytes ?? 0));
+            seen ??= [];
+            List<string> keys = [];
+            foreach (string key in command.ValueKeys)
+            {
+                if (seen.Add(key))
+                {
+                    keys.Add(key);
+                    bytes += states[key].Live?.ValueBytes ?? 0;
+                }
+            }
+
             if (bytes > Math.Max(Command.MaxBytes, run.MaxBytes))
             {
                 yield break;

@@ -15,8 +15,12 @@ internal sealed class BatchTrace
     private DateTimeOffset? _persistedAt;
     private DateTimeOffset? _persistedByOtherAt;
 
-    private BatchTrace(NodeContext context, IEnumerable<WaitingWrite> writes) =>
-        (_context, _writes, _orderedAt) = (context, writes, context.Time.GetUtcNow());
+    private BatchTrace(NodeContext context, IEnumerable<WaitingWrite> writes)
+    {
+        _context = context;
+        _writes = writes;
+        _orderedAt = context.Time.GetUtcNow();
+    }
 
     /// <summary>Begins to record a batch. Returns <see langword="null"/> if none of its writes is traced.</summary>
     public static BatchTrace? Start(NodeContext context, IEnumerable<WaitingWrite> writes) =>
@@ -35,8 +39,12 @@ internal sealed class BatchTrace
         DateTimeOffset now = _context.Time.GetUtcNow();
         string self = _context.Self.Name;
         DateTimeOffset persistedAt = _persistedAt ?? now;
-        DateTimeOffset committedAt =
-            other is not null && _persistedByOtherAt > persistedAt ? _persistedByOtherAt.Value : persistedAt;
+        DateTimeOffset committedAt = persistedAt;
+        if (other is not null && _persistedByOtherAt > persistedAt)
+        {
+            committedAt = _persistedByOtherAt.Value;
+        }
+
         foreach (WaitingWrite write in _writes)
         {
             if (write.Trace is not { } trace)

@@ -7,7 +7,7 @@ namespace Diststore.Core.Replication.Primary;
 /// <summary>Replaces expired entries by tombstones. Only the primary's clock counts. Node scheduler only.</summary>
 internal sealed class ExpirySweep(NodeContext context, PrimaryRole primary)
 {
-    /// <summary>Entries that one round replaces.</summary>
+    // The maximum number of entries that one round replaces.
     private const int MaxEntriesPerRound = 1024;
 
     private static readonly TimeSpan SweepPeriod = TimeSpan.FromSeconds(1);
@@ -17,11 +17,14 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryRole primary)
     {
         while (!primary.HasEnded)
         {
-            IReadOnlyList<EntryHead> expired = primary.MayOrder
-                ? await context.Store.ReadExpiredAsync(context.Time.GetUtcNow(), MaxEntriesPerRound)
-                : [];
+            IReadOnlyList<EntryHead> expired = [];
+            if (primary.MayOrder)
+            {
+                expired = await context.Store.ReadExpiredAsync(context.Time.GetUtcNow(), MaxEntriesPerRound);
+            }
 
-            // If the primary may not order, for instance with too few in sync, do not retry at once.
+            // After a full round, more entries may have expired, so the next round starts at once. But if the writes
+            // were refused, for instance with too few masters in sync, the sweep pauses.
             bool isDone = await ExpireAsync(expired);
             if (expired.Count < MaxEntriesPerRound || !isDone)
             {
@@ -38,13 +41,13 @@ internal sealed class ExpirySweep(NodeContext context, PrimaryRole primary)
             return false;
         }
 
-        WriteReply[] replies = await Task.WhenAll(
-            expired.Select(entry =>
-                primary.Writes.EnqueueAsync(
-                    new WaitingWrite(Transaction.Of(new Write(entry.Key, null)), context.Instruments, entry.Version)
-                )
-            )
-        );
+        WriteReply[] replies = await Task.WhenAll(expired.Select(WriteTombstoneAsync));
         return replies.All(static reply => reply.Status is WriteOutcome.Deleted or WriteOutcome.NotFound);
+    }
+
+    private Task<WriteReply> WriteTombstoneAsync(EntryHead entry)
+    {
+        var delete = Transaction.Of(new Write(entry.Key, Value: null));
+        return primary.Writes.EnqueueAsync(new WaitingWrite(delete, context.Instruments, expired: entry.Version));
     }
 }

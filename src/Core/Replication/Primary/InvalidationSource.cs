@@ -10,17 +10,17 @@ namespace Diststore.Core.Replication.Primary;
 /// </summary>
 internal sealed class InvalidationSource(NodeContext context, RoleManager roleManager, PrimaryRole primary)
 {
-    // Bytes of older changes that are read from the store. A node that needs more must drop all copies.
+    // The maximum bytes of older changes that one poll reads from the store. A node that needs more drops all copies.
     private const int MaxReadBytes = 64 << 10;
 
-    // Of this view; another primary may have received newer reports since.
+    // Each view has a new directory, because another primary may have received newer reports in between.
     private LocalEntriesDirectory _localHolders = CreateDirectory(context);
 
     /// <summary>Enters a new view of this primary.</summary>
     public void Enter() => _localHolders = CreateDirectory(context);
 
     /// <summary>Returns the nodes that may hold local-only entries; <see langword="null"/> if too many.</summary>
-    public string[]? NameLocalHolders() =>
+    public string[]? GetLocalHolders() =>
         _localHolders.GetPossibleHolders(
             context.Transport.Members,
             context.Settings.Name,
@@ -40,24 +40,19 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
 
     private async Task<InvalidationReply> ReadChangesAsync(InvalidationRequest request)
     {
-        if (
-            !IsAddressed()
-            || !await primary.Verifier.IsCurrentAsync(context.Settings.MaxStaleness / 3)
-            || !IsAddressed()
-        )
+        if (!IsForThisView())
         {
             return Refused();
         }
 
-        // The secondary needs only the committed position.
-        LogPosition end = roleManager.Changes.End;
-        LogPosition? since =
-            request.IsMaster ? end
-            : request.History == primary.View.History
-            && request.Since is { } known
-            && primary.Log.Epochs.Contains(known, end)
-                ? known
-            : null;
+        // The view may change during the verification, so it is checked again.
+        bool isCurrent = await primary.Verifier.IsCurrentAsync(context.Settings.MaxStaleness / 3);
+        if (!isCurrent || !IsForThisView())
+        {
+            return Refused();
+        }
+
+        LogPosition? since = FindStart(request);
         InvalidationPage page = roleManager.Changes.PageAfter(since, roleManager.ReadSource.Age(context.Time));
         if (page.RequiresReset && since is { } old)
         {
@@ -78,8 +73,25 @@ internal sealed class InvalidationSource(NodeContext context, RoleManager roleMa
             ? Refused()
             : new InvalidationReply(primary.View, page, PrimaryClock: context.Time.GetUtcNow());
 
-        // The committed position is valid only within one view.
-        bool IsAddressed() => !request.IsMaster || request.Epoch == primary.View.Epoch;
+        // A secondary applies its log up to the position in the reply. That position is valid only within one view.
+        bool IsForThisView() => !request.IsMaster || request.Epoch == primary.View.Epoch;
+    }
+
+    // Returns the position after which the node needs changes, or null if its position is not in this log.
+    private LogPosition? FindStart(InvalidationRequest request)
+    {
+        LogPosition end = roleManager.Changes.End;
+        if (request.IsMaster)
+        {
+            return end; // the secondary needs only the committed position
+        }
+
+        if (request.History != primary.View.History || request.Since is not { } since)
+        {
+            return null;
+        }
+
+        return primary.Log.Epochs.Contains(since, end) ? since : null;
     }
 
     private InvalidationReply Refused() => new(primary.Newest);

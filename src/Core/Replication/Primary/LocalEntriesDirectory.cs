@@ -27,14 +27,20 @@ internal sealed class LocalEntriesDirectory(long id, TimeProvider time, TimeSpan
     /// <summary>Records a node's report. Ignores reports that arrive out of order.</summary>
     public void OnReport(LocalEntriesReport report)
     {
-        bool isSame = _reports.TryGetValue(report.Node, out Report last) && last.IncarnationId == report.IncarnationId;
-        if (isSame ? report.Number <= last.Number : !HasRoomFor(report.Node))
+        bool isKnownIncarnation =
+            _reports.TryGetValue(report.Node, out Report last) && last.IncarnationId == report.IncarnationId;
+        if (isKnownIncarnation && report.Number <= last.Number)
         {
             return;
         }
 
-        long? noneSince =
-            !report.HasAny && isSame && report.LastTimestamp.DirectoryId == id ? report.LastTimestamp.At : null;
+        if (!TryMakeRoomFor(report.Node))
+        {
+            return;
+        }
+
+        bool repeatsOwnTimestamp = isKnownIncarnation && report.LastTimestamp.DirectoryId == id;
+        long? noneSince = !report.HasAny && repeatsOwnTimestamp ? report.LastTimestamp.At : null;
         _reports[report.Node] = new Report(
             report.IncarnationId,
             report.Number,
@@ -53,7 +59,8 @@ internal sealed class LocalEntriesDirectory(long id, TimeProvider time, TimeSpan
         var named = new List<string>();
         foreach (string member in members)
         {
-            if (member == self ? selfHoldsAny : !HasNone(member))
+            bool mayHoldAny = member == self ? selfHoldsAny : !HasNone(member);
+            if (mayHoldAny)
             {
                 named.Add(member);
             }
@@ -74,7 +81,7 @@ internal sealed class LocalEntriesDirectory(long id, TimeProvider time, TimeSpan
 
     private bool IsRecent(in Report report) => time.GetElapsedTime(report.ReceivedAt) <= bound;
 
-    private bool HasRoomFor(string node)
+    private bool TryMakeRoomFor(string node)
     {
         if (_reports.Count < MaxReports || _reports.ContainsKey(node))
         {

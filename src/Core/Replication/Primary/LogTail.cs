@@ -20,7 +20,8 @@ internal sealed class LogTail
     /// <summary>Begins with the uncommitted batches of a store. A new primary keeps all of them.</summary>
     public LogTail(StoreState state)
     {
-        (Start, Epochs) = (state.Applied, state.Epochs);
+        Start = state.Applied;
+        Epochs = state.Epochs;
         state.Pending.ForEach(Add);
     }
 
@@ -55,20 +56,18 @@ internal sealed class LogTail
     public Batch? After(long sequence)
     {
         // Callers need a batch near the end, so search from there.
-        LinkedListNode<Batch>? found = null;
-        for (
-            LinkedListNode<Batch>? node = _batches.Last;
-            node is not null && node.Value.Last.Sequence > sequence;
-            node = node.Previous
-        )
+        Batch? found = null;
+        LinkedListNode<Batch>? node = _batches.Last;
+        while (node is not null && node.Value.Last.Sequence > sequence)
         {
-            found = node;
+            found = node.Value;
+            node = node.Previous;
         }
 
-        return found?.Value;
+        return found;
     }
 
-    /// <summary>Whether all batches after <paramref name="sequence"/> are here.</summary>
+    /// <summary>True if all batches after <paramref name="sequence"/> are here.</summary>
     public bool Covers(long sequence) => sequence >= Start.Sequence;
 
     private static long Size(Batch batch)

@@ -51,9 +51,14 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
             {
                 await _changed.WaitAsync();
             }
-            else if (!await _changed.WaitAsync(CommitPause, context.Time, context.Stopping) && owner.IsCurrent(this))
+            else
             {
-                await SendAsync(log.After(Acknowledged));
+                // The other master does not know the newest committed position yet.
+                bool wasWoken = await _changed.WaitAsync(CommitPause, context.Time, context.Stopping);
+                if (!wasWoken && owner.IsCurrent(this))
+                {
+                    await SendAsync(log.After(Acknowledged));
+                }
             }
         }
     }
@@ -80,9 +85,10 @@ internal sealed class PeerLink(NodeContext context, MasterView view, MasterId pe
             return;
         }
 
-        // The link goes on until a new view ends it. Without the registry, writes then continue as soon as the master
-        // answers again.
-        owner.OnRefused(this, reply?.View, reply is null ? "it did not answer a batch in time" : "it refused a batch");
+        // The link keeps trying until a new view ends it. So if the registry is down, writes continue as soon as the
+        // other master answers again.
+        string reason = reply is null ? "it did not answer a batch in time" : "it refused a batch";
+        owner.OnRefused(this, reply?.View, reason);
         await context.Delay(NodeContext.RetryPause);
     }
 }

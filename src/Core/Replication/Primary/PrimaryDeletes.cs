@@ -11,10 +11,10 @@ namespace Diststore.Core.Replication.Primary;
 /// </summary>
 internal sealed class PrimaryDeletes(NodeContext context, PrimaryRole primary)
 {
-    /// <summary>Keys that one page deletes.</summary>
+    /// <summary>The maximum number of keys that one page deletes.</summary>
     public const int MaxKeys = 256;
 
-    /// <summary>Pages in progress. Further requests are rejected.</summary>
+    /// <summary>The maximum number of pages in progress. Further requests are rejected.</summary>
     public const int MaxPages = 16;
 
     private int _activePages;
@@ -24,19 +24,19 @@ internal sealed class PrimaryDeletes(NodeContext context, PrimaryRole primary)
     {
         if (primary.HasEnded || request.Epoch != primary.View.Epoch)
         {
-            return new PrefixDeleteReply(WriteOutcome.NotPrimary, 0, request.After, primary.Newest);
+            return new PrefixDeleteReply(WriteOutcome.NotPrimary, Deleted: 0, request.After, primary.Newest);
         }
 
         if (primary.WriteRefusal is { } reason)
         {
-            return new PrefixDeleteReply(WriteOutcome.Unavailable, 0, request.After, primary.View, reason);
+            return new PrefixDeleteReply(WriteOutcome.Unavailable, Deleted: 0, request.After, primary.View, reason);
         }
 
         if (_activePages >= MaxPages)
         {
             return new PrefixDeleteReply(
                 WriteOutcome.Busy,
-                0,
+                Deleted: 0,
                 request.After,
                 primary.View,
                 $"the primary is already deleting {MaxPages} pages of keys; try again later"
@@ -64,27 +64,30 @@ internal sealed class PrimaryDeletes(NodeContext context, PrimaryRole primary)
             context.Time.GetUtcNow()
         );
         HeadPage page = await context.Store.ScanHeadsAsync(scan);
-        WriteReply[] replies = await Task.WhenAll(
-            page.Heads.Select(head =>
-                primary.Writes.EnqueueAsync(
-                    new WaitingWrite(Transaction.Of(new Write(head.Key, null)), context.Instruments)
-                )
-            )
-        );
+        WriteReply[] replies = await Task.WhenAll(page.Heads.Select(DeleteKeyAsync));
         int deleted = replies.Count(static reply => reply.Status == WriteOutcome.Deleted);
         WriteReply? failure = Array.Find(replies, static reply =>
             reply.Status is not (WriteOutcome.Deleted or WriteOutcome.NotFound)
         );
+        if (failure is not null)
+        {
+            return new PrefixDeleteReply(failure.Status, deleted, request.After, failure.View, failure.Detail);
+        }
+
         LogPosition last = replies.Select(static reply => reply.Version).Append(page.Applied).Max();
-        return failure is null
-            ? new PrefixDeleteReply(
-                WriteOutcome.Done,
-                deleted,
-                page.Next,
-                primary.View,
-                DeletedThrough: page.Applied,
-                Last: last
-            )
-            : new PrefixDeleteReply(failure.Status, deleted, request.After, failure.View, failure.Detail);
+        return new PrefixDeleteReply(
+            WriteOutcome.Done,
+            deleted,
+            page.Next,
+            primary.View,
+            DeletedThrough: page.Applied,
+            Last: last
+        );
+    }
+
+    private Task<WriteReply> DeleteKeyAsync(EntryHead head)
+    {
+        var delete = Transaction.Of(new Write(head.Key, Value: null));
+        return primary.Writes.EnqueueAsync(new WaitingWrite(delete, context.Instruments));
     }
 }

@@ -8,20 +8,20 @@ namespace Diststore.Core.Replication.Primary;
 internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
 {
     /// <summary>
-    /// Pages in progress. Further requests are rejected. A page with values may have one of the largest size, so it
-    /// counts as <see cref="ValuesWeight"/> pages.
+    /// The maximum number of pages in progress. Further requests are rejected. A page with values counts as
+    /// <see cref="ValuesWeight"/> pages, because it may contain a value of the largest size.
     /// </summary>
     public const int MaxListings = 64;
 
     private const int ValuesWeight = 8;
 
-    // Scans of one count. Each reads a limited number of rows, and other work can run in between.
+    // The maximum number of scans for one count. Each reads a limited number of rows, so other work can run in between.
     private const int MaxCountScans = 16;
 
-    // The keys behind the latest cursors, at most 32 MiB.
+    // The number of recent cursors that stay valid. Their keys take at most 32 MiB.
     private const int MaxCursors = 16_384;
 
-    private readonly Dictionary<long, string> _cursors = [];
+    private readonly Dictionary<long, string> _cursors = []; // the key after which each cursor continues
     private long _lastCursor;
     private int _activePages;
 
@@ -32,35 +32,57 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
         if (_activePages + weight > MaxListings)
         {
             string detail = $"the primary is already building {MaxListings} pages of keys; try again later";
-            return new ListResult(false, [], null, default, context.Settings.Name, detail, IsBusy: true);
+            return new ListResult(
+                IsAvailable: false,
+                Keys: [],
+                Next: null,
+                Position: default,
+                context.Settings.Name,
+                detail,
+                IsBusy: true
+            );
         }
 
         _activePages += weight;
         try
         {
-            bool isCurrent = query.IsStrong
-                ? primary.IsReady && await primary.Verifier.VerifyAsync()
-                : await primary.Verifier.IsCurrentAsync(context.Settings.MaxStaleness);
+            bool isCurrent;
+            if (query.IsStrong)
+            {
+                isCurrent = primary.IsReady && await primary.Verifier.VerifyAsync();
+            }
+            else
+            {
+                isCurrent = await primary.Verifier.IsCurrentAsync(context.Settings.MaxStaleness);
+            }
+
             if (!isCurrent)
             {
                 return null;
             }
 
-            ListResult page = await (
-                query.Fields switch
-                {
-                    _ when query.Cursor is { } cursor => ContinueAsync(query, cursor),
-                    ListFields.Values => ListValuesAsync(query),
-                    ListFields.Count => CountAsync(query),
-                    _ => ListKeysAsync(query),
-                }
-            );
+            ListResult page = await ReadPageAsync(query);
             return primary.HasEnded ? null : page;
         }
         finally
         {
             _activePages -= weight;
         }
+    }
+
+    private Task<ListResult> ReadPageAsync(ListQuery query)
+    {
+        if (query.Cursor is { } cursor)
+        {
+            return ContinueAsync(query, cursor);
+        }
+
+        return query.Fields switch
+        {
+            ListFields.Values => ListValuesAsync(query),
+            ListFields.Count => CountAsync(query),
+            _ => ListKeysAsync(query),
+        };
     }
 
     private async Task<ListResult> ListKeysAsync(ListQuery query)
@@ -85,8 +107,8 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
         return page with { Next = null, NextCursor = _lastCursor };
     }
 
-    // The values are read after the keys: one may be newer than the page's position, and a key may be gone. A client
-    // that continues with the change feed from that position gets both changes.
+    // The values are read after the keys. So a value may be newer than the page's position, and a key may be gone. A
+    // client that continues with the change feed from that position gets both changes.
     private async Task<ListResult> ListValuesAsync(ListQuery query)
     {
         HeadPage page = await ScanPageAsync(query);
@@ -103,31 +125,38 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
                 .Select(static entry => ToListedKey(EntryHead.Of(entry), entry.Value)),
         ];
         int count = read.Entries.Count;
-        return Page(count < page.Heads.Length ? page with { Next = page.Heads[count - 1].Key } : page, keys);
+        if (count < page.Heads.Length)
+        {
+            // Not all values fit, so the next page continues after the last one that was read.
+            page = page with { Next = page.Heads[count - 1].Key };
+        }
+
+        return Page(page, keys);
     }
 
     private async Task<ListResult> CountAsync(ListQuery query)
     {
-        long count = 0,
-            bytes = 0;
-        HeadPage page = new([], query.After, default);
-        for (int scan = 0; scan < MaxCountScans && (scan == 0 || page.Next is not null); scan++)
+        long count = 0;
+        long bytes = 0;
+        int scans = 0;
+        string? after = query.After;
+        HeadPage page;
+        do
         {
-            page = await ScanAsync(query, page.Next, int.MaxValue, int.MaxValue);
+            page = await ScanAsync(query, after, limit: int.MaxValue, maxBytes: int.MaxValue);
             count += page.Heads.Length;
             bytes += page.Heads.Sum(static head => (long)head.ValueBytes);
-        }
+            after = page.Next;
+            scans++;
+        } while (after is not null && scans < MaxCountScans);
 
-        return Page(page, []) with
-        {
-            Count = count,
-            ValueBytes = bytes,
-        };
+        ListResult result = Page(page, keys: []);
+        return result with { Count = count, ValueBytes = bytes };
     }
 
     private ValueTask<HeadPage> ScanAsync(ListQuery query, string? after, int limit, int maxBytes)
     {
-        // A key that has expired in a snapshot may have got a later expiry since.
+        // A scan of a snapshot includes expired keys, because their expiry may have been extended since.
         DateTimeOffset? now = query.Snapshot is null ? context.Time.GetUtcNow() : null;
         var scan = new HeadScan(query.Prefix, after, limit, maxBytes, now) { Snapshot = query.Snapshot };
         return context.Store.ScanHeadsAsync(scan);
@@ -140,5 +169,5 @@ internal sealed class PrimaryListings(NodeContext context, PrimaryRole primary)
         new(head.Key, head.Version, head.ValueBytes, head.ContentType, head.ExpiresAt, value);
 
     private ListResult Page(HeadPage page, ListedKey[] keys) =>
-        new(true, keys, page.Next, page.Applied, context.Settings.Name);
+        new(IsAvailable: true, keys, page.Next, page.Applied, context.Settings.Name);
 }

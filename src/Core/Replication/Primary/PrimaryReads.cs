@@ -9,7 +9,7 @@ namespace Diststore.Core.Replication.Primary;
 /// <summary>Reads that only the primary can answer. Node scheduler only.</summary>
 internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager, PrimaryRole primary)
 {
-    // Attempts of one read. It repeats if it finds expired entries.
+    // The maximum number of attempts of one read. A read is repeated if it finds expired entries.
     internal const int MaxFetchRounds = 3;
 
     /// <summary>
@@ -20,33 +20,49 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
     {
         for (int round = 0; round < MaxFetchRounds; round++)
         {
-            bool isCurrent = requests.Any(request =>
+            bool needsVerification = requests.Any(request =>
                 request.IsStrong || context.Store.State.Applied.Sequence < request.MinSequence
-            )
-                ? primary.IsReady && await primary.Verifier.VerifyAsync()
-                : await primary.Verifier.IsCurrentAsync(requests.Min(static request => request.MaxAge));
-            ReadSource source = roleManager.ReadSource;
-            Guid history = primary.View.History;
-            LogPosition applied = context.Store.State.Applied;
-            IReadOnlyList<Entry?> entries = isCurrent ? await ReadAsync(requests) : [];
-            if (!isCurrent || primary.HasEnded)
+            );
+            bool isCurrent;
+            if (needsVerification)
+            {
+                isCurrent = primary.IsReady && await primary.Verifier.VerifyAsync();
+            }
+            else
+            {
+                isCurrent = await primary.Verifier.IsCurrentAsync(requests.Min(static request => request.MaxAge));
+            }
+
+            if (!isCurrent)
             {
                 break;
             }
 
-            var shown = new ReadState(history, applied, source.Age(context.Time), context.Time.GetUtcNow());
+            ReadSource source = roleManager.ReadSource;
+            Guid history = primary.View.History;
+            LogPosition applied = context.Store.State.Applied;
+            IReadOnlyList<Entry?> entries = await ReadAsync(requests);
+            if (primary.HasEnded)
+            {
+                break;
+            }
+
+            var state = new ReadState(history, applied, source.Age(context.Time), context.Time.GetUtcNow());
             EntryHead[] expired =
             [
                 .. entries
-                    .Where((entry, i) => requests[i].IsStrong && shown.HasExpired(entry))
+                    .Where((entry, i) => requests[i].IsStrong && state.HasExpired(entry))
                     .Select(static entry => EntryHead.Of(entry!)),
             ];
             if (expired.Length == 0)
             {
-                return
-                [
-                    .. requests.Select((request, i) => i < entries.Count ? Reply(request, entries[i], shown) : null),
-                ];
+                var replies = new FetchReply?[requests.Length];
+                for (int i = 0; i < entries.Count; i++)
+                {
+                    replies[i] = Reply(requests[i], entries[i], state);
+                }
+
+                return replies;
             }
 
             // Write tombstones first. A later primary with a slower clock would otherwise see these entries as live.
@@ -81,10 +97,10 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             }
 
             DateTimeOffset now = context.Time.GetUtcNow();
-            Entry?[] shown = [.. read.Entries.Select(static entry => entry is { IsTombstone: false } ? entry : null)];
+            Entry?[] entries = [.. read.Entries.Select(static entry => entry is { IsTombstone: false } ? entry : null)];
             EntryHead[] expired =
             [
-                .. shown
+                .. entries
                     .OfType<Entry>()
                     .Where(entry => entry.HasExpired(now))
                     .Select(EntryHead.Of)
@@ -92,8 +108,14 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
             ];
             if (expired.Length == 0)
             {
-                shown = shown[..MultiGetResult.Fit(shown, MultiGetRequest.MaxValueBytes)];
-                return new SnapshotReply(SnapshotStatus.Read, shown, shown.Length, name, Age: source.Age(context.Time));
+                int fitting = MultiGetResult.Fit(entries, MultiGetRequest.MaxValueBytes);
+                return new SnapshotReply(
+                    SnapshotStatus.Read,
+                    entries[..fitting],
+                    fitting,
+                    name,
+                    Age: source.Age(context.Time)
+                );
             }
 
             await primary.Expiry.ExpireAsync(expired);
@@ -102,33 +124,39 @@ internal sealed class PrimaryReads(NodeContext context, RoleManager roleManager,
         return SnapshotReply.Without(SnapshotStatus.WritesPending, name);
     }
 
-    private async ValueTask<IReadOnlyList<Entry?>> ReadAsync(FetchRequest[] requests) =>
-        requests.Length == 1
-            ? [await context.Store.ReadAsync(requests[0].Key)]
-            : (
-                await context.Store.ReadManyAsync(
-                    [.. requests.Select(static request => request.Key)],
-                    BatchLimits.MaxResponseBytes
-                )
-            ).Entries;
+    private async ValueTask<IReadOnlyList<Entry?>> ReadAsync(FetchRequest[] requests)
+    {
+        if (requests.Length == 1)
+        {
+            return [await context.Store.ReadAsync(requests[0].Key)];
+        }
 
-    private FetchReply Reply(FetchRequest request, Entry? entry, in ReadState shown) =>
-        entry is { IsTombstone: false } && !shown.HasExpired(entry)
-            ? new FetchReply(
-                FetchStatus.Found,
-                entry,
-                null,
-                entry.ExpiresAt - shown.Now,
-                shown.Applied,
-                shown.Age,
-                History: shown.History
-            )
-            : new FetchReply(
+        string[] keys = [.. requests.Select(static request => request.Key)];
+        ManyEntries read = await context.Store.ReadManyAsync(keys, BatchLimits.MaxResponseBytes);
+        return read.Entries;
+    }
+
+    private FetchReply Reply(FetchRequest request, Entry? entry, in ReadState state)
+    {
+        if (entry is null || entry.IsTombstone || state.HasExpired(entry))
+        {
+            return new FetchReply(
                 FetchStatus.NotFound,
-                CompleteThrough: shown.Applied,
-                Age: shown.Age,
-                LocalHolders: request.IncludesLocalHolders ? primary.Invalidations.NameLocalHolders() : null
+                CompleteThrough: state.Applied,
+                Age: state.Age,
+                LocalHolders: request.IncludesLocalHolders ? primary.Invalidations.GetLocalHolders() : null
             );
+        }
+
+        return new FetchReply(
+            FetchStatus.Found,
+            entry,
+            RemainingTimeToLive: entry.ExpiresAt - state.Now,
+            CompleteThrough: state.Applied,
+            Age: state.Age,
+            History: state.History
+        );
+    }
 
     // The state from which all entries of one reply come.
     private readonly record struct ReadState(Guid History, LogPosition Applied, TimeSpan Age, DateTimeOffset Now)

@@ -5,7 +5,6 @@ using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
 using Diststore.Core.Replication.ChangeFeed;
 using Diststore.Core.Replication.Idempotency;
-using Microsoft.Extensions.Logging;
 
 namespace Diststore.Core.Replication.Primary;
 
@@ -19,12 +18,15 @@ internal sealed class PrimaryRole
     private bool _isHandingOver; // orders nothing more in this view
 
     /// <param name="context">The node's services.</param>
-    /// <param name="roleManager">The partition that this node is the primary of.</param>
+    /// <param name="roleManager">The node's role manager.</param>
     /// <param name="view">The first view in which this node is the primary.</param>
     /// <param name="onApplied">Called with each batch that was applied.</param>
     public PrimaryRole(NodeContext context, RoleManager roleManager, MasterView view, Action<Batch> onApplied)
     {
-        (_context, _roleManager, _onApplied, View) = (context, roleManager, onApplied, view);
+        _context = context;
+        _roleManager = roleManager;
+        _onApplied = onApplied;
+        View = view;
         Log = new LogTail(context.Store.State);
         Writes = new WriteLoop(context, this, OnApplied);
         OtherMaster = new ReplicaProgress(context, roleManager, this);
@@ -77,40 +79,56 @@ internal sealed class PrimaryRole
     /// <summary>The newest view that this node knows. Refused requests return it.</summary>
     public MasterView? Newest => _roleManager.Views.Newest;
 
-    /// <summary>Whether the role has ended. It never resumes.</summary>
+    /// <summary>True if the role has ended. It never resumes.</summary>
     public bool HasEnded { get; private set; }
 
-    /// <summary>Whether all batches of earlier primaries are applied. Only then may it answer as the primary.</summary>
+    /// <summary>True if all batches of earlier primaries are applied. Only then may it answer as the primary.</summary>
     public bool IsReady { get; private set; }
 
-    /// <summary>Whether its store has failed. As the last in-sync master it then still serves reads.</summary>
+    /// <summary>True if its store has failed. As the last in-sync master it then still serves reads.</summary>
     public bool HasStoreFailed { get; private set; }
 
-    /// <summary>Whether it may order writes.</summary>
+    /// <summary>True if it may order writes.</summary>
     public bool MayOrder => !IsChanging && !HasStoreFailed && !View.IsContested;
 
-    /// <summary>Whether it would acknowledge a write now, as far as this node knows.</summary>
+    /// <summary>True if it would acknowledge a write now, as far as this node knows.</summary>
     public bool CanAcknowledgeWrites => MayOrder && HasEnoughInSync;
 
-    /// <summary>Why it refuses new writes, or <see langword="null"/>.</summary>
-    public string? WriteRefusal =>
-        HasStoreFailed ? RefusalText.DiskFailed
-        : View.IsContested ? RefusalText.Contested
-        : null;
+    /// <summary>The reason to refuse new writes, or <see langword="null"/>.</summary>
+    public string? WriteRefusal
+    {
+        get
+        {
+            if (HasStoreFailed)
+            {
+                return RefusalText.DiskFailed;
+            }
 
-    /// <summary>Why it does not acknowledge committed writes, or <see langword="null"/>.</summary>
-    public string? AcknowledgementRefusal =>
-        View.IsContested ? RefusalText.Contested
-        : HasEnoughInSync ? null
-        : RefusalText.TooFewInSync;
+            return View.IsContested ? RefusalText.Contested : null;
+        }
+    }
 
-    /// <summary>Why it cannot acknowledge writes now.</summary>
+    /// <summary>The reason not to acknowledge committed writes, or <see langword="null"/>.</summary>
+    public string? AcknowledgementRefusal
+    {
+        get
+        {
+            if (View.IsContested)
+            {
+                return RefusalText.Contested;
+            }
+
+            return HasEnoughInSync ? null : RefusalText.TooFewInSync;
+        }
+    }
+
+    /// <summary>The reasons why this primary cannot acknowledge writes now.</summary>
     public PrimaryProblems Problems =>
         Writes.Problems
-        | If(HasStoreFailed, PrimaryProblems.DiskFailed)
-        | If(!HasEnoughInSync, PrimaryProblems.TooFewInSync)
-        | If(IsChanging, PrimaryProblems.Changing)
-        | If(OtherMaster.State == ReplicaState.Dropping, PrimaryProblems.SecondaryLost);
+        | ProblemIf(HasStoreFailed, PrimaryProblems.DiskFailed)
+        | ProblemIf(!HasEnoughInSync, PrimaryProblems.TooFewInSync)
+        | ProblemIf(IsChanging, PrimaryProblems.Changing)
+        | ProblemIf(OtherMaster.State == ReplicaState.Dropping, PrimaryProblems.SecondaryLost);
 
     private bool IsChanging => !IsReady || _isHandingOver || Newest != View;
 
@@ -119,7 +137,8 @@ internal sealed class PrimaryRole
     /// <summary>Enters the first view and starts the background loops.</summary>
     public void Start()
     {
-        Enter(View); // first: otherwise the loop would commit the log that it takes over without the other master
+        // This must come first. Otherwise the write loop would commit the inherited log without the other master.
+        Enter(View);
         _context.RunInBackground(Writes.RunAsync());
         _context.RunInBackground(Expiry.RunAsync());
         _context.RunInBackground(IdempotencyExpiry.RunAsync());
@@ -128,7 +147,8 @@ internal sealed class PrimaryRole
     /// <summary>Enters a view in which this node is the primary.</summary>
     public void Enter(MasterView view)
     {
-        (View, _isHandingOver) = (view, false);
+        View = view;
+        _isHandingOver = false;
         Invalidations.Enter();
         OtherMaster.Enter(view);
         Writes.Wake();
@@ -148,10 +168,16 @@ internal sealed class PrimaryRole
     /// Returns whether this log has a position. Uncommitted batches count, because another master may have applied them
     /// already.
     /// </summary>
-    public LogReply FindInLog(LogRequest request) =>
-        IsReady && request.View.Epoch == View.Epoch && !View.IsContested
-            ? new LogReply(Log.Epochs.Find(request.Applied, Log.Last), null)
-            : new LogReply(LogPresence.Unknown, Newest);
+    public LogReply FindInLog(LogRequest request)
+    {
+        if (!IsReady || request.View.Epoch != View.Epoch || View.IsContested)
+        {
+            return new LogReply(LogPresence.Unknown, Newest);
+        }
+
+        LogPresence presence = Log.Epochs.Find(request.Applied, Log.Last);
+        return new LogReply(presence, View: null);
+    }
 
     /// <summary>
     /// Hands the primary role to the secondary. First stops ordering, and waits until all
@@ -165,9 +191,14 @@ internal sealed class PrimaryRole
     public async Task<bool> HandOverAsync()
     {
         MasterView view = View;
+        if (!MayHandOver())
+        {
+            return false;
+        }
 
-        // Do not start without the registry: only a new view ends a handover.
-        if (!MayHandOver() || await _context.CallRegistryAsync(static r => r.ReadAsync()) is null || !MayHandOver())
+        // Only a new view ends a handover, so it must not start while the registry is down.
+        MasterView? stored = await _context.CallRegistryAsync(static registry => registry.ReadAsync());
+        if (stored is null || !MayHandOver())
         {
             return false;
         }
@@ -184,10 +215,10 @@ internal sealed class PrimaryRole
             return false;
         }
 
-        await UntilHigherEpochAsync(
+        await AskRegistryUntilNewViewAsync(
             view,
-            static () => true,
-            r => r.HandOverAsync(view.Epoch, _context.Self, _context.Store.State.Last.Sequence)
+            isWanted: static () => true,
+            registry => registry.HandOverAsync(view.Epoch, _context.Self, _context.Store.State.Last.Sequence)
         );
         return true;
 
@@ -196,11 +227,11 @@ internal sealed class PrimaryRole
         bool MayHandOver() => View == view && view.OtherInSync && MayOrder;
     }
 
-    /// <summary>Whether the registry still stores this view.</summary>
+    /// <summary>True if the registry still stores this view.</summary>
     public async Task<bool> IsStoredAsync()
     {
         MasterView current = View;
-        MasterView? stored = await _context.CallRegistryAsync(static r => r.ReadAsync());
+        MasterView? stored = await _context.CallRegistryAsync(static registry => registry.ReadAsync());
         if (stored is not null)
         {
             _roleManager.Views.Adopt(stored);
@@ -211,9 +242,9 @@ internal sealed class PrimaryRole
 
     /// <summary>
     /// Repeats a request to the registry until this node sees a higher epoch, or <paramref name="isWanted"/> returns
-    /// false. A reply alone is no proof: a request without a reply may still be carried out.
+    /// false. A reply with the current epoch does not end it, because an earlier request may still be carried out.
     /// </summary>
-    public async Task UntilHigherEpochAsync(
+    public async Task AskRegistryUntilNewViewAsync(
         MasterView current,
         Func<bool> isWanted,
         Func<IRegistry, Task<MasterView?>> ask
@@ -236,7 +267,8 @@ internal sealed class PrimaryRole
     /// <summary>Ends the role, and completes all waiting requests.</summary>
     public void End()
     {
-        (HasEnded, IsReady) = (true, false);
+        HasEnded = true;
+        IsReady = false;
         Writes.FailAll("the primary changed before the write was acknowledged", WriteOutcome.NotPrimary);
         Watchers.Wake();
         OtherMaster.End();
@@ -265,7 +297,8 @@ internal sealed class PrimaryRole
         return true;
     }
 
-    private static PrimaryProblems If(bool isSo, PrimaryProblems problem) => isSo ? problem : PrimaryProblems.None;
+    private static PrimaryProblems ProblemIf(bool condition, PrimaryProblems problem) =>
+        condition ? problem : PrimaryProblems.None;
 
     private void OnApplied(Batch batch)
     {

@@ -7,7 +7,7 @@ namespace Diststore.Core.Replication.Primary;
 /// <summary>Verifies that this node is still the primary, like Raft's ReadIndex. Node scheduler only.</summary>
 internal sealed class PrimaryVerifier
 {
-    // Attempts of one verification. It repeats if a new view makes this node the primary again meanwhile.
+    // The maximum number of attempts of one verification. It is repeated if a new view keeps this node as the primary.
     private const int MaxRounds = 3;
 
     private readonly NodeContext _context;
@@ -17,7 +17,9 @@ internal sealed class PrimaryVerifier
 
     public PrimaryVerifier(NodeContext context, RoleManager roleManager, PrimaryRole primary)
     {
-        (_context, _roleManager, _primary) = (context, roleManager, primary);
+        _context = context;
+        _roleManager = roleManager;
+        _primary = primary;
         _round = new SingleFlight<bool>(VerifyOnceAsync);
     }
 
@@ -47,11 +49,23 @@ internal sealed class PrimaryVerifier
     }
 
     /// <summary>
-    /// Whether this node was the primary within <paramref name="bound"/> and has applied all writes acknowledged
-    /// before. Verifies it if necessary.
+    /// Returns whether this node was the primary within <paramref name="bound"/> and has applied all writes
+    /// acknowledged before. Verifies it if necessary.
     /// </summary>
-    public async ValueTask<bool> IsCurrentAsync(TimeSpan bound) =>
-        _primary.IsReady && (_roleManager.ReadSource.Age(_context.Time) <= bound || await VerifyAsync());
+    public async ValueTask<bool> IsCurrentAsync(TimeSpan bound)
+    {
+        if (!_primary.IsReady)
+        {
+            return false;
+        }
+
+        if (_roleManager.ReadSource.Age(_context.Time) <= bound)
+        {
+            return true;
+        }
+
+        return await VerifyAsync();
+    }
 
     private async Task<bool> VerifyOnceAsync()
     {
@@ -63,20 +77,22 @@ internal sealed class PrimaryVerifier
         }
 
         // A primary that is alone in the in-sync set cannot be deposed without its own store.
-        bool isConfirmed =
-            _primary.OtherMaster.RequiredAcknowledger is not { } peer
-            || await _primary.OtherMaster.ConfirmAsync(view, peer);
+        bool isConfirmed = true;
+        if (_primary.OtherMaster.RequiredAcknowledger is { } peer)
+        {
+            isConfirmed = await _primary.OtherMaster.ConfirmAsync(view, peer);
+        }
+
         if (!isConfirmed || _primary.HasEnded || _primary.View != view)
         {
             return false;
         }
 
-        // Before that, acknowledged writes of earlier primaries may be missing here.
+        // Until the primary is ready, it may not have applied all acknowledged writes of earlier primaries.
         if (_primary.IsReady)
         {
-            _roleManager.SetFreshAsOf(
-                _primary.OtherMaster.RequiredAcknowledger is not null ? sent : FreshnessTimestamp.Always
-            );
+            bool isAlone = _primary.OtherMaster.RequiredAcknowledger is null;
+            _roleManager.SetFreshAsOf(isAlone ? FreshnessTimestamp.Always : sent);
         }
 
         return true;

@@ -2,7 +2,6 @@ using Diststore.Core.Model.Entries;
 using Diststore.Core.Model.Protocol;
 using Diststore.Core.Model.Stores;
 using Diststore.Core.Model.Views;
-using Microsoft.Extensions.Logging;
 
 namespace Diststore.Core.Replication.Primary;
 
@@ -12,7 +11,7 @@ namespace Diststore.Core.Replication.Primary;
 /// <param name="primary">The role, with the log that is replicated.</param>
 internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManager, PrimaryRole primary)
 {
-    // Bytes of one sync page.
+    // The maximum size of one page of a sync.
     private const int SyncPageBytes = 1 << 20;
 
     private PeerLink? _link; // set while batches are sent
@@ -30,8 +29,22 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     public MasterId? RequiredAcknowledger =>
         State is ReplicaState.None or ReplicaState.Syncing ? null : primary.View.Other;
 
-    /// <summary>What it has persisted; -1 if unknown, <see cref="long.MaxValue"/> if not required.</summary>
-    public long Acknowledged => RequiredAcknowledger is null ? long.MaxValue : _link?.Acknowledged ?? -1;
+    /// <summary>
+    /// The last sequence that the other master has persisted; -1 if unknown, <see cref="long.MaxValue"/> if its
+    /// acknowledgement is not required.
+    /// </summary>
+    public long Acknowledged
+    {
+        get
+        {
+            if (RequiredAcknowledger is null)
+            {
+                return long.MaxValue;
+            }
+
+            return _link?.Acknowledged ?? -1;
+        }
+    }
 
     /// <summary>The sequence after which a learner still needs changes. Later tombstones must be kept.</summary>
     public long KeepTombstonesAfter { get; private set; } = long.MaxValue;
@@ -116,13 +129,19 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         _attempt = request.Attempt;
         primary.Writes.Wake();
         StoreState state = context.Store.State;
-        bool continues =
+        bool needsOnlyChanges =
             request.SyncedThrough != LogPosition.Zero
             && request.History == View.History
             && request.SyncedThrough.Sequence >= state.CompactedThrough
             && state.Epochs.Contains(request.SyncedThrough, state.Applied);
-        KeepTombstonesAfter = continues ? request.SyncedThrough.Sequence : state.Applied.Sequence;
-        return new SyncStartReply(continues ? SyncKind.Changes : SyncKind.Full, View);
+        if (needsOnlyChanges)
+        {
+            KeepTombstonesAfter = request.SyncedThrough.Sequence;
+            return new SyncStartReply(SyncKind.Changes, View);
+        }
+
+        KeepTombstonesAfter = state.Applied.Sequence;
+        return new SyncStartReply(SyncKind.Full, View);
     }
 
     /// <summary>Reads a page of a full sync, in key order.</summary>
@@ -130,14 +149,13 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     {
         if (!IsLearnerOfThisView(request.View, request.From))
         {
-            return new SyncPageReply(null, primary.Newest);
+            return new SyncPageReply(Page: null, primary.Newest);
         }
 
         KeepTombstonesAfter = request.After is null ? context.Store.State.Applied.Sequence : request.FirstSequence;
-        KeyPage page = await context.Store.ScanAsync(
-            new KeyScan("", request.After, int.MaxValue, SyncPageBytes, Tombstones: true)
-        );
-        return new SyncPageReply(page, null);
+        var scan = new KeyScan(Prefix: "", request.After, MaxKeys: int.MaxValue, SyncPageBytes, Tombstones: true);
+        KeyPage page = await context.Store.ScanAsync(scan);
+        return new SyncPageReply(page, View: null);
     }
 
     /// <summary>Reads a page of changes.</summary>
@@ -145,19 +163,19 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     {
         if (!IsLearnerOfThisView(request.View, request.From))
         {
-            return new SyncChangesReply(null, false, primary.Newest);
+            return new SyncChangesReply(Page: null, IsCompacted: false, primary.Newest);
         }
 
         if (request.Since < context.Store.State.CompactedThrough)
         {
-            return new SyncChangesReply(null, true, null);
+            return new SyncChangesReply(Page: null, IsCompacted: true, View: null);
         }
 
         KeepTombstonesAfter = request.Since;
         ChangePage page = await context.Store.ReadChangesAsync(request.Since, SyncPageBytes);
         return request.Since < page.CompactedThrough
-            ? new SyncChangesReply(null, true, null)
-            : new SyncChangesReply(page, false, null);
+            ? new SyncChangesReply(Page: null, IsCompacted: true, View: null)
+            : new SyncChangesReply(page, IsCompacted: false, View: null);
     }
 
     /// <summary>
@@ -174,7 +192,7 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
             && primary.Log.Covers(request.Applied.Sequence);
         if (!canStream)
         {
-            return new MasterReply(false, primary.Newest);
+            return new MasterReply(Granted: false, primary.Newest);
         }
 
         TransitionTo(ReplicaState.Streaming);
@@ -184,17 +202,17 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         KeepTombstonesAfter = long.MaxValue;
         _link.StartAt(request.Applied.Sequence);
         AdmitIfCaughtUp();
-        return new MasterReply(true, null);
+        return new MasterReply(Granted: true, View: null);
     }
 
-    /// <summary>Whether batches are still sent to the learner.</summary>
+    /// <summary>True if batches are still sent to the learner.</summary>
     public bool IsStreamingTo(StreamRequest request) =>
         !primary.HasEnded
         && request.View.Epoch == View.Epoch
         && _link?.Peer == request.From
         && request.Attempt == _attempt;
 
-    /// <summary>Whether a link is the one of this view.</summary>
+    /// <summary>True if a link is the one of this view.</summary>
     public bool IsCurrent(PeerLink link) => !primary.HasEnded && link == _link;
 
     /// <summary>Records that the other master has persisted more.</summary>
@@ -208,11 +226,11 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     /// Handles a missing answer or a refusal. Adopts the other master's view if it is higher; otherwise that master is
     /// lost.
     /// </summary>
-    public void OnRefused(PeerLink? link, MasterView? theirs, string reason)
+    public void OnRefused(PeerLink? link, MasterView? peerView, string reason)
     {
-        if (theirs?.Epoch > View.Epoch)
+        if (peerView?.Epoch > View.Epoch)
         {
-            roleManager.Views.Adopt(theirs);
+            roleManager.Views.Adopt(peerView);
         }
         else if (link is not null)
         {
@@ -254,13 +272,16 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
         bool isLegal = (State, next) switch
         {
             (_, ReplicaState.None) => true,
-            (ReplicaState.None, ReplicaState.InSync) => true, // by a new view
-            // (re)starts, or loses its stream.
+            // A new view has the other master in sync.
+            (ReplicaState.None, ReplicaState.InSync) => true,
+            // The learner starts or restarts its sync, or loses its stream.
             (ReplicaState.None or ReplicaState.Syncing or ReplicaState.Streaming, ReplicaState.Syncing) => true,
-            // Requests the stream, perhaps again.
+            // The learner requests the stream, perhaps again.
             (ReplicaState.Syncing or ReplicaState.Streaming, ReplicaState.Streaming) => true,
-            (ReplicaState.Streaming, ReplicaState.Admitting) => true, // has all batches
-            (ReplicaState.InSync or ReplicaState.Admitting, ReplicaState.Dropping) => true, // is lost
+            // The learner has caught up.
+            (ReplicaState.Streaming, ReplicaState.Admitting) => true,
+            // The other master is lost.
+            (ReplicaState.InSync or ReplicaState.Admitting, ReplicaState.Dropping) => true,
             _ => false,
         };
         if (!isLegal)
@@ -335,17 +356,17 @@ internal sealed class ReplicaProgress(NodeContext context, RoleManager roleManag
     private async Task AdmitAsync(MasterView view, MasterId learner)
     {
         await context.Store.RememberCandidateAsync(view.Epoch, learner);
-        await primary.UntilHigherEpochAsync(
+        await primary.AskRegistryUntilNewViewAsync(
             view,
-            () => State == ReplicaState.Admitting,
-            r => r.AddToInSyncAsync(view.Epoch, context.Self, learner, _admissionSequence)
+            isWanted: () => State == ReplicaState.Admitting,
+            registry => registry.AddToInSyncAsync(view.Epoch, context.Self, learner, _admissionSequence)
         );
     }
 
     private Task DropAsync(MasterView view) =>
-        primary.UntilHigherEpochAsync(
+        primary.AskRegistryUntilNewViewAsync(
             view,
-            () => State == ReplicaState.Dropping,
-            r => r.RemoveFromInSyncAsync(view.Epoch, context.Self)
+            isWanted: () => State == ReplicaState.Dropping,
+            registry => registry.RemoveFromInSyncAsync(view.Epoch, context.Self)
         );
 }

@@ -11,7 +11,7 @@ namespace Diststore.Core.Replication.Primary;
 /// <param name="expired">For the expiry sweep: the version to replace, if it is still the newest.</param>
 internal sealed class WaitingWrite(Transaction transaction, NodeInstruments instruments, LogPosition? expired = null)
 {
-    // Without asynchronous continuations: these return to the scheduler anyway.
+    // RunContinuationsAsynchronously is not needed, because each continuation is queued to its scheduler anyway.
     private readonly TaskCompletionSource<WriteReply> _reply = new();
 
     public Transaction Transaction => transaction;
@@ -36,10 +36,7 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
     public int SizeBytes { get; } = transaction.SizeBytes;
 
     /// <summary>The key of its idempotency record; <see langword="null"/> if it has none.</summary>
-    public string? RecordKey { get; } =
-        transaction.IdempotencyToken is not { } token ? null
-        : token.IsShortLived ? InternalKeys.ShortIdempotencyRecord(token.Key)
-        : token.Key;
+    public string? RecordKey { get; } = RecordKeyOf(transaction.IdempotencyToken);
 
     /// <summary>The number of keys that its evaluation reads.</summary>
     public int KeyCount { get; } = transaction.KeyCount;
@@ -54,10 +51,13 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
                 yield return operation.Key;
             }
 
-            // The condition of a run holds for no state of its key.
-            foreach (KeyCondition condition in transaction.Commands is null ? transaction.Conditions : [])
+            // A run has only a placeholder condition that never holds, so the key of that condition is not read.
+            if (transaction.Commands is null)
             {
-                yield return condition.Key;
+                foreach (KeyCondition condition in transaction.Conditions)
+                {
+                    yield return condition.Key;
+                }
             }
 
             foreach (Command command in transaction.Commands ?? [])
@@ -100,8 +100,19 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
     /// </summary>
     public Task<WriteReply> Refuse(WriteOutcome outcome, MasterView? view, string? detail = null)
     {
-        Answer(new WriteReply(Evaluation is { Wrote: true } ? WriteOutcome.Unknown : outcome, default, view, detail));
+        bool isInLog = Evaluation is { Wrote: true };
+        Answer(new WriteReply(isInLog ? WriteOutcome.Unknown : outcome, Version: default, view, detail));
         return Reply;
+    }
+
+    private static string? RecordKeyOf(IdempotencyToken? token)
+    {
+        if (token is null)
+        {
+            return null;
+        }
+
+        return token.IsShortLived ? InternalKeys.ShortIdempotencyRecord(token.Key) : token.Key;
     }
 
     private void Answer(WriteReply reply)
@@ -128,7 +139,7 @@ internal sealed class WaitingWrite(Transaction transaction, NodeInstruments inst
 /// The last version that it wrote, or the end of the log for a transaction without changes.
 /// </param>
 /// <param name="Wrote">Whether it has versions in the log. It may then be committed even if its reply is lost.</param>
-/// <param name="Results">The outcome of each operation, if the version does not say it all.</param>
+/// <param name="Results">The outcome of each operation; null for a single write that returns no number.</param>
 /// <param name="Failed">The indexes of the conditions that do not hold.</param>
 /// <param name="Detail">A text for the caller.</param>
 /// <param name="IsReplay">Whether this is the stored outcome of an earlier request.</param>

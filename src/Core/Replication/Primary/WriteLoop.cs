@@ -10,42 +10,56 @@ namespace Diststore.Core.Replication.Primary;
 
 /// <summary>
 /// Takes each batch of writes through all its steps: evaluate, persist on both masters, apply, answer. Writes that
-/// arrive meanwhile form the next batch. With several under way, each would be smaller and would cost both masters an
-/// fsync. Node scheduler only.
+/// arrive meanwhile form the next batch. Only one batch is in flight, because more batches would be smaller, and each
+/// would cost both masters an fsync. Node scheduler only.
 /// </summary>
 /// <param name="context">The node's services.</param>
 /// <param name="primary">The role, which says whether the loop may order.</param>
 /// <param name="onApplied">Called with each applied batch, before its writes are acknowledged.</param>
 internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action<Batch> onApplied)
 {
-    // Includes expired ones, but not short-lived ones: NodeSettings.ShortIdempotencyMaxBytes limits those.
+    // This limit counts expired records too. NodeSettings.ShortIdempotencyMaxBytes limits the short-lived records.
     private const long MaxIdempotencyRecords = 1_000_000;
 
-    // After evaluating for so long without waiting for the disk, the loop pauses, so that the node can answer pings.
+    // If the loop has evaluated this long without waiting for the disk, it pauses, so that the node can answer pings.
     private static readonly TimeSpan MaxEvaluationTime = TimeSpan.FromMilliseconds(10);
     private static readonly TimeSpan EvaluationPause = TimeSpan.FromMilliseconds(1);
 
     private readonly WriteQueue _queue = new();
     private readonly AsyncCondition _changed = new();
-    private UnderWay? _current;
+    private InFlightBatch? _current;
     private TimeSpan _evaluationTime; // since the loop last waited
 
-    /// <summary>
-    /// Why the loop acknowledges no writes now: a limit of the store, or a batch that takes too long.
-    /// </summary>
-    public PrimaryProblems Problems =>
-        (Limits.IsFull ? PrimaryProblems.QuotaReached : PrimaryProblems.None)
-        | (Limits.IsNearlyFull ? PrimaryProblems.RedisQuotaReached : PrimaryProblems.None)
-        | (
-            Limits.Idempotency.IsFull || Limits.ShortIdempotency.IsFull
-                ? PrimaryProblems.IdempotencyFull
-                : PrimaryProblems.None
-        )
-        | (
-            _current is { } current && context.Time.GetElapsedTime(current.BeganAt) > context.Settings.StallLimit
-                ? PrimaryProblems.Stalled
-                : PrimaryProblems.None
-        );
+    /// <summary>The reasons why the loop refuses or delays writes: limits of the store, or a stalled batch.</summary>
+    public PrimaryProblems Problems
+    {
+        get
+        {
+            WriteLimits limits = Limits;
+            PrimaryProblems problems = PrimaryProblems.None;
+            if (limits.IsFull)
+            {
+                problems |= PrimaryProblems.QuotaReached;
+            }
+
+            if (limits.IsNearlyFull)
+            {
+                problems |= PrimaryProblems.RedisQuotaReached;
+            }
+
+            if (limits.Idempotency.IsFull || limits.ShortIdempotency.IsFull)
+            {
+                problems |= PrimaryProblems.IdempotencyFull;
+            }
+
+            if (_current is { } current && context.Time.GetElapsedTime(current.BeganAt) > context.Settings.StallLimit)
+            {
+                problems |= PrimaryProblems.Stalled;
+            }
+
+            return problems;
+        }
+    }
 
     private WriteLimits Limits
     {
@@ -53,19 +67,21 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         {
             StoreState state = context.Store.State;
             long quota = context.Settings.DataMaxBytes > 0 ? context.Settings.DataMaxBytes : long.MaxValue;
-            (long records, long maxRecords) = (state.ShortIdempotencySize, context.Settings.ShortIdempotencyMaxBytes);
+            long maxShortBytes = context.Settings.ShortIdempotencyMaxBytes;
+            var idempotency = new IdempotencyLimits(
+                IsFull: state.Idempotency.Count >= MaxIdempotencyRecords,
+                state.Idempotency.ExpiredThrough
+            );
+            var shortIdempotency = new IdempotencyLimits(
+                IsFull: state.ShortIdempotencySize >= maxShortBytes,
+                state.ShortIdempotency.ExpiredThrough,
+                IsHalfFull: state.ShortIdempotencySize >= maxShortBytes / 2
+            );
             return new WriteLimits(
-                state.LiveBytes >= quota,
-                new IdempotencyLimits(
-                    state.Idempotency.Count >= MaxIdempotencyRecords,
-                    state.Idempotency.ExpiredThrough
-                ),
-                new IdempotencyLimits(
-                    records >= maxRecords,
-                    state.ShortIdempotency.ExpiredThrough,
-                    records >= maxRecords / 2
-                ),
-                state.LiveBytes >= quota - (quota / 10)
+                IsFull: state.LiveBytes >= quota,
+                idempotency,
+                shortIdempotency,
+                IsNearlyFull: state.LiveBytes >= quota - (quota / 10)
             );
         }
     }
@@ -79,9 +95,12 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
             Cancellation = cancellationToken,
             Trace = RequestTrace.Current is { } span ? new WriteTrace(span.Context, context.Time.GetUtcNow()) : null,
         };
-        return request.Epoch == primary.View.Epoch
-            ? EnqueueAsync(write)
-            : write.Refuse(WriteOutcome.NotPrimary, primary.Newest);
+        if (request.Epoch != primary.View.Epoch)
+        {
+            return write.Refuse(WriteOutcome.NotPrimary, primary.Newest);
+        }
+
+        return EnqueueAsync(write);
     }
 
     /// <summary>Adds a write to the queue and returns its reply. If that is not possible, refuses it at once.</summary>
@@ -131,7 +150,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
     {
         foreach (Batch batch in context.Store.State.Pending)
         {
-            _current = new UnderWay([], context.Time.GetTimestamp());
+            _current = new InFlightBatch(Writes: [], context.Time.GetTimestamp());
             await CommitAsync(batch);
         }
 
@@ -149,15 +168,19 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
                 _evaluationTime = TimeSpan.Zero;
                 await context.Delay(EvaluationPause);
             }
-            else if (TakeAwaitedWrites() is { Count: > 0 } writes)
+            else
             {
-                await WriteBatchAsync(writes);
+                List<WaitingWrite> writes = TakeAwaitedWrites();
+                if (writes.Count > 0)
+                {
+                    await WriteBatchAsync(writes);
+                }
             }
         }
     }
 
     /// <summary>
-    /// Answers all writes when the primary can do no more. Writes that added nothing to the log get
+    /// Answers all waiting writes, because the primary cannot complete them. Writes that added nothing to the log get
     /// <paramref name="outcome"/>. The outcome of the others is unknown.
     /// </summary>
     public void FailAll(string reason, WriteOutcome outcome)
@@ -206,11 +229,8 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         // append.
         if (!primary.CanAcknowledgeWrites)
         {
-            Refuse(
-                writes,
-                primary.MayOrder ? WriteOutcome.Unavailable : WriteOutcome.NotPrimary,
-                primary.AcknowledgementRefusal
-            );
+            WriteOutcome outcome = primary.MayOrder ? WriteOutcome.Unavailable : WriteOutcome.NotPrimary;
+            Refuse(writes, outcome, primary.AcknowledgementRefusal);
             return;
         }
 
@@ -227,38 +247,36 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         };
         long began = context.Time.GetTimestamp();
         int taken = 0;
-        for (; taken < fitting && !builder.IsFull; taken++)
+        while (taken < fitting && !builder.IsFull)
         {
             writes[taken].Evaluation = builder.Evaluate(writes[taken]);
+            taken++;
         }
 
         _evaluationTime += context.Time.GetElapsedTime(began);
-        _queue.PutBack(writes[taken..]); // not earlier: after the end of the role they would get no answer
+
+        // This must follow the check above. If the role had ended, writes in the queue would never get an answer.
+        _queue.PutBack(writes[taken..]);
         writes = writes[..taken];
         Batch? batch = builder.ToBatch();
-        if (batch is not null)
-        {
-            _current = new UnderWay(writes, context.Time.GetTimestamp(), BatchTrace.Start(context, writes));
-            _evaluationTime = TimeSpan.Zero;
-            await PersistAsync(batch);
-            await CommitAsync(batch);
-            if (_current is null)
-            {
-                return; // FailAll has answered the writes
-            }
-
-            _current = null;
-        }
-
-        // Without a batch, nothing has shown that this node is still the primary.
         if (batch is null)
         {
+            // No batch is replicated, so the other master must confirm separately that this node is the primary.
             context.RunInBackground(VerifyAndAnswerAsync(writes));
+            return;
         }
-        else
+
+        _current = new InFlightBatch(writes, context.Time.GetTimestamp(), BatchTrace.Start(context, writes));
+        _evaluationTime = TimeSpan.Zero;
+        await PersistAsync(batch);
+        await CommitAsync(batch);
+        if (_current is null)
         {
-            Answer(writes);
+            return; // FailAll has answered the writes
         }
+
+        _current = null;
+        Answer(writes);
     }
 
     private async Task PersistAsync(Batch batch)
@@ -267,7 +285,8 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         context.Instruments.BatchOrdered();
         ValueTask<AppendResult> append = context.Store.AppendAsync(primary.View.Epoch, batch);
         primary.OtherMaster.Wake(); // both masters persist the batch at the same time
-        if (await append is { Status: not AppendStatus.Persisted } result)
+        AppendResult result = await append;
+        if (result.Status != AppendStatus.Persisted)
         {
             // The batch was queued before any higher epoch, so the store should have accepted it.
             throw new StoreFailedException(
@@ -278,7 +297,7 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         _current?.Trace?.OnPersisted();
     }
 
-    // Waits until all required masters have persisted a batch that is in this store. It is committed then, and applied.
+    // Waits until the required acknowledger has persisted a batch that this store has. Then applies the batch.
     private async Task CommitAsync(Batch batch)
     {
         while (!primary.HasEnded && !IsPersistedByOther(batch.Last))
@@ -336,5 +355,5 @@ internal sealed class WriteLoop(NodeContext context, PrimaryRole primary, Action
         writes.ForEach(write => write.Refuse(outcome, primary.Newest, reason));
 
     // A batch that is in the log and not applied yet, with the writes that wait for it.
-    private sealed record UnderWay(List<WaitingWrite> Writes, long BeganAt, BatchTrace? Trace = null);
+    private sealed record InFlightBatch(List<WaitingWrite> Writes, long BeganAt, BatchTrace? Trace = null);
 }

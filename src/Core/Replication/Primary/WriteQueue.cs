@@ -2,57 +2,64 @@ using Diststore.Core.Model.Entries;
 
 namespace Diststore.Core.Replication.Primary;
 
-/// <summary>Writes that wait to be ordered, in two lines: short ones and long ones. Node scheduler only.</summary>
+/// <summary>Writes that wait to be ordered, in two queues: short writes and long ones. Node scheduler only.</summary>
 /// <remarks>
-/// A batch has short writes and any long ones that still fit, or it begins with a long one. These kinds alternate while
-/// both lines have writes. A short write therefore waits for at most one long one.
+/// A batch takes short writes first, then the long ones that still fit. If no long write fits, the next batch begins
+/// with one. So a short write waits for at most one long write, and long writes do not starve.
 /// </remarks>
 internal sealed class WriteQueue
 {
-    /// <summary>Limit of waiting writes.</summary>
+    /// <summary>The maximum number of waiting writes.</summary>
     public const int MaxWrites = 8192;
 
-    /// <summary>Limit of the bytes of waiting writes.</summary>
+    /// <summary>The maximum size of all waiting writes.</summary>
     public const long MaxBytes = 64L << 20;
 
-    /// <summary>Limit of the bytes of waiting long writes. The rest is reserved for short ones.</summary>
+    /// <summary>The maximum size of the waiting long writes. The rest is reserved for short ones.</summary>
     public const long MaxLongBytes = MaxBytes / 4 * 3;
 
-    /// <summary>Bytes of one batch. Only its first write may exceed this.</summary>
+    /// <summary>The maximum size of one batch. Only its first write may exceed it.</summary>
     public const int MaxBatchBytes = 1 << 20;
 
-    /// <summary>Keys that one batch reads. Only its first write may exceed this.</summary>
+    /// <summary>The maximum number of keys that one batch reads. Only its first write may exceed it.</summary>
     public const int MaxBatchKeys = 1024;
 
-    private readonly Queue<WaitingWrite> _putBack = new(); // next in line; not counted in the limits
+    private readonly Queue<WaitingWrite> _putBack = new(); // these form the next batch; the limits do not count them
     private readonly Queue<WaitingWrite> _short = new();
     private readonly Queue<WaitingWrite> _long = new();
     private long _shortBytes;
     private long _longBytes;
     private bool _longIsNext;
 
-    /// <summary>Whether no write is waiting.</summary>
+    /// <summary>True if no write is waiting.</summary>
     public bool IsEmpty => _putBack.Count + _short.Count + _long.Count == 0;
 
     /// <summary>Adds a write. Returns false if the queue is full.</summary>
     public bool TryAdd(WaitingWrite write)
     {
-        bool isLong = write.SizeBytes > Write.LongBytes;
-        if (
-            _short.Count + _long.Count >= MaxWrites
-            || _shortBytes + _longBytes + write.SizeBytes > MaxBytes
-            || (isLong && _longBytes + write.SizeBytes > MaxLongBytes)
-        )
+        if (_short.Count + _long.Count >= MaxWrites || _shortBytes + _longBytes + write.SizeBytes > MaxBytes)
         {
             return false;
         }
 
-        (isLong ? _long : _short).Enqueue(write);
-        (isLong ? ref _longBytes : ref _shortBytes) += write.SizeBytes;
+        if (write.SizeBytes <= Write.LongBytes)
+        {
+            _short.Enqueue(write);
+            _shortBytes += write.SizeBytes;
+            return true;
+        }
+
+        if (_longBytes + write.SizeBytes > MaxLongBytes)
+        {
+            return false;
+        }
+
+        _long.Enqueue(write);
+        _longBytes += write.SizeBytes;
         return true;
     }
 
-    /// <summary>Returns writes that did not fit into their batch. They form the next one.</summary>
+    /// <summary>Puts back writes that did not fit into their batch. They form the next one.</summary>
     public void PutBack(IEnumerable<WaitingWrite> writes)
     {
         foreach (WaitingWrite write in writes)
@@ -71,21 +78,16 @@ internal sealed class WriteQueue
             return batch;
         }
 
-        var taken = new Taken();
+        var size = new BatchSize();
+        int longWrites = 0;
         if (_longIsNext || _short.Count == 0)
         {
-            Take(_long, ref _longBytes, batch, ref taken);
+            longWrites += Take(_long, ref _longBytes, batch, ref size, maxWrites: 1);
         }
 
-        int longOnes = batch.Count;
-        while (Take(_short, ref _shortBytes, batch, ref taken)) { }
-
-        while (Take(_long, ref _longBytes, batch, ref taken))
-        {
-            longOnes++;
-        }
-
-        _longIsNext = longOnes == 0 && _long.Count > 0;
+        Take(_short, ref _shortBytes, batch, ref size);
+        longWrites += Take(_long, ref _longBytes, batch, ref size);
+        _longIsNext = longWrites == 0 && _long.Count > 0;
         return batch;
     }
 
@@ -96,30 +98,39 @@ internal sealed class WriteQueue
         _putBack.Clear();
         _short.Clear();
         _long.Clear();
-        _shortBytes = _longBytes = 0;
+        _shortBytes = 0;
+        _longBytes = 0;
         return all;
     }
 
-    private static bool Take(Queue<WaitingWrite> line, ref long lineBytes, List<WaitingWrite> batch, ref Taken taken)
+    // Moves writes from a queue to the batch while they fit, and returns their number. A batch's first write always
+    // fits.
+    private static int Take(
+        Queue<WaitingWrite> queue,
+        ref long queueBytes,
+        List<WaitingWrite> batch,
+        ref BatchSize size,
+        int maxWrites = int.MaxValue
+    )
     {
-        if (
-            !line.TryPeek(out WaitingWrite? next)
-            || (
-                batch.Count > 0
-                && (taken.Bytes + next.SizeBytes > MaxBatchBytes || taken.Keys + next.KeyCount > MaxBatchKeys)
-            )
-        )
+        int taken = 0;
+        while (taken < maxWrites && queue.TryPeek(out WaitingWrite? next))
         {
-            return false;
+            var grown = new BatchSize(size.Bytes + next.SizeBytes, size.Keys + next.KeyCount);
+            bool exceedsLimits = grown.Bytes > MaxBatchBytes || grown.Keys > MaxBatchKeys;
+            if (exceedsLimits && batch.Count > 0)
+            {
+                break;
+            }
+
+            batch.Add(queue.Dequeue());
+            queueBytes -= next.SizeBytes;
+            size = grown;
+            taken++;
         }
 
-        line.Dequeue();
-        lineBytes -= next.SizeBytes;
-        taken = new Taken(taken.Bytes + next.SizeBytes, taken.Keys + next.KeyCount);
-        batch.Add(next);
-        return true;
+        return taken;
     }
 
-    // The size of the batch that is being taken.
-    private readonly record struct Taken(long Bytes, int Keys);
+    private readonly record struct BatchSize(long Bytes, int Keys);
 }

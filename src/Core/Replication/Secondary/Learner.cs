@@ -30,11 +30,11 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     public LearnerReport Report => new(_pagesTaken, _wasFullySynced, _isFullSync, IsStreaming);
 
     /// <summary>
-    /// The same progress in numbers, for operators. Thread-safe: a number may be a moment older than another one.
+    /// The same progress in numbers, for operators. Thread-safe, but the numbers are not read atomically.
     /// </summary>
     public SyncProgress Progress => new(_isFullSync, EntriesTaken, _changesThrough, Age, _wasFullySynced);
 
-    /// <summary>Whether the learner is fully synced and accepts new batches.</summary>
+    /// <summary>True if the learner is fully synced and accepts new batches.</summary>
     public bool IsStreaming { get; private set; }
 
     /// <summary>The time since the first attempt under this view.</summary>
@@ -67,23 +67,25 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
     // Returns the applied position, or null if the sync has to start again.
     private async Task<LogPosition?> SyncAsync()
     {
-        // The sync replaces what this store has.
+        // The sync overwrites this store, so first check that it has no acknowledged writes that the primary lacks.
         if (!await roleManager.LostWrites.CheckAsync(view))
         {
             return null;
         }
 
         StoreState state = context.Store.State;
-        var request = new SyncStartRequest(view, context.Self, state.History, state.SyncPosition, ++_attempt);
-        SyncStartReply? reply = await AskAsync(p => p.StartSyncAsync(request));
+        _attempt++;
+        var request = new SyncStartRequest(view, context.Self, state.History, state.SyncPosition, _attempt);
+        SyncStartReply? reply = await AskAsync(primary => primary.StartSyncAsync(request));
         if (reply is null || reply.Kind == SyncKind.Refused)
         {
-            Observe(reply?.View);
+            AdoptIfAny(reply?.View);
             return null;
         }
 
         _isFullSync = reply.Kind == SyncKind.Full;
-        if (_restarts.OnFailure($"{reply.Kind}"))
+        bool shouldLog = _restarts.OnFailure($"{reply.Kind}"); // false if the last attempt was of the same kind
+        if (shouldLog)
         {
             context.Log.Syncing(view.Primary, reply.Kind, state.SyncPosition);
             context.Events.Syncing(view.Primary.Name, reply.Kind);
@@ -94,11 +96,21 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
             return null;
         }
 
-        long? since = _isFullSync ? await PullPagesAsync() : state.SyncPosition.Sequence;
-        return since is { } from && await PullChangesAsync(from) ? context.Store.State.Applied : null;
+        long? since = state.SyncPosition.Sequence;
+        if (_isFullSync)
+        {
+            since = await PullPagesAsync();
+        }
+
+        if (since is null || !await PullChangesAsync(since.Value))
+        {
+            return null;
+        }
+
+        return context.Store.State.Applied;
     }
 
-    // Pulls all entries in key order. Returns the sequence from which the changes meanwhile have to be pulled.
+    // Pulls all entries in key order. Returns the sequence after which changes must be pulled next, or null on failure.
     // The next page is requested while the store writes the current one.
     private async Task<long?> PullPagesAsync()
     {
@@ -108,16 +120,15 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
             SyncPageReply? reply = await request;
             if (reply?.Page is not { } page)
             {
-                Observe(reply?.View);
+                AdoptIfAny(reply?.View);
                 return null;
             }
 
             SyncCursor? cursor = context.Store.State.Cursor;
             if (page.HasMore)
             {
-                request = RequestPageAsync(
-                    new SyncCursor(page.Entries[^1].Key, cursor?.FirstSequence ?? page.Applied.Sequence)
-                );
+                long firstSequence = cursor?.FirstSequence ?? page.Applied.Sequence;
+                request = RequestPageAsync(new SyncCursor(page.Entries[^1].Key, firstSequence));
             }
 
             if (!await WritePageAsync(cursor?.After, page))
@@ -174,7 +185,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
 
             if (reply.Page is not { } page)
             {
-                Observe(reply.View);
+                AdoptIfAny(reply.View);
                 return false;
             }
 
@@ -204,43 +215,49 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
         return false;
     }
 
-    // Receives new batches until the primary stops to send them or a newer view is known.
+    // Receives new batches until the primary stops sending them or a newer view is known.
     private async Task StreamAsync(LogPosition applied)
     {
         // The first batches may arrive before the reply.
         IsStreaming = true;
         var request = new StreamRequest(view, context.Self, applied, _attempt);
-        MasterReply? reply = await AskAsync(p => p.StartStreamAsync(request));
+        MasterReply? reply = await AskAsync(primary => primary.StartStreamAsync(request));
         if (reply is not { Granted: true })
         {
-            Observe(reply?.View);
+            AdoptIfAny(reply?.View);
             return;
         }
 
         context.Log.Synced(view.Primary, applied);
-        roleManager.Scrubber.Request(); // the last pass has not read what came with the sync
+        roleManager.Scrubber.Request(); // no scrub has checked the synced data yet
         _restarts.OnSuccess();
         while (IsWanted)
         {
             await context.Delay(context.Settings.ReplyTimeout);
-            MasterReply? check = IsWanted ? await AskAsync(p => p.CheckStreamAsync(request)) : null;
+            if (!IsWanted)
+            {
+                return;
+            }
+
+            MasterReply? check = await AskAsync(primary => primary.CheckStreamAsync(request));
             if (check is { Granted: false })
             {
-                Observe(check.View);
+                AdoptIfAny(check.View);
                 return;
             }
         }
     }
 
-    private Task<SyncPageReply?> RequestPageAsync(SyncCursor? cursor) =>
-        AskAsync(p =>
-            p.ReadPageAsync(new SyncPageRequest(view, context.Self, cursor?.After, cursor?.FirstSequence ?? 0))
-        );
+    private Task<SyncPageReply?> RequestPageAsync(SyncCursor? cursor)
+    {
+        var request = new SyncPageRequest(view, context.Self, cursor?.After, cursor?.FirstSequence ?? 0);
+        return AskAsync(primary => primary.ReadPageAsync(request));
+    }
 
     private Task<SyncChangesReply?> RequestChangesAsync(long since) =>
-        AskAsync(p => p.ReadSyncChangesAsync(new SyncChangesRequest(view, context.Self, since)));
+        AskAsync(primary => primary.ReadSyncChangesAsync(new SyncChangesRequest(view, context.Self, since)));
 
-    // Never through a relay: a learner that the primary cannot reach must not join the in-sync set.
+    // Calls the primary without a relay, because a learner that the primary cannot reach must not join the in-sync set.
     private Task<T?> AskAsync<T>(Func<IPeer, Task<T>> call)
         where T : class =>
         context.CallAsync(
@@ -249,7 +266,7 @@ internal sealed class Learner(NodeContext context, RoleManager roleManager, Mast
             context.Settings.ReplyTimeout
         );
 
-    private void Observe(MasterView? newer)
+    private void AdoptIfAny(MasterView? newer)
     {
         if (newer is not null)
         {

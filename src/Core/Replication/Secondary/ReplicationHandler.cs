@@ -25,14 +25,17 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
             return RefusedBatch();
         }
 
-        // The store applies the earlier batches while the reply is on its way.
-        ValueTask<AppendResult> append = request.Batch is null
-            ? default
-            : context.Store.AppendAsync(request.View.Epoch, request.Batch);
+        if (request.Batch is null)
+        {
+            context.RunInBackground(ApplyAsync(request.View, request.Commit, request.Digest));
+            return new ReplicateReply(request.Commit);
+        }
+
+        // The append is queued first, so that the reply does not wait until the earlier batches are applied.
+        ValueTask<AppendResult> append = context.Store.AppendAsync(request.View.Epoch, request.Batch);
         context.RunInBackground(ApplyAsync(request.View, request.Commit, request.Digest));
-        return request.Batch is null ? new ReplicateReply(request.Commit)
-            : (await append).Status == AppendStatus.Persisted ? new ReplicateReply(request.Batch.Last)
-            : RefusedBatch();
+        AppendResult result = await append;
+        return result.Status == AppendStatus.Persisted ? new ReplicateReply(request.Batch.Last) : RefusedBatch();
     }
 
     /// <summary>Drops pending batches that are not in the primary's log, and returns the end of this log.</summary>
@@ -43,31 +46,40 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
             return RefusedBatch();
         }
 
-        return await context.Store.AlignAsync(request.View.Epoch, request.Epochs, request.End)
-            ? new ReplicateReply(context.Store.State.Last)
-            : RefusedBatch();
+        bool isAligned = await context.Store.AlignAsync(request.View.Epoch, request.Epochs, request.End);
+        return isAligned ? new ReplicateReply(context.Store.State.Last) : RefusedBatch();
     }
 
     /// <summary>
-    /// Applies the log through an acknowledged write of this node's own client, which may read it next. The commit
-    /// position arrives only with the next batch.
+    /// Applies the log through an acknowledged write of this node's own client, which may read it next. Otherwise this
+    /// node would learn only with the next batch that the write is committed.
     /// </summary>
-    public Task OnAcknowledgedAsync(LogPosition write) =>
-        roleManager.Views.Active is { } view
-        && context.Store.State.Pending.Find(batch => batch.First <= write && write <= batch.Last) is { } batch
-            ? ApplyAsync(view, batch.Last)
-            : Task.CompletedTask;
+    public Task OnAcknowledgedAsync(LogPosition write)
+    {
+        if (roleManager.Views.Active is not { } view)
+        {
+            return Task.CompletedTask;
+        }
+
+        Batch? pending = context.Store.State.Pending.Find(batch => batch.First <= write && write <= batch.Last);
+        return pending is null ? Task.CompletedTask : ApplyAsync(view, pending.Last);
+    }
 
     /// <summary>Confirms that this node knows no newer epoch than the primary's.</summary>
-    public async Task<MasterReply> ConfirmAsync(ConfirmRequest request) =>
-        await AdoptAndCheckAsync(request.View, request.To) && AcceptsBatches()
-            ? new MasterReply(true, null)
-            : new MasterReply(false, roleManager.Views.Newest);
+    public async Task<MasterReply> ConfirmAsync(ConfirmRequest request)
+    {
+        if (!await AdoptAndCheckAsync(request.View, request.To) || !AcceptsBatches())
+        {
+            return new MasterReply(Granted: false, roleManager.Views.Newest);
+        }
+
+        return new MasterReply(Granted: true, View: null);
+    }
 
     /// <summary>
     /// Applies what the primary's reply to a poll shows as committed. This master's data is then current as of the time
     /// at which the poll was <paramref name="sent"/>, less the age in the reply. Returns <see langword="false"/> if the
-    /// reply is of another epoch or misses batches here.
+    /// reply is of another epoch, or if this store lacks committed batches.
     /// </summary>
     public async Task<bool> OnInvalidationsAsync(MasterView view, InvalidationReply reply, FreshnessTimestamp sent)
     {
@@ -76,17 +88,18 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
             return false;
         }
 
-        (LogPosition committed, TimeSpan age) = (reply.Page!.Through, reply.Page.Age);
+        LogPosition committed = reply.Page!.Through;
         await ApplyAsync(view, committed);
         bool isCurrent =
             roleManager.Views.IsActiveIn(view) && context.Store.State.Applied.Sequence >= committed.Sequence;
         if (isCurrent)
         {
             roleManager.ExtendChangesTo(committed);
-            roleManager.SetFreshAsOf(
-                sent.Minus(age, context.Time),
-                reply.PrimaryClock is { } clock ? new PrimaryClockEstimate(clock, sent) : null
-            );
+            FreshnessTimestamp currentAsOf = sent.Minus(reply.Page.Age, context.Time);
+            PrimaryClockEstimate? estimate = reply.PrimaryClock is { } clock
+                ? new PrimaryClockEstimate(clock, sent)
+                : null;
+            roleManager.SetFreshAsOf(currentAsOf, estimate);
         }
 
         return isCurrent;
@@ -107,12 +120,15 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
     private bool AcceptsBatches() =>
         context.Store.State.IsFullySynced && (roleManager.Role == NodeRole.Secondary || roleManager.IsStreaming);
 
-    // Serialized. When this completes, all batches that the store has applied are among the recent changes.
-    private Task ApplyAsync(MasterView view, LogPosition commit, AppliedDigest digest = default) =>
-        _applying = ApplyAsync(_applying, view, commit, digest);
+    // Calls run one after the other. So when one completes, RoleManager.Changes has every batch that the store applied.
+    private Task ApplyAsync(MasterView view, LogPosition commit, AppliedDigest digest = default)
+    {
+        _applying = ApplyAfterAsync(_applying, view, commit, digest);
+        return _applying;
+    }
 
-    // Ignores the commit position of another epoch: it may belong to another log.
-    private async Task ApplyAsync(Task previous, MasterView view, LogPosition commit, AppliedDigest digest)
+    // Ignores the committed position of another epoch, because it may belong to another log.
+    private async Task ApplyAfterAsync(Task previous, MasterView view, LogPosition commit, AppliedDigest digest)
     {
         await previous.ConfigureAwait(
             ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
@@ -127,14 +143,19 @@ internal sealed class ReplicationHandler(NodeContext context, RoleManager roleMa
         {
             ImmutableList<Batch> pending = state.Pending;
             state = await context.Store.ApplyAsync(commit);
-            pending
-                .TakeWhile(batch => batch.Last.Sequence <= state.Applied.Sequence)
-                .ToList()
-                .ForEach(roleManager.OnApplied);
+            foreach (Batch batch in pending)
+            {
+                if (batch.Last.Sequence > state.Applied.Sequence)
+                {
+                    break;
+                }
+
+                roleManager.OnApplied(batch);
+            }
         }
 
         roleManager.Scrubber.Compare(digest, state);
     }
 
-    private ReplicateReply RefusedBatch() => new(null, roleManager.Views.Newest);
+    private ReplicateReply RefusedBatch() => new(Persisted: null, roleManager.Views.Newest);
 }

@@ -7,53 +7,63 @@ using Diststore.Core.Model.Views;
 namespace Diststore.Core.Replication.Secondary;
 
 /// <summary>
-/// Scrubs this node's store in the background, and compares its digest with the primary's. If another master is whole,
-/// gives up a store that is not, and deletes damaged stores that the node has kept. Node scheduler only, except for
-/// members that are marked as thread-safe.
+/// Scrubs this node's store in the background, and compares its digest with the primary's. Once another master is known
+/// to be intact, this node gives up its store if that is damaged, and deletes its damaged quarantined stores. Node
+/// scheduler only, except for members that are marked as thread-safe.
 /// </summary>
 internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
 {
-    // The part of one core's time that a pass takes. Ten million short entries then take about a quarter of an hour.
-    private const double Share = 0.01;
+    // The fraction of one core's time that a pass uses. Ten million short entries then take about 15 minutes.
+    private const double CpuShare = 0.01;
 
-    // Steps take a few milliseconds, and less in a small store. Without this pause, that would wake up the process
-    // often.
+    // The minimum pause between two steps. Steps in a small store are so short that they would wake the process often.
     private static readonly TimeSpan MinPause = TimeSpan.FromMilliseconds(100);
 
-    // From the end of a pass to the next one. A fault is then found before the second master is likely to have one too.
+    // The time between two passes. It is short enough to find damage before the other master is likely damaged too.
     private static readonly TimeSpan Period = TimeSpan.FromDays(1);
 
-    // Between two looks at what is due. The first pass begins after it, because a new process needs the disk for other
-    // work.
+    // The time between two checks for due work. The first pass also waits this long, because a new process needs the
+    // disk for other work.
     private static readonly TimeSpan CheckPause = TimeSpan.FromMinutes(1);
 
     private bool _isRequested;
-    private LogPosition? _inSyncAt; // where this node first saw that it is in sync, while it keeps a damaged store
-    private volatile Pass? _last;
-    private volatile bool _differs; // from the primary, at an equal position
+
+    // The applied position at which this node first found itself in sync while it had a damaged quarantined store.
+    private LogPosition? _inSyncAt;
+    private volatile Pass? _lastPass;
+    private volatile bool _differsFromPrimary;
 
     /// <summary>
-    /// The applied position at which the last complete pass found the store whole; zero if it did not, or for data that
-    /// no pass has read. Thread-safe.
+    /// The applied position at which the last complete pass found the store intact. Zero if it found damage, or if no
+    /// pass has read the current data. Thread-safe.
     /// </summary>
-    public LogPosition VerifiedThrough =>
-        _last is { Result: { Difference: null } whole } pass
-        && context.Store.State is { IsFullySynced: true } state
-        && state.History == pass.History
-            ? whole.Applied
-            : LogPosition.Zero;
+    public LogPosition VerifiedThrough
+    {
+        get
+        {
+            Pass? pass = _lastPass;
+            if (pass is null || pass.Result.Difference is not null)
+            {
+                return LogPosition.Zero;
+            }
+
+            StoreState state = context.Store.State;
+            return state.IsFullySynced && state.History == pass.History ? pass.Result.Applied : LogPosition.Zero;
+        }
+    }
 
     /// <summary>The differences that an operator should know about. Thread-safe.</summary>
     public IEnumerable<string> Warnings
     {
         get
         {
-            if (_last?.Result.Difference is { } difference)
+            if (_lastPass?.Result.Difference is { } difference)
             {
-                yield return $"its store is not whole: {difference}; it syncs again as soon as a scrub finds another master in sync whole";
+                yield return $"its store is not intact: {difference}; "
+                    + "it syncs again as soon as a scrub finds another master in sync intact";
             }
 
-            if (_differs && roleManager.Role is NodeRole.Secondary or NodeRole.Learner)
+            if (_differsFromPrimary && roleManager.Role is (NodeRole.Secondary or NodeRole.Learner))
             {
                 yield return "its data differs from the primary's; a scrub of both shows which one is wrong";
             }
@@ -77,11 +87,11 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
             }
             else
             {
-                context.Log.Whole(result.Applied, context.Time.GetElapsedTime(startedAt));
+                context.Log.Intact(result.Applied, context.Time.GetElapsedTime(startedAt));
             }
 
-            _last = new Pass(result, history);
-            await UntilNextAsync(result.Difference);
+            _lastPass = new Pass(result, history);
+            await WaitForNextPassAsync(result.Difference);
         }
     }
 
@@ -100,9 +110,9 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
             return;
         }
 
-        bool differed = _differs;
-        _differs = primary.Digest != mine.Digest;
-        if (_differs && !differed && roleManager.Views.Active is { } view)
+        bool differedBefore = _differsFromPrimary;
+        _differsFromPrimary = primary.Digest != mine.Digest;
+        if (_differsFromPrimary && !differedBefore && roleManager.Views.Active is { } view)
         {
             context.Log.Differs(view.Primary.Name, mine.Position);
             context.Events.Differs(view.Primary.Name);
@@ -117,19 +127,21 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
     internal static async Task<ScrubResult> ScrubAsync(IStore store, TimeProvider time, Func<TimeSpan, Task> delay)
     {
         ScrubResult? result = null;
-        for (bool restart = true; result is null; restart = false)
+        bool isFirstStep = true;
+        while (result is null)
         {
             long startedAt = time.GetTimestamp();
-            result = await store.ScrubAsync(restart);
-            TimeSpan pause = time.GetElapsedTime(startedAt) * ((1 / Share) - 1);
+            result = await store.ScrubAsync(isFirstStep);
+            isFirstStep = false;
+            TimeSpan pause = time.GetElapsedTime(startedAt) * ((1 / CpuShare) - 1);
             await delay(pause > MinPause ? pause : MinPause);
         }
 
         return result;
     }
 
-    // Waits for the next pass. Meanwhile a store that is not whole is replaced, if a whole one exists.
-    private async Task UntilNextAsync(string? difference)
+    // If the last pass found a difference, this node gives up its store as soon as another master is intact.
+    private async Task WaitForNextPassAsync(string? difference)
     {
         long passedAt = context.Time.GetTimestamp();
         while (!_isRequested && context.Time.GetElapsedTime(passedAt) < Period)
@@ -144,20 +156,18 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
         }
     }
 
-    // A damaged store is needed until this node is in sync again, and a later pass of another master has found all data
-    // whole. If an operator has forced an election since then, the data may be incomplete everywhere.
+    // A damaged quarantined store is needed until this node is in sync again, and a later pass has found another master
+    // intact. A store of another history stays: after a forced election, the masters may lack some of its data.
     private async Task DeleteDamagedStoresAsync()
     {
         Guid history = context.Store.State.History;
-        QuarantinedStore[] damaged =
-            history == Guid.Empty
-                ? []
-                :
-                [
-                    .. context.Quarantine.All.Where(store =>
-                        store.Reason == QuarantineReason.Damaged && store.History == history
-                    ),
-                ];
+        QuarantinedStore[] damaged = [];
+        if (history != Guid.Empty)
+        {
+            IEnumerable<QuarantinedStore> all = context.Quarantine.All;
+            damaged = [.. all.Where(store => store.Reason == QuarantineReason.Damaged && store.History == history)];
+        }
+
         if (damaged.Length == 0 || roleManager.Role is not (NodeRole.Primary or NodeRole.Secondary))
         {
             _inSyncAt = null;
@@ -175,25 +185,28 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
         }
     }
 
-    // Returns another in-sync master that its own last pass found whole, with writes after that position.
+    // Returns another in-sync master whose last pass found its store intact at a position beyond the given one.
     private async Task<MasterId?> FindIntactMasterAsync(LogPosition after = default)
     {
         MasterView? view = roleManager.Views.Active;
         foreach (MasterId master in view?.InSyncSet ?? [])
         {
-            if (
-                master.StoreId != context.Self.StoreId
-                && view!.History == context.Store.State.History
-                && await context.CallAsync(
-                    master.Name,
-                    static peer => peer.PingAsync(write: false),
-                    context.Settings.ReplyTimeout
-                )
-                    is { } other
-                && other.Id == master
-                && !other.IsLeaving
-                && other.VerifiedThrough > after
-            )
+            if (master.StoreId == context.Self.StoreId || view!.History != context.Store.State.History)
+            {
+                continue;
+            }
+
+            PingReply? reply = await context.CallAsync(
+                master.Name,
+                static peer => peer.PingAsync(write: false),
+                context.Settings.ReplyTimeout
+            );
+            if (reply is null || reply.Id != master || reply.IsLeaving)
+            {
+                continue;
+            }
+
+            if (reply.VerifiedThrough > after)
             {
                 return master;
             }
@@ -203,17 +216,17 @@ internal sealed class Scrubber(NodeContext context, RoleManager roleManager)
     }
 
     // The node starts again without this data, and syncs from the other master. A primary hands over its role first.
-    private async Task GiveUpStoreAsync(string difference, MasterId whole)
+    private async Task GiveUpStoreAsync(string difference, MasterId intact)
     {
         if (roleManager.Primary is { } primary)
         {
             await primary.HandOverAsync();
         }
 
-        if (roleManager.Role != NodeRole.Primary && roleManager.Views.Active?.InSyncSet.Contains(whole) == true)
+        if (roleManager.Role != NodeRole.Primary && roleManager.Views.Active?.InSyncSet.Contains(intact) == true)
         {
-            context.Log.GivingUpStore(whole.Name, difference);
-            context.Events.GivingUpStore(whole.Name);
+            context.Log.GivingUpStore(intact.Name, difference);
+            context.Events.GivingUpStore(intact.Name);
             context.KeepStore(QuarantineReason.Damaged, difference);
         }
     }
