@@ -13,6 +13,14 @@ namespace Diststore.Storage;
 /// <param name="Bytes">Length of the file.</param>
 public sealed record BackupInfo(string ClusterId, LogPosition Applied, long Entries, long Bytes);
 
+/// <summary>The head of a backup: the cluster's name, and the state of the store that was backed up.</summary>
+internal readonly record struct BackupHead(string ClusterId, StoreState State);
+
+/// <summary>An entry that was read from a file.</summary>
+/// <param name="Entry">The entry.</param>
+/// <param name="OrderedAt">The time from which a tombstone ages. It has no meaning for other entries.</param>
+internal readonly record struct DatedEntry(Entry Entry, DateTimeOffset OrderedAt);
+
 /// <summary>
 /// The backup format. All numbers are big-endian and have 4 bytes. The head is <c>DSBACKUP</c>, the format number, the
 /// cluster's name and two rows of the store's state, each after its length. The entries follow in key order: length of
@@ -24,9 +32,9 @@ internal static class BackupFile
     public const int Format = 2;
 
     private const int MaxRowBytes = 1 << 30;
-    private const int StepBytes = 1 << 20; // of memory for a row, before more of it has been read
+    private const int FirstBufferBytes = 1 << 20; // the buffer of a longer row grows while the row is read
 
-    // A restored store continues beyond the backup's epoch.
+    // A restored store uses higher epochs than the backup. This limit keeps them from overflowing.
     private const long MaxEpoch = long.MaxValue / 2;
 
     private static ReadOnlySpan<byte> Magic => "DSBACKUP"u8;
@@ -36,14 +44,12 @@ internal static class BackupFile
         string clusterId,
         ReadOnlySpan<byte> summaryRow,
         ReadOnlySpan<byte> epochsRow
-    ) =>
-        to.Bytes(Magic)
-            .Int(Format)
-            .Text(clusterId)
-            .Int(summaryRow.Length)
-            .Bytes(summaryRow)
-            .Int(epochsRow.Length)
-            .Bytes(epochsRow);
+    )
+    {
+        to.Bytes(Magic).Int(Format).Text(clusterId);
+        to.Int(summaryRow.Length).Bytes(summaryRow);
+        to.Int(epochsRow.Length).Bytes(epochsRow);
+    }
 
     public static void WriteEntry(RowWriter to, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row) =>
         to.Int(key.Length).Int(row.Length).Bytes(key).Bytes(row);
@@ -52,13 +58,16 @@ internal static class BackupFile
 
     /// <summary>Verifies a backup by reading it to its end.</summary>
     /// <exception cref="InvalidDataException">The file is not a backup, or is incomplete.</exception>
-    public static (string ClusterId, StoreState State, long Bytes) Check(Stream file)
+    public static BackupInfo Check(Stream file)
     {
         using var reader = new Reader(file);
         (string clusterId, StoreState state) = reader.ReadHead();
-        while (reader.ReadEntry() is not null) { }
+        while (reader.ReadEntry() is not null)
+        {
+            // Reading checks each entry, and finally the checksum.
+        }
 
-        return (clusterId, state, reader.Bytes);
+        return new BackupInfo(clusterId, state.Applied, state.Entries, reader.Bytes);
     }
 
     /// <summary>
@@ -73,26 +82,31 @@ internal static class BackupFile
         /// <summary>Bytes read so far.</summary>
         public long Bytes { get; private set; }
 
-        public (string ClusterId, StoreState State) ReadHead()
+        public BackupHead ReadHead()
         {
-            if (!Take(Magic.Length).AsSpan().SequenceEqual(Magic))
+            if (!ReadBytes(Magic.Length).AsSpan().SequenceEqual(Magic))
             {
                 throw new InvalidDataException("it is not a backup");
             }
 
-            int format = Int();
+            int format = ReadInt();
             if (format != Format)
             {
                 throw new InvalidDataException($"another release wrote it (format {format}, this one reads {Format})");
             }
 
-            string clusterId = RowFormat.Text(Take(Length()));
-            byte[] summary = Take(Length());
-            byte[] epochs = Take(Length());
+            string clusterId = RowFormat.Text(ReadBytes(ReadLength()));
+            byte[] summary = ReadBytes(ReadLength());
+            byte[] epochs = ReadBytes(ReadLength());
             try
             {
                 StoreState state = MetaRows.ReadSummary(summary) with { Epochs = MetaRows.ReadEpochs(epochs) };
-                return state.HighestEpoch is >= 0 and <= MaxEpoch ? (clusterId, state) : throw Damaged();
+                if (state.HighestEpoch is < 0 or > MaxEpoch)
+                {
+                    throw Damaged();
+                }
+
+                return new BackupHead(clusterId, state);
             }
             catch (ArgumentException e)
             {
@@ -100,24 +114,25 @@ internal static class BackupFile
             }
         }
 
-        /// <summary>
-        /// Returns the next entry and, for a tombstone, the time from which it ages. Returns <see langword="null"/> at
-        /// the end.
-        /// </summary>
-        public (Entry Entry, DateTimeOffset OrderedAt)? ReadEntry()
+        /// <summary>Returns the next entry, or <see langword="null"/> at the end.</summary>
+        public DatedEntry? ReadEntry()
         {
-            int keyBytes = Length();
+            int keyBytes = ReadLength();
             if (keyBytes == 0)
             {
                 byte[] expected = _hash.GetHashAndReset();
-                return Take(expected.Length).AsSpan().SequenceEqual(expected)
-                    ? null
-                    : throw new InvalidDataException("it is damaged: its checksum does not match");
+                byte[] stored = ReadBytes(expected.Length);
+                if (!stored.AsSpan().SequenceEqual(expected))
+                {
+                    throw new InvalidDataException("it is damaged: its checksum does not match");
+                }
+
+                return null;
             }
 
-            int rowBytes = Length();
-            byte[] key = Take(keyBytes);
-            byte[] row = Take(rowBytes);
+            int rowBytes = ReadLength();
+            byte[] key = ReadBytes(keyBytes);
+            byte[] row = ReadBytes(rowBytes);
             if (keyBytes > KeyRules.MaxBytes || !Utf8.IsValid(key) || key.AsSpan().SequenceCompareTo(_lastKey) <= 0)
             {
                 throw Damaged();
@@ -126,8 +141,9 @@ internal static class BackupFile
             _lastKey = key;
             try
             {
-                long ticks = RowFormat.ReadStored(keyBytes, row).TombstoneTicks ?? 0;
-                return (RowFormat.ReadEntry(RowFormat.Text(key), row), new DateTimeOffset(ticks, TimeSpan.Zero));
+                long ticks = RowFormat.ReadHeader(keyBytes, row).TombstoneTicks ?? 0;
+                Entry entry = RowFormat.ReadEntry(RowFormat.Text(key), row);
+                return new DatedEntry(entry, new DateTimeOffset(ticks, TimeSpan.Zero));
             }
             catch (ArgumentException e)
             {
@@ -139,26 +155,31 @@ internal static class BackupFile
 
         private static InvalidDataException Damaged(Exception? cause = null) => new("it is damaged", cause);
 
-        private int Int() => BinaryPrimitives.ReadInt32BigEndian(Take(sizeof(int)));
+        private int ReadInt() => BinaryPrimitives.ReadInt32BigEndian(ReadBytes(sizeof(int)));
 
-        private int Length()
+        private int ReadLength()
         {
-            int length = Int();
-            return length is >= 0 and <= MaxRowBytes ? length : throw Damaged();
+            int length = ReadInt();
+            if (length is < 0 or > MaxRowBytes)
+            {
+                throw Damaged();
+            }
+
+            return length;
         }
 
-        // The length can be wrong, so the array grows with the bytes that the file has.
-        private byte[] Take(int count)
+        // A damaged file can claim any length. So the array grows only as fast as the file delivers bytes.
+        private byte[] ReadBytes(int count)
         {
             byte[] bytes = [];
             while (bytes.Length < count)
             {
                 int taken = bytes.Length;
-                Array.Resize(ref bytes, (int)Math.Min(count, Math.Max(StepBytes, 2L * taken)));
-                if (
-                    file.ReadAtLeast(bytes.AsSpan(taken), bytes.Length - taken, throwOnEndOfStream: false)
-                    < bytes.Length - taken
-                )
+                long grown = Math.Max(FirstBufferBytes, 2L * taken);
+                Array.Resize(ref bytes, (int)Math.Min(count, grown));
+                int wanted = bytes.Length - taken;
+                int read = file.ReadAtLeast(bytes.AsSpan(taken), wanted, throwOnEndOfStream: false);
+                if (read < wanted)
                 {
                     throw new InvalidDataException("it ends too early");
                 }

@@ -14,18 +14,13 @@ namespace Diststore.Storage;
 internal sealed class DamagedStore : IDisposable
 {
     private readonly RocksDb _db;
-    private readonly Lazy<ILookup<string, Entry>> _pending;
+    private readonly Lazy<ILookup<string, Entry>> _pending; // the entries of all pending batches, by key
 
     private DamagedStore(RocksDb db, long watermark)
     {
         _db = db;
-        State = ReadState(isCut: db.Sequence < watermark);
-        _pending = new(() =>
-            Overtaken
-                .Concat(State.Pending)
-                .SelectMany(static batch => batch.Entries)
-                .ToLookup(static entry => entry.Key)
-        );
+        State = ReadState(isLogCut: db.Sequence < watermark);
+        _pending = new Lazy<ILookup<string, Entry>>(IndexPendingEntries);
     }
 
     /// <summary>The store's id; empty if it cannot be read.</summary>
@@ -35,11 +30,12 @@ internal sealed class DamagedStore : IDisposable
     public StoreState State { get; }
 
     /// <summary>
-    /// Pending batches that the store has applied. If the log has a hole there, only they have these entries.
+    /// Batches that the store has applied, but that still have a row as pending batches. This happens if a part of the
+    /// engine's log is lost. These rows may then be the only copy of their entries.
     /// </summary>
-    public IReadOnlyList<Batch> Overtaken { get; private set; } = [];
+    public IReadOnlyList<Batch> AppliedBatches { get; private set; } = [];
 
-    /// <summary>Whether the state and the log up to its end were read.</summary>
+    /// <summary>True if the state and the whole log could be read.</summary>
     public bool IsLogIntact { get; private set; }
 
     /// <summary>Opens a damaged store.</summary>
@@ -56,7 +52,9 @@ internal sealed class DamagedStore : IDisposable
             db = RocksDb.TryOpenReadOnly(path, blockCacheBytes);
         }
 
-        if (db is null || ((isManifestCut || db.Sequence < watermark) && !EngineRepair.HasRun(path)))
+        bool lacksWrites = db is not null && (isManifestCut || db.Sequence < watermark);
+        bool mayRecoverWrites = lacksWrites && !EngineRepair.HasRun(path);
+        if (db is null || mayRecoverWrites)
         {
             db?.Dispose();
             EngineRepair.Run(path);
@@ -72,7 +70,8 @@ internal sealed class DamagedStore : IDisposable
     /// <summary>Returns the readable rows of the change index after a sequence.</summary>
     public IEnumerable<KeyVersion> ReadIndex(long after)
     {
-        using var rows = new ReadableRows(_db, ColumnFamily.Changes, new RowWriter().Long(after + 1).Written.ToArray());
+        byte[] firstKey = new RowWriter().Long(after + 1).Written.ToArray();
+        using var rows = new ReadableRows(_db, ColumnFamily.Changes, firstKey);
         while (rows.MoveNext())
         {
             yield return ReadVersion(rows.Key);
@@ -84,10 +83,9 @@ internal sealed class DamagedStore : IDisposable
     {
         var reader = new RowReader(indexKey);
         long sequence = reader.Long();
-        return new KeyVersion(
-            RowFormat.Text(reader.Rest),
-            State.Epochs.PositionAt(sequence) ?? new LogPosition(0, sequence)
-        );
+        string key = RowFormat.Text(reader.Rest);
+        LogPosition version = State.Epochs.PositionAt(sequence) ?? new LogPosition(0, sequence);
+        return new KeyVersion(key, version);
     }
 
     /// <summary>
@@ -98,10 +96,14 @@ internal sealed class DamagedStore : IDisposable
         try
         {
             byte[] key = RowFormat.Key(wanted.Key);
-            Entry? applied = _db.Get(ColumnFamily.Entries, key) is { } row ? ReadRow(key, row)?.Entry : null;
-            return wanted.Matches(applied)
-                ? applied
-                : _pending.Value[wanted.Key].FirstOrDefault(entry => wanted.Matches(entry));
+            byte[]? row = _db.Get(ColumnFamily.Entries, key);
+            Entry? applied = row is null ? null : ReadRow(key, row)?.Entry;
+            if (wanted.Matches(applied))
+            {
+                return applied;
+            }
+
+            return _pending.Value[wanted.Key].FirstOrDefault(entry => wanted.Matches(entry));
         }
         catch (RocksDbException)
         {
@@ -112,24 +114,15 @@ internal sealed class DamagedStore : IDisposable
     /// <summary>
     /// Returns the entry of a row, and the time from which a tombstone ages; null if it cannot be read.
     /// </summary>
-    public (Entry Entry, DateTimeOffset OrderedAt)? ReadRow(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
+    public DatedEntry? ReadRow(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
     {
         try
         {
             StoredEntry stored = RowFormat.Read(RowFormat.Text(key), row);
-            Entry? entry = stored.Entry;
-            if (stored.Head is { } head)
-            {
-                byte[]? value = _db.Get(ColumnFamily.Values, key) is { } valueRow
-                    ? RowFormat.ReadValue(head.Version, valueRow)
-                    : null;
-                entry = value is null
-                    ? null
-                    : new Entry(head.Key, value, head.ContentType, head.Version, head.ExpiresAt);
-            }
+            Entry? entry = stored.Head is { } head ? ReadWithValue(key, head) : stored.Entry;
 
-            long ticks = RowFormat.ReadStored(key.Length, row).TombstoneTicks ?? 0;
-            return entry is null ? null : (entry, new DateTimeOffset(ticks, TimeSpan.Zero));
+            long ticks = RowFormat.ReadHeader(key.Length, row).TombstoneTicks ?? 0;
+            return entry is null ? null : new DatedEntry(entry, new DateTimeOffset(ticks, TimeSpan.Zero));
         }
         catch (Exception e) when (RowFormat.IsDamage(e))
         {
@@ -139,36 +132,57 @@ internal sealed class DamagedStore : IDisposable
 
     public void Dispose() => _db.Dispose();
 
-    private StoreState ReadState(bool isCut)
+    private ILookup<string, Entry> IndexPendingEntries()
+    {
+        IEnumerable<Batch> batches = AppliedBatches.Concat(State.Pending);
+        return batches.SelectMany(static batch => batch.Entries).ToLookup(static entry => entry.Key);
+    }
+
+    // Returns null if the row of the value is missing, or belongs to another version.
+    private Entry? ReadWithValue(ReadOnlySpan<byte> key, EntryHead head)
+    {
+        byte[]? valueRow = _db.Get(ColumnFamily.Values, key);
+        if (valueRow is null)
+        {
+            return null;
+        }
+
+        byte[]? value = RowFormat.ReadValue(head.Version, valueRow);
+        return value is null ? null : new Entry(head.Key, value, head.ContentType, head.Version, head.ExpiresAt);
+    }
+
+    private StoreState ReadState(bool isLogCut)
     {
         try
         {
-            // No scan: it would fail at a damaged table even if the log has newer versions of all its rows.
+            // Reads the rows by name. A scan would fail at a damaged table, even if the log has newer versions of all
+            // its rows.
             byte[]? Get(byte[] name) => _db.Get(ColumnFamily.Meta, name);
             StoreState state = MetaRows.Read(Get);
             Id = Get(MetaRows.Identity.ToArray()) is { } identity
                 ? MetaRows.ReadIdentity(identity).StoreId
                 : Guid.Empty;
             ImmutableList<Batch>.Builder pending = ImmutableList.CreateBuilder<Batch>();
-            var overtaken = new List<Batch>();
+            var applied = new List<Batch>();
             using ReadableRows rows = Rows(ColumnFamily.Pending);
             while (rows.MoveNext())
             {
                 Batch batch = RowFormat.ReadBatch(rows.Row);
+                LogPosition logEnd = pending.Count > 0 ? pending[^1].Last : state.Applied;
                 if (batch.Last <= state.Applied)
                 {
-                    overtaken.Add(batch);
+                    applied.Add(batch);
                 }
-                else if (batch.Before == (pending.Count > 0 ? pending[^1].Last : state.Applied))
+                else if (batch.Before == logEnd)
                 {
                     pending.Add(batch);
                 }
             }
 
-            Overtaken = overtaken;
+            AppliedBatches = applied;
             state = state with { Pending = pending.ToImmutable() };
             IsLogIntact =
-                !isCut
+                !isLogCut
                 && Id != Guid.Empty
                 && Get(MetaRows.Summary.ToArray()) is { } summary
                 && MetaRows.ReadLogEnd(summary) == state.Last;

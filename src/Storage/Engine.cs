@@ -23,20 +23,27 @@ internal enum ColumnFamily
 /// </summary>
 internal sealed class Engine : IDisposable
 {
+    // CloseAsync adds this to _users. So _users is negative while closing, and equals this when the last user has left.
     private const long Closed = long.MinValue;
 
     private readonly RocksDb _db;
-    private readonly EngineReadOptions _read = new EngineReadOptions().SetVerifyChecksums(true);
-    private readonly EngineReadOptions _readMemory = new EngineReadOptions().SetVerifyChecksums(true).SetMemoryOnly();
+    private readonly EngineReadOptions _readOptions = new EngineReadOptions().SetVerifyChecksums(true);
+    private readonly EngineReadOptions _memoryOnlyOptions = new EngineReadOptions()
+        .SetVerifyChecksums(true)
+        .SetMemoryOnly();
     private readonly WriteOptions _write = new(); // without a sync: FsyncWal covers many batches at once
     private readonly TaskCompletionSource _drained = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly Action<StoreFailedException, bool> _failed;
+    private readonly Action<StoreFailedException, bool> _onFailed;
     private long _users; // interlocked; negative once closing has begun
     private StoreFailedException? _failure; // the first one; interlocked
 
     /// <param name="db">The database. This instance disposes it.</param>
-    /// <param name="failed">Receives the first failure, on any thread. The flag is true if files are damaged.</param>
-    public Engine(RocksDb db, Action<StoreFailedException, bool> failed) => (_db, _failed) = (db, failed);
+    /// <param name="onFailed">Receives the first failure, on any thread. The flag is true if files are damaged.</param>
+    public Engine(RocksDb db, Action<StoreFailedException, bool> onFailed)
+    {
+        _db = db;
+        _onFailed = onFailed;
+    }
 
     /// <summary>The failure that ended writing, or <see langword="null"/>.</summary>
     public StoreFailedException? Failure => Volatile.Read(ref _failure);
@@ -55,7 +62,7 @@ internal sealed class Engine : IDisposable
         }
     }
 
-    /// <summary>Ends what <see cref="Enter"/> began.</summary>
+    /// <summary>Ends a use of native objects. Call it once for each successful <see cref="Enter"/>.</summary>
     public void Exit()
     {
         if (Interlocked.Decrement(ref _users) == Closed)
@@ -71,6 +78,20 @@ internal sealed class Engine : IDisposable
         try
         {
             return run();
+        }
+        finally
+        {
+            Exit();
+        }
+    }
+
+    /// <summary>Runs an action between <see cref="Enter"/> and <see cref="Exit"/>.</summary>
+    public void Use(Action run)
+    {
+        Enter();
+        try
+        {
+            run();
         }
         finally
         {
@@ -95,7 +116,7 @@ internal sealed class Engine : IDisposable
     /// <summary>Returns the row of a key, or <see langword="null"/>. May read from disk.</summary>
     public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key, EngineReadOptions? options = null)
     {
-        _ = TryGet(family, key, options ?? _read, static row => row.ToArray(), out byte[]? row);
+        _ = TryGet(family, key, options ?? _readOptions, static row => row.ToArray(), out byte[]? row);
         return row;
     }
 
@@ -107,7 +128,7 @@ internal sealed class Engine : IDisposable
         EngineReadOptions? options = null
     )
     {
-        _ = TryGet(family, key, options ?? _read, read, out T? result);
+        _ = TryGet(family, key, options ?? _readOptions, read, out T? result);
         return result;
     }
 
@@ -117,13 +138,17 @@ internal sealed class Engine : IDisposable
         ReadOnlySpan<byte> key,
         Func<ReadOnlySpan<byte>, T> read,
         out T? result
-    ) => TryGet(family, key, _readMemory, read, out result);
+    ) => TryGet(family, key, _memoryOnlyOptions, read, out result);
 
     /// <summary>Iterates over rows in key order, now or in a snapshot.</summary>
     public RowIterator Scan(ColumnFamily family, Snapshot? snapshot, bool fillCache)
     {
         EngineReadOptions options = new EngineReadOptions().SetVerifyChecksums(true).SetFillCache(fillCache);
-        options = snapshot is null ? options : options.SetSnapshot(snapshot);
+        if (snapshot is not null)
+        {
+            options.SetSnapshot(snapshot);
+        }
+
         return new RowIterator(this, _db.Scan(family, options));
     }
 
@@ -155,7 +180,7 @@ internal sealed class Engine : IDisposable
     {
         foreach (ColumnFamily family in Enum.GetValues<ColumnFamily>())
         {
-            using var options = new FlushHandle();
+            using var options = new FlushOptions();
             nint error = 0;
             Native.rocksdb_flush_cf(_db.Handle, options.Handle, _db[family], ref error);
             Check(error, "flushing");
@@ -172,7 +197,7 @@ internal sealed class Engine : IDisposable
         );
         if (Interlocked.CompareExchange(ref _failure, failure, null) is null)
         {
-            _failed(failure, isDamage);
+            _onFailed(failure, isDamage);
         }
 
         return failure;
@@ -183,14 +208,17 @@ internal sealed class Engine : IDisposable
     {
         if (error != 0)
         {
-            string reason = RocksDbException.Take(error);
-            throw Fail(operation, reason, reason.StartsWith("Corruption", StringComparison.Ordinal));
+            string reason = RocksDbException.TakeMessage(error);
+            throw Fail(operation, reason, isDamage: IsCorruption(reason));
         }
     }
 
     /// <summary>Closes the database. Call this after <see cref="CloseAsync"/> has completed.</summary>
     public void Dispose() => _db.Dispose();
 
+    private static bool IsCorruption(string reason) => reason.StartsWith("Corruption", StringComparison.Ordinal);
+
+    // Returns false only if a memory-only read would need the disk. A missing row gives true and the default result.
     private unsafe bool TryGet<T>(
         ColumnFamily family,
         ReadOnlySpan<byte> key,
@@ -200,15 +228,15 @@ internal sealed class Engine : IDisposable
     )
     {
         result = default;
-        nint pinned,
-            error = 0;
-        fixed (byte* k = key)
+        nint pinned;
+        nint error = 0;
+        fixed (byte* keyStart = key)
         {
             pinned = Native.rocksdb_get_pinned_cf(
                 _db.Handle,
                 options.Handle,
                 _db[family],
-                k,
+                keyStart,
                 (nuint)key.Length,
                 ref error
             );
@@ -218,12 +246,14 @@ internal sealed class Engine : IDisposable
         if (error != 0)
         {
             // A memory-only read returns "Result incomplete" if it would need the disk.
-            string reason = RocksDbException.Take(error);
-            return
-                ReferenceEquals(options, _readMemory)
-                && reason.StartsWith("Result incomplete", StringComparison.Ordinal)
-                ? false
-                : throw Fail("reading", reason, reason.StartsWith("Corruption", StringComparison.Ordinal));
+            string reason = RocksDbException.TakeMessage(error);
+            bool isMemoryOnly = ReferenceEquals(options, _memoryOnlyOptions);
+            if (isMemoryOnly && reason.StartsWith("Result incomplete", StringComparison.Ordinal))
+            {
+                return false;
+            }
+
+            throw Fail("reading", reason, isDamage: IsCorruption(reason));
         }
 
         if (pinned == 0)
@@ -251,7 +281,7 @@ internal sealed class Engine : IDisposable
         }
     }
 
-    private sealed class FlushHandle : IDisposable
+    private sealed class FlushOptions : IDisposable
     {
         public nint Handle { get; } = Native.rocksdb_flushoptions_create();
 

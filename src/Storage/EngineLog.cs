@@ -5,9 +5,10 @@ using System.Runtime.InteropServices;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Makes the records of a log readable that follow a damaged one. The engine skips the rest of a block there, because
-/// the length of the damaged record could be wrong. Here the checksum shows whether it is. The format is that of
-/// RocksDB's <c>db/log_format.h</c>.
+/// Patches a write-ahead log, so that the engine can read the records that follow a damaged one. The engine
+/// would skip the rest of the block, because the length of the damaged record could be wrong. This class uses the
+/// checksum to find out whether the length or the data is damaged. The format is that of RocksDB's
+/// <c>db/log_format.h</c>.
 /// </summary>
 internal static class EngineLog
 {
@@ -15,13 +16,13 @@ internal static class EngineLog
     public const int BlockBytes = 32 << 10;
 
     // A record: checksum (4 bytes), length (2), type (1), data. The checksum is that of the type and the data.
-    private const int LengthAt = 4;
-    private const int TypeAt = 6;
+    private const int LengthOffset = 4;
+    private const int TypeOffset = 6;
     private const int HeaderBytes = 7;
 
-    private const byte Whole = 1; // the type of a record that was not split
+    private const byte FullRecordType = 1; // the type of a record that was not split
     private const int BatchHeaderBytes = 12; // sequence and count of a write batch
-    private const byte Nothing = 0x0D; // an operation of a write batch that does nothing
+    private const byte NoOperation = 0x0D; // an operation of a write batch that does nothing
 
     /// <summary>Replaces each damaged record by an empty write of the same length.</summary>
     /// <exception cref="IOException">The file cannot be read or written.</exception>
@@ -29,9 +30,16 @@ internal static class EngineLog
     {
         using FileStream file = File.Open(path, FileMode.Open, FileAccess.ReadWrite);
         byte[] block = new byte[BlockBytes];
-        for (int read; (read = file.ReadAtLeast(block, BlockBytes, throwOnEndOfStream: false)) > 0; )
+        while (true)
         {
-            if (SkipDamage(block.AsSpan(0, read)))
+            int read = file.ReadAtLeast(block, BlockBytes, throwOnEndOfStream: false);
+            if (read == 0)
+            {
+                return;
+            }
+
+            bool isPatched = PatchBlock(block.AsSpan(0, read));
+            if (isPatched)
             {
                 file.Position -= read;
                 file.Write(block, 0, read);
@@ -39,31 +47,35 @@ internal static class EngineLog
         }
     }
 
-    private static bool SkipDamage(Span<byte> block)
+    // Returns true if the block had a damaged record.
+    private static bool PatchBlock(Span<byte> block)
     {
         bool hasDamage = false;
-        for (Span<byte> rest = block; rest.Length >= HeaderBytes && rest[..HeaderBytes].ContainsAnyExcept((byte)0); )
+        Span<byte> rest = block;
+        while (StartsWithRecord(rest))
         {
             uint checksum = BinaryPrimitives.ReadUInt32LittleEndian(rest);
-            int length = BinaryPrimitives.ReadUInt16LittleEndian(rest[LengthAt..]);
-            if (HeaderBytes + length > rest.Length || checksum != ChecksumOf(rest.Slice(TypeAt, length + 1)))
+            int length = BinaryPrimitives.ReadUInt16LittleEndian(rest[LengthOffset..]);
+            bool fitsInBlock = HeaderBytes + length <= rest.Length;
+            if (!fitsInBlock || checksum != ChecksumOf(rest.Slice(TypeOffset, length + 1)))
             {
                 hasDamage = true;
-                if (FindLength(rest[TypeAt..], checksum) is { } found)
+                if (FindLength(rest[TypeOffset..], checksum) is { } found)
                 {
-                    length = found;
+                    length = found; // only the length was damaged
                 }
-                else if (HeaderBytes + length <= rest.Length)
+                else if (fitsInBlock)
                 {
-                    Clear(rest.Slice(TypeAt, length + 1));
-                    BinaryPrimitives.WriteUInt32LittleEndian(rest, ChecksumOf(rest.Slice(TypeAt, length + 1)));
+                    Span<byte> typeAndData = rest.Slice(TypeOffset, length + 1);
+                    FillWithEmptyBatch(typeAndData);
+                    BinaryPrimitives.WriteUInt32LittleEndian(rest, ChecksumOf(typeAndData));
                 }
                 else
                 {
                     break; // more than one byte is damaged, or the log was cut
                 }
 
-                BinaryPrimitives.WriteUInt16LittleEndian(rest[LengthAt..], (ushort)length);
+                BinaryPrimitives.WriteUInt16LittleEndian(rest[LengthOffset..], (ushort)length);
             }
 
             rest = rest[(HeaderBytes + length)..];
@@ -72,11 +84,15 @@ internal static class EngineLog
         return hasDamage;
     }
 
-    private static void Clear(Span<byte> typeAndData)
+    // The unused end of a block is filled with zeros.
+    private static bool StartsWithRecord(ReadOnlySpan<byte> rest) =>
+        rest.Length >= HeaderBytes && rest[..HeaderBytes].ContainsAnyExcept((byte)0);
+
+    private static void FillWithEmptyBatch(Span<byte> typeAndData)
     {
-        typeAndData.Fill(Nothing);
+        typeAndData.Fill(NoOperation);
         typeAndData[..Math.Min(typeAndData.Length, 1 + BatchHeaderBytes)].Clear();
-        typeAndData[0] = Whole;
+        typeAndData[0] = FullRecordType;
     }
 
     // Returns the length of the data that has this checksum, if there is one.
@@ -98,14 +114,15 @@ internal static class EngineLog
     private static uint ChecksumOf(ReadOnlySpan<byte> data)
     {
         uint sum = uint.MaxValue;
-        foreach (ulong eight in MemoryMarshal.Cast<byte, ulong>(data))
+        foreach (ulong word in MemoryMarshal.Cast<byte, ulong>(data))
         {
-            sum = BitOperations.Crc32C(sum, eight);
+            sum = BitOperations.Crc32C(sum, word);
         }
 
-        foreach (byte one in data[(data.Length & ~7)..])
+        int trailingCount = data.Length % sizeof(ulong);
+        foreach (byte trailingByte in data[^trailingCount..])
         {
-            sum = BitOperations.Crc32C(sum, one);
+            sum = BitOperations.Crc32C(sum, trailingByte);
         }
 
         return Masked(sum);

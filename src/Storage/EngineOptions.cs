@@ -20,7 +20,7 @@ internal static class EngineOptions
 
     // Number of new change index files that the engine merges at once. During a sync each file spans all sequences, so
     // smaller merges would rewrite most rows many times. RocksDB slows down writes at 20 files.
-    private const int MaxLooseChangeFiles = 16;
+    private const int ChangeFilesPerMerge = 16;
 
     private const int DeletionWindowRows = 8192;
     private const uint FilterPartBytes = 8 << 10;
@@ -43,28 +43,28 @@ internal static class EngineOptions
     public static DatabaseOptions Database()
     {
         var options = new DatabaseOptions();
-        nint o = options.Handle;
-        Native.rocksdb_options_set_create_if_missing(o, 1);
-        Native.rocksdb_options_set_create_missing_column_families(o, 1);
-        Native.rocksdb_options_set_paranoid_checks(o, 1);
-        Native.rocksdb_options_set_allow_concurrent_memtable_write(o, 0); // there is only one writer thread
+        nint handle = options.Handle;
+        Native.rocksdb_options_set_create_if_missing(handle, 1);
+        Native.rocksdb_options_set_create_missing_column_families(handle, 1);
+        Native.rocksdb_options_set_paranoid_checks(handle, 1);
+        Native.rocksdb_options_set_allow_concurrent_memtable_write(handle, 0); // there is only one writer thread
 
         // Drops an incomplete end of the log. The durable watermark shows whether synced writes were lost with it.
-        Native.rocksdb_options_set_wal_recovery_mode(o, PointInTimeRecovery);
+        Native.rocksdb_options_set_wal_recovery_mode(handle, PointInTimeRecovery);
 
-        // The engine notes each complete log and its length. A log that is missing or cut in the middle then fails the
-        // opening. Only the newest log is not noted, and the durable watermark covers its end.
-        Native.rocksdb_options_set_track_and_verify_wals_in_manifest(o, 1);
-        Native.rocksdb_options_set_max_open_files(o, MaxOpenFiles);
-        Native.rocksdb_options_set_max_total_wal_size(o, MaxLogBytes);
-        Native.rocksdb_options_set_db_write_buffer_size(o, WriteBufferBytes);
-        Native.rocksdb_options_set_max_background_compactions(o, 2);
-        Native.rocksdb_options_set_max_background_flushes(o, 1);
-        Native.rocksdb_options_set_bytes_per_sync(o, MiB);
-        Native.rocksdb_options_set_info_log_level(o, WarnLevel);
-        Native.rocksdb_options_set_max_log_file_size(o, MiB);
-        Native.rocksdb_options_set_keep_log_file_num(o, 2);
-        Native.rocksdb_options_set_stats_dump_period_sec(o, 0);
+        // The engine records each complete log and its length in the manifest. It then refuses to open if one of them
+        // is missing or cut. The newest log is not recorded there; the durable watermark covers its end.
+        Native.rocksdb_options_set_track_and_verify_wals_in_manifest(handle, 1);
+        Native.rocksdb_options_set_max_open_files(handle, MaxOpenFiles);
+        Native.rocksdb_options_set_max_total_wal_size(handle, MaxLogBytes);
+        Native.rocksdb_options_set_db_write_buffer_size(handle, WriteBufferBytes);
+        Native.rocksdb_options_set_max_background_compactions(handle, 2);
+        Native.rocksdb_options_set_max_background_flushes(handle, 1);
+        Native.rocksdb_options_set_bytes_per_sync(handle, MiB);
+        Native.rocksdb_options_set_info_log_level(handle, WarnLevel);
+        Native.rocksdb_options_set_max_log_file_size(handle, MiB);
+        Native.rocksdb_options_set_keep_log_file_num(handle, 2);
+        Native.rocksdb_options_set_stats_dump_period_sec(handle, 0);
         return options;
     }
 
@@ -72,47 +72,46 @@ internal static class EngineOptions
     public static DatabaseOptions[] Families(IEnumerable<ColumnFamily> families, long blockCacheBytes)
     {
         nint cache = Native.rocksdb_cache_create_lru((nuint)blockCacheBytes);
-        DatabaseOptions[] options = [.. families.Select(family => Options(family, cache))];
-        Native.rocksdb_cache_destroy(cache); // the options share it
+        DatabaseOptions[] options = [.. families.Select(family => FamilyOptions(family, cache))];
+        Native.rocksdb_cache_destroy(cache); // releases only this reference; the options keep the cache alive
         return options;
     }
 
-    private static DatabaseOptions Options(ColumnFamily family, nint cache)
+    private static DatabaseOptions FamilyOptions(ColumnFamily family, nint cache)
     {
         var options = new DatabaseOptions();
-        nint o = options.Handle;
-        SetTable(o, cache);
+        nint handle = options.Handle;
+        SetTableOptions(handle, cache);
         if (family == ColumnFamily.Entries)
         {
             // Most writes look up a row to replace and find none. This filter makes that fast for unflushed rows.
-            Native.rocksdb_options_set_memtable_prefix_bloom_size_ratio(o, UnflushedBloomRatio);
-            Native.rocksdb_options_set_memtable_whole_key_filtering(o, 1);
+            Native.rocksdb_options_set_memtable_prefix_bloom_size_ratio(handle, UnflushedBloomRatio);
+            Native.rocksdb_options_set_memtable_whole_key_filtering(handle, 1);
         }
 
         // A scan steps over each deleted row. Therefore compact files with many deletions in a row early.
         Native.rocksdb_options_add_compact_on_deletion_collector_factory_del_ratio(
-            o,
+            handle,
             DeletionWindowRows,
             DeletionWindowRows / 2,
             ratio: 0.5
         );
         if (family == ColumnFamily.Changes)
         {
-            Native.rocksdb_options_set_level0_file_num_compaction_trigger(o, MaxLooseChangeFiles);
+            Native.rocksdb_options_set_level0_file_num_compaction_trigger(handle, ChangeFilesPerMerge);
         }
 
-        // Pending batches are deleted soon, and the change index has only keys.
-        Native.rocksdb_options_set_compression(
-            o,
-            family is ColumnFamily.Pending or ColumnFamily.Changes ? NoCompression : Lz4
-        );
-        Native.rocksdb_options_set_level_compaction_dynamic_level_bytes(o, 1);
-        Native.rocksdb_options_set_write_buffer_size(o, BufferBytes(family));
-        Native.rocksdb_options_set_max_write_buffer_number(o, 3);
+        // Compression does not pay for pending batches, which are deleted soon, or for the change index, which has only
+        // keys.
+        bool isCompressed = family is not (ColumnFamily.Pending or ColumnFamily.Changes);
+        Native.rocksdb_options_set_compression(handle, isCompressed ? Lz4 : NoCompression);
+        Native.rocksdb_options_set_level_compaction_dynamic_level_bytes(handle, 1);
+        Native.rocksdb_options_set_write_buffer_size(handle, BufferBytes(family));
+        Native.rocksdb_options_set_max_write_buffer_number(handle, 3);
         return options;
     }
 
-    private static void SetTable(nint options, nint cache)
+    private static void SetTableOptions(nint options, nint cache)
     {
         nint table = Native.rocksdb_block_based_options_create();
         Native.rocksdb_block_based_options_set_block_cache(table, cache);

@@ -3,10 +3,10 @@ using Diststore.Storage.Bindings;
 
 namespace Diststore.Storage;
 
-/// <summary>Makes a folder readable for the engine again, if it cannot open it.</summary>
+/// <summary>Repairs the files of a store that the engine cannot open.</summary>
 internal static class EngineRepair
 {
-    /// <summary>Returns whether <see cref="Run"/> has changed a folder. A second time does not find more.</summary>
+    /// <summary>True if <see cref="Run"/> has already changed the folder. A second run recovers nothing more.</summary>
     public static bool HasRun(string path) => Directory.Exists(Path.Combine(path, "lost"));
 
     /// <summary>Points <c>CURRENT</c> to the newest manifest. Returns false if there is none.</summary>
@@ -16,12 +16,13 @@ internal static class EngineRepair
             .EnumerateFiles(path, "MANIFEST-*")
             .Select(Path.GetFileName)
             .Max(StringComparer.Ordinal);
-        if (manifest is not null)
+        if (manifest is null)
         {
-            File.WriteAllText(Path.Combine(path, "CURRENT"), manifest + "\n");
+            return false;
         }
 
-        return manifest is not null;
+        File.WriteAllText(Path.Combine(path, "CURRENT"), manifest + "\n");
+        return true;
     }
 
     /// <summary>
@@ -43,41 +44,40 @@ internal static class EngineRepair
         RocksDbException.ThrowIf(error);
     }
 
-    // The engine knows the families only from table files, and drops the logged rows of others. Therefore each family
-    // gets a table without data.
+    // The engine's repair learns the families only from table files, and drops the logged rows of a family without one.
+    // Therefore this creates a table without data for each family in a temporary database, and moves it into the store.
     private static void AddFamilies(string path)
     {
         string folder = Path.Combine(path, "families");
         Directory.CreateDirectory(folder);
         using (RocksDb db = RocksDb.Open(folder, blockCacheBytes: 1 << 20))
         {
-            var engine = new Engine(db, static (_, _) => { });
+            var engine = new Engine(db, onFailed: static (_, _) => { });
             using var batch = new WriteBatch();
             foreach (ColumnFamily family in Enum.GetValues<ColumnFamily>())
             {
-                engine.Delete(batch, family, []);
+                engine.Delete(batch, family, key: []); // any write makes the flush create a table
             }
 
             engine.Write(batch);
             engine.Flush();
         }
 
-        long next = Directory.EnumerateFiles(path).Select(static file => NumberOf(file)).Max() + 1;
+        long nextNumber = Directory.EnumerateFiles(path).Select(static file => NumberOf(file)).Max() + 1;
         foreach (string table in Directory.EnumerateFiles(folder, "*.sst"))
         {
-            File.Move(table, Path.Combine(path, string.Create(CultureInfo.InvariantCulture, $"{next++:000000}.sst")));
+            string name = string.Create(CultureInfo.InvariantCulture, $"{nextNumber:000000}.sst");
+            File.Move(table, Path.Combine(path, name));
+            nextNumber++;
         }
 
         Directory.Delete(folder, recursive: true);
     }
 
-    private static long NumberOf(string file) =>
-        long.TryParse(
-            Path.GetFileNameWithoutExtension(file),
-            NumberStyles.None,
-            CultureInfo.InvariantCulture,
-            out long number
-        )
-            ? number
-            : 0;
+    // Returns 0 if the file's name is not a number.
+    private static long NumberOf(string file)
+    {
+        string name = Path.GetFileNameWithoutExtension(file);
+        return long.TryParse(name, NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : 0;
+    }
 }

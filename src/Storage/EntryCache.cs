@@ -7,21 +7,22 @@ namespace Diststore.Storage;
 /// <summary>
 /// Recently read entries, bounded in bytes. A hit does not call the storage engine. Thread-safe.
 /// <para>
-/// A reader must not add an entry that a writer has just replaced. It therefore takes a ticket before it reads the
-/// engine. A writer invalidates the tickets of its keys after its batch has become visible. It removes the keys
-/// *before* that. Otherwise a reader could see a new entry in the engine and then the old one here.
+/// A reader must not add an entry that a writer has just replaced. So the reader notes the key's generation before it
+/// reads the engine, and the cache accepts the entry only if the generation is still the same. The writer increases the
+/// generation after its batch has become visible. It removes the keys before the batch becomes visible. Otherwise a
+/// reader could see a new entry in the engine and then the old one here.
 /// </para>
 /// </summary>
 /// <param name="maxBytes">The limit for the sum of <see cref="Entry.SizeBytes"/>.</param>
 internal sealed class EntryCache(long maxBytes)
 {
-    private const int Stripes = 1024; // a power of two; the keys of a stripe share a ticket
+    private const int Stripes = 1024; // a power of two; the keys of a stripe share a generation
     private const int MaxKeysOneByOne = 2048; // a larger change, such as a page of a sync, clears the cache
 
     private readonly Lock _lock = new();
     private readonly SieveTable<SieveSlot> _entries = new(maxBytes); // written under _lock
-    private readonly int[] _tickets = new int[Stripes]; // written under _lock
-    private readonly int[] _changing = new int[Stripes]; // keys that a writer is replacing; guarded by _lock
+    private readonly int[] _generations = new int[Stripes]; // written under _lock
+    private readonly int[] _changing = new int[Stripes]; // the number of keys being replaced; guarded by _lock
     private bool _allChanging; // guarded by _lock
 
     /// <summary>The sum of <see cref="Entry.SizeBytes"/>.</summary>
@@ -41,11 +42,11 @@ internal sealed class EntryCache(long maxBytes)
         return false;
     }
 
-    /// <summary>Returns the ticket of a key. Readers call this before they read the engine.</summary>
-    public int Ticket(string key) => Volatile.Read(ref _tickets[StripeOf(key)]);
+    /// <summary>Returns the generation of a key. Readers call this before they read the engine.</summary>
+    public int GenerationOf(string key) => Volatile.Read(ref _generations[StripeOf(key)]);
 
-    /// <summary>Adds an entry that was read from the engine, unless its ticket has become invalid.</summary>
-    public void Offer(Entry entry, int ticket)
+    /// <summary>Adds an entry that was read from the engine, unless its key may have changed meanwhile.</summary>
+    public void Offer(Entry entry, int generation)
     {
         if (entry.SizeBytes > maxBytes / 4)
         {
@@ -55,12 +56,9 @@ internal sealed class EntryCache(long maxBytes)
         int stripe = StripeOf(entry.Key);
         lock (_lock)
         {
-            if (
-                !_allChanging
-                && _changing[stripe] == 0
-                && _tickets[stripe] == ticket
-                && !_entries.TryGet(entry.Key, out _)
-            )
+            bool isChanging = _allChanging || _changing[stripe] != 0;
+            bool isCurrent = !isChanging && _generations[stripe] == generation;
+            if (isCurrent && !_entries.TryGet(entry.Key, out _))
             {
                 _entries.Set(new SieveSlot(entry));
             }
@@ -97,7 +95,7 @@ internal sealed class EntryCache(long maxBytes)
                 _allChanging = false;
                 for (int i = 0; i < Stripes; i++)
                 {
-                    _tickets[i]++;
+                    _generations[i]++;
                 }
 
                 return;
@@ -107,7 +105,7 @@ internal sealed class EntryCache(long maxBytes)
             {
                 int stripe = StripeOf(key);
                 _changing[stripe]--;
-                _tickets[stripe]++;
+                _generations[stripe]++;
             }
         }
     }

@@ -27,9 +27,14 @@ internal sealed class EntryReader : IDisposable
 
     public EntryReader(Engine engine, EntryRows entries, EntryCache cache, Func<StoreState> state, string nodeName)
     {
-        (_engine, _entries, _cache, _state) = (engine, entries, cache, state);
+        _engine = engine;
+        _entries = entries;
+        _cache = cache;
+        _state = state;
         _pointReads = new ReadThreads($"store-read {nodeName}", PointReadThreads);
-        _singleFlight = new SingleFlightReads(_pointReads, (family, key) => _engine.Use(() => ReadDisk(family, key)));
+        _singleFlight = new SingleFlightReads(_pointReads, (family, key) =>
+            _engine.Use(() => ReadFromDisk(family, key))
+        );
         _headReads = new ReadThreads($"store-head {nodeName}", HeadReadThreads);
     }
 
@@ -56,7 +61,7 @@ internal sealed class EntryReader : IDisposable
 
         try
         {
-            return TryReadMemory(ColumnFamily.Entries, key, out entry);
+            return TryReadFromMemory(ColumnFamily.Entries, key, out entry);
         }
         finally
         {
@@ -90,42 +95,67 @@ internal sealed class EntryReader : IDisposable
     private async ValueTask<ManyEntries> ReadManyEngineAsync(IReadOnlyList<string> keys, long maxBytes)
     {
         IReadOnlyList<EntryHead?> heads = await ReadHeadsAsync(keys);
-        long bytes = 0;
-        int count = heads
-            .TakeWhile(
-                (head, i) => (bytes += head is null ? 0 : head.SizeBytes + head.ValueBytes) <= maxBytes || i == 0
-            )
-            .Count();
+        int count = CountThatFit(heads, SizeBytes, maxBytes);
         var entries = new Entry?[count];
-        long atOnce = 0;
-        int[] onDisk = _engine.Use(() =>
-            Indexes(count, i =>
-                heads[i] is { } head
-                && !_cache.TryGet(keys[i], out entries[i])
-                && (
-                    (atOnce += head.ValueBytes) > MaxCallerThreadBytes
-                    || !TryReadMemory(ColumnFamily.Entries, keys[i], out entries[i])
-                )
-            )
-        );
-        await ReadInParallelAsync(_pointReads, PointReadThreads, onDisk, i =>
-            entries[i] = ReadDisk(ColumnFamily.Entries, keys[i])
-        );
+        int[] onDisk = _engine.Use(() => ReadManyFromMemory(keys, heads, entries));
+        void ReadEntry(int i) => entries[i] = ReadFromDisk(ColumnFamily.Entries, keys[i]);
+        await ReadInParallelAsync(_pointReads, PointReadThreads, onDisk, ReadEntry);
 
         // Checks again, because values may have grown since the heads were read.
-        bytes = 0;
-        return new ManyEntries([
-            .. entries.TakeWhile((entry, i) => (bytes += entry?.SizeBytes ?? 0) <= maxBytes || i == 0),
-        ]);
+        count = CountThatFit(entries, static entry => entry?.SizeBytes ?? 0, maxBytes);
+        return new ManyEntries(entries[..count]);
+    }
+
+    // Fills `entries` from the cache and the engine's memory. Returns the indexes of those that a read thread must
+    // read.
+    private int[] ReadManyFromMemory(IReadOnlyList<string> keys, IReadOnlyList<EntryHead?> heads, Entry?[] entries)
+    {
+        var onDisk = new List<int>();
+        long uncachedBytes = 0;
+        for (int i = 0; i < entries.Length; i++)
+        {
+            if (heads[i] is not { } head || _cache.TryGet(keys[i], out entries[i]))
+            {
+                continue;
+            }
+
+            uncachedBytes += head.ValueBytes;
+            if (
+                uncachedBytes > MaxCallerThreadBytes
+                || !TryReadFromMemory(ColumnFamily.Entries, keys[i], out entries[i])
+            )
+            {
+                onDisk.Add(i);
+            }
+        }
+
+        return [.. onDisk];
+    }
+
+    // Returns how many of the first items fit into `maxBytes`. The first item always counts, so that callers make
+    // progress.
+    private static int CountThatFit<T>(IReadOnlyList<T> items, Func<T, long> sizeOf, long maxBytes)
+    {
+        long bytes = 0;
+        for (int i = 0; i < items.Count; i++)
+        {
+            bytes += sizeOf(items[i]);
+            if (bytes > maxBytes && i > 0)
+            {
+                return i;
+            }
+        }
+
+        return items.Count;
     }
 
     public async ValueTask<ManyEntries> ReadSnapshotAsync(IReadOnlyList<string> keys, long maxBytes)
     {
         ArgumentNullException.ThrowIfNull(keys);
 
-        if (ReadUnchanged(keys, maxBytes) is { } unchanged)
+        if (ReadWithoutSnapshot(keys, maxBytes) is { } fromMemory)
         {
-            return unchanged;
+            return fromMemory;
         }
 
         // Keeps the engine open while the snapshot exists.
@@ -135,23 +165,35 @@ internal sealed class EntryReader : IDisposable
             using Snapshot snapshot = _engine.Snapshot();
             EngineReadOptions options = new EngineReadOptions().SetVerifyChecksums(true).SetSnapshot(snapshot);
             var rows = new StoredEntry[keys.Count];
-            await ReadInParallelAsync(_pointReads, PointReadThreads, Indexes(keys.Count, static _ => true), i =>
+            void ReadRow(int i)
+            {
+                string key = keys[i];
                 rows[i] = _engine.Get(
                     ColumnFamily.Entries,
-                    RowFormat.Key(keys[i]),
-                    row => RowFormat.Read(keys[i], row),
+                    RowFormat.Key(key),
+                    row => RowFormat.Read(key, row),
                     options
-                )
-            );
+                );
+            }
+
+            int[] all = [.. Enumerable.Range(0, keys.Count)];
+            await ReadInParallelAsync(_pointReads, PointReadThreads, all, ReadRow);
 
             // Reads only the long values that fit.
-            long bytes = 0;
-            int count = rows.TakeWhile((row, i) => (bytes += SizeBytes(row)) <= maxBytes || i == 0).Count();
-            Entry?[] entries = [.. rows.Take(count).Select(static row => row.Entry)];
-            int[] onDisk = Indexes(count, i => rows[i].Head is { } head && !TryGetCached(head, out entries[i]));
-            await ReadInParallelAsync(_pointReads, PointReadThreads, onDisk, i =>
-                entries[i] = _entries.Read(keys[i], RowFormat.Key(keys[i]), options)
-            );
+            int count = CountThatFit(rows, SizeBytes, maxBytes);
+            var entries = new Entry?[count];
+            var onDisk = new List<int>();
+            for (int i = 0; i < count; i++)
+            {
+                entries[i] = rows[i].Entry;
+                if (rows[i].Head is { } head && !TryGetCached(head, out entries[i]))
+                {
+                    onDisk.Add(i);
+                }
+            }
+
+            void ReadEntry(int i) => entries[i] = _entries.Read(keys[i], RowFormat.Key(keys[i]), options);
+            await ReadInParallelAsync(_pointReads, PointReadThreads, [.. onDisk], ReadEntry);
             return new ManyEntries(entries);
         }
         finally
@@ -160,20 +202,24 @@ internal sealed class EntryReader : IDisposable
         }
     }
 
-    // Entries from memory are one state if none has changed since the position that was applied before. Returns null
-    // otherwise.
-    private ManyEntries? ReadUnchanged(IReadOnlyList<string> keys, long maxBytes)
+    // Tries to read the keys from memory, without a snapshot. The entries are consistent if none is newer than the
+    // position that was applied when the read began. Returns null if one is newer, if one needs the disk, or if they
+    // are too large.
+    private ManyEntries? ReadWithoutSnapshot(IReadOnlyList<string> keys, long maxBytes)
     {
-        long applied = _state().Applied.Sequence,
-            left = Math.Min(maxBytes, MaxCallerThreadBytes);
+        long applied = _state().Applied.Sequence;
+        long bytesLeft = Math.Min(maxBytes, MaxCallerThreadBytes);
         var entries = new Entry?[keys.Count];
         for (int i = 0; i < entries.Length; i++)
         {
-            if (
-                !TryRead(keys[i], out entries[i])
-                || entries[i]?.Version.Sequence > applied
-                || (left -= entries[i]?.SizeBytes ?? Entry.OverheadBytes) < 0
-            )
+            if (!TryRead(keys[i], out Entry? entry) || entry?.Version.Sequence > applied)
+            {
+                return null;
+            }
+
+            entries[i] = entry;
+            bytesLeft -= entry?.SizeBytes ?? Entry.OverheadBytes;
+            if (bytesLeft < 0)
             {
                 return null;
             }
@@ -183,10 +229,12 @@ internal sealed class EntryReader : IDisposable
         return _state().CompactedThrough <= applied ? new ManyEntries(entries) : null;
     }
 
-    private static long SizeBytes(StoredEntry row) =>
-        row.Entry?.SizeBytes ?? (row.Head is { } head ? head.SizeBytes + (long)head.ValueBytes : 0);
+    private static long SizeBytes(StoredEntry row) => row.Entry?.SizeBytes ?? SizeBytes(row.Head);
 
-    // The cache knows no snapshots, but a version always identifies the same entry.
+    // The size of the head's entry, including its value.
+    private static long SizeBytes(EntryHead? head) => head is null ? 0 : head.SizeBytes + (long)head.ValueBytes;
+
+    // The cache has the latest entries, not those of a snapshot. But an entry with the same version is the same entry.
     private bool TryGetCached(EntryHead head, out Entry? entry) =>
         _cache.TryGet(head.Key, out entry) && entry.Version == head.Version;
 
@@ -194,14 +242,29 @@ internal sealed class EntryReader : IDisposable
     {
         ArgumentNullException.ThrowIfNull(keys);
         var heads = new EntryHead?[keys.Count];
-        int[] onDisk = _engine.Use(() => Indexes(keys.Count, i => !TryReadHeadMemory(keys[i], out heads[i])));
-        await ReadInParallelAsync(_headReads, HeadReadThreads, onDisk, i =>
-            heads[i] = _engine.Get(ColumnFamily.Entries, RowFormat.Key(keys[i]), row =>
-                RowFormat.ReadHead(keys[i], row)
-            )
-        );
+        int[] onDisk = _engine.Use(() => ReadHeadsFromMemory(keys, heads));
+        await ReadInParallelAsync(_headReads, HeadReadThreads, onDisk, i => heads[i] = ReadHeadFromDisk(keys[i]));
         return heads;
     }
+
+    // Fills `heads` from the cache and the engine's memory. Returns the indexes of those that need the disk.
+    private int[] ReadHeadsFromMemory(IReadOnlyList<string> keys, EntryHead?[] heads)
+    {
+        List<int>? onDisk = null;
+        for (int i = 0; i < heads.Length; i++)
+        {
+            if (!TryReadHeadFromMemory(keys[i], out heads[i]))
+            {
+                onDisk ??= [];
+                onDisk.Add(i);
+            }
+        }
+
+        return onDisk?.ToArray() ?? [];
+    }
+
+    private EntryHead? ReadHeadFromDisk(string key) =>
+        _engine.Get(ColumnFamily.Entries, RowFormat.Key(key), row => RowFormat.ReadHead(key, row));
 
     public void Dispose()
     {
@@ -209,27 +272,29 @@ internal sealed class EntryReader : IDisposable
         _headReads.Dispose();
     }
 
-    private static int[] Indexes(int count, Func<int, bool> isWanted) =>
-        [.. Enumerable.Range(0, count).Where(isWanted)];
-
+    // Calls `read` for each index. Splits the indexes into at most `parts` groups, and runs each group on a read
+    // thread.
     private async ValueTask ReadInParallelAsync(ReadThreads threads, int parts, int[] indexes, Action<int> read)
     {
-        if (indexes.Length > 0)
+        if (indexes.Length == 0)
         {
-            await Task.WhenAll(
-                indexes
-                    .Chunk((indexes.Length + parts - 1) / parts)
-                    .Select(part =>
-                        threads.RunAsync(() =>
-                            _engine.Use(() =>
-                            {
-                                Array.ForEach(part, read);
-                                return true;
-                            })
-                        )
-                    )
-            );
+            return;
         }
+
+        bool ReadPart(int[] part)
+        {
+            _engine.Use(() => Array.ForEach(part, read));
+            return true; // RunAsync needs a result
+        }
+
+        int partSize = (indexes.Length + parts - 1) / parts;
+        var reads = new List<Task>(parts);
+        foreach (int[] part in indexes.Chunk(partSize))
+        {
+            reads.Add(threads.RunAsync(() => ReadPart(part)));
+        }
+
+        await Task.WhenAll(reads);
     }
 
     public ValueTask<Entry?> ReadEngineAsync(ColumnFamily family, string key)
@@ -240,9 +305,12 @@ internal sealed class EntryReader : IDisposable
             _engine.Enter();
             try
             {
-                return TryReadMemory(family, key, out Entry? entry)
-                    ? new ValueTask<Entry?>(entry)
-                    : new ValueTask<Entry?>(_singleFlight.ReadAsync(family, key));
+                if (TryReadFromMemory(family, key, out Entry? entry))
+                {
+                    return new ValueTask<Entry?>(entry);
+                }
+
+                return new ValueTask<Entry?>(_singleFlight.ReadAsync(family, key));
             }
             finally
             {
@@ -256,16 +324,16 @@ internal sealed class EntryReader : IDisposable
     }
 
     // Reads from the engine's memory on the caller's thread. Returns false if this needs the disk or would take long.
-    private bool TryReadMemory(ColumnFamily family, string key, out Entry? entry)
+    private bool TryReadFromMemory(ColumnFamily family, string key, out Entry? entry)
     {
         byte[] rented = ArrayPool<byte>.Shared.Rent(Encoding.UTF8.GetMaxByteCount(key.Length));
         try
         {
-            int ticket = _cache.Ticket(key);
+            int generation = _cache.GenerationOf(key);
             ReadOnlySpan<byte> bytes = rented.AsSpan(0, Encoding.UTF8.GetBytes(key, rented));
-            bool isKnown = _entries.TryReadFromMemory(family, key, bytes, MaxCallerThreadBytes, out entry);
-            entry = isKnown ? AddToCache(family, entry, ticket) : null;
-            return isKnown;
+            bool isRead = _entries.TryReadFromMemory(family, key, bytes, MaxCallerThreadBytes, out entry);
+            entry = isRead ? AddToCache(family, entry, generation) : null;
+            return isRead;
         }
         finally
         {
@@ -273,7 +341,7 @@ internal sealed class EntryReader : IDisposable
         }
     }
 
-    private bool TryReadHeadMemory(string key, out EntryHead? head)
+    private bool TryReadHeadFromMemory(string key, out EntryHead? head)
     {
         if (_cache.TryGet(key, out Entry? entry))
         {
@@ -293,22 +361,22 @@ internal sealed class EntryReader : IDisposable
         }
     }
 
-    private Entry? ReadDisk(ColumnFamily family, string key)
+    private Entry? ReadFromDisk(ColumnFamily family, string key)
     {
-        int ticket = _cache.Ticket(key);
+        int generation = _cache.GenerationOf(key);
         byte[] bytes = RowFormat.Key(key);
         Entry? entry =
             family == ColumnFamily.Entries
                 ? _entries.Read(key, bytes)
                 : _engine.Get(family, bytes, row => RowFormat.ReadEntry(key, row));
-        return AddToCache(family, entry, ticket);
+        return AddToCache(family, entry, generation);
     }
 
-    private Entry? AddToCache(ColumnFamily family, Entry? entry, int ticket)
+    private Entry? AddToCache(ColumnFamily family, Entry? entry, int generation)
     {
         if (entry is not null && family == ColumnFamily.Entries)
         {
-            _cache.Offer(entry, ticket);
+            _cache.Offer(entry, generation);
         }
 
         return entry;

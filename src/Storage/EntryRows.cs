@@ -11,81 +11,119 @@ namespace Diststore.Storage;
 internal sealed class EntryRows(Engine engine)
 {
     /// <summary>Returns the current entry of a key, or <see langword="null"/>. May read from disk.</summary>
-    public Entry? Read(string key, ReadOnlySpan<byte> bytes)
+    public Entry? Read(string key, ReadOnlySpan<byte> keyBytes)
     {
-        if (!TryRead(key, bytes, null, out Entry? entry))
+        if (TryRead(key, keyBytes, options: null, out Entry? entry))
         {
-            // A write replaced the entry between the two reads. A snapshot excludes that.
-            using Snapshot snapshot = engine.Snapshot();
-            return Read(key, bytes, new EngineReadOptions().SetVerifyChecksums(true).SetSnapshot(snapshot));
+            return entry;
+        }
+
+        // A write replaced the entry between the reads of its row and its value. That cannot happen in a snapshot.
+        using Snapshot snapshot = engine.Snapshot();
+        return Read(key, keyBytes, new EngineReadOptions().SetVerifyChecksums(true).SetSnapshot(snapshot));
+    }
+
+    /// <summary>Returns the entry of a key in the snapshot of <paramref name="options"/>, or null.</summary>
+    public Entry? Read(string key, ReadOnlySpan<byte> keyBytes, EngineReadOptions options)
+    {
+        if (!TryRead(key, keyBytes, options, out Entry? entry))
+        {
+            throw MissingValue(key);
         }
 
         return entry;
     }
 
-    /// <summary>Returns the entry of a key in the snapshot of <paramref name="options"/>, or null.</summary>
-    public Entry? Read(string key, ReadOnlySpan<byte> bytes, EngineReadOptions options) =>
-        TryRead(key, bytes, options, out Entry? entry) ? entry : throw MissingValue(key);
-
     /// <summary>Returns the entry of a row that was read in the snapshot of <paramref name="options"/>.</summary>
-    public Entry Read(string key, ReadOnlySpan<byte> bytes, ReadOnlySpan<byte> row, EngineReadOptions options)
+    public Entry Read(string key, ReadOnlySpan<byte> keyBytes, ReadOnlySpan<byte> row, EngineReadOptions options)
     {
         StoredEntry stored = RowFormat.Read(key, row);
-        return stored.Entry ?? WithValue(stored.Head!, bytes, options) ?? throw MissingValue(key);
+        if (stored.Entry is not null)
+        {
+            return stored.Entry;
+        }
+
+        return ReadWithValue(stored.Head!, keyBytes, options) ?? throw MissingValue(key);
     }
 
     /// <summary>Reads an entry from memory. Returns false if this needs the disk or if the value is too long.</summary>
     public bool TryReadFromMemory(
         ColumnFamily family,
         string key,
-        ReadOnlySpan<byte> bytes,
+        ReadOnlySpan<byte> keyBytes,
         int maxValueBytes,
         out Entry? entry
     )
     {
-        bool isKnown = engine.TryGetFromMemory(
+        bool isRowRead = engine.TryGetFromMemory(
             family,
-            bytes,
+            keyBytes,
             row => ReadBounded(maxValueBytes, key, row),
             out StoredEntry stored
         );
         entry = stored.Entry;
-        if (!isKnown || stored.Head is not { } head)
+        if (!isRowRead || stored.Head is not { } head)
         {
-            return isKnown;
+            return isRowRead;
         }
 
-        byte[]? value = null;
-        bool isThere =
-            family == ColumnFamily.Entries
-            && head.ValueBytes <= maxValueBytes
-            && engine.TryGetFromMemory(
-                ColumnFamily.Values,
-                bytes,
-                row => RowFormat.ReadValue(head.Version, row),
-                out value
-            );
-        entry = value is null ? null : With(head, value);
-        return isThere && entry is not null;
+        if (family != ColumnFamily.Entries || head.ValueBytes > maxValueBytes)
+        {
+            return false;
+        }
+
+        bool isInMemory = engine.TryGetFromMemory(
+            ColumnFamily.Values,
+            keyBytes,
+            row => RowFormat.ReadValue(head.Version, row),
+            out byte[]? value
+        );
+        if (!isInMemory || value is null)
+        {
+            return false;
+        }
+
+        entry = ToEntry(head, value);
+        return true;
     }
 
-    // Rows of local-only entries include long values.
-    private static StoredEntry ReadBounded(int maxValueBytes, string key, ReadOnlySpan<byte> row) =>
-        row.Length <= maxValueBytes ? RowFormat.Read(key, row) : new StoredEntry(null, RowFormat.ReadHead(key, row));
-
-    private bool TryRead(string key, ReadOnlySpan<byte> bytes, EngineReadOptions? options, out Entry? entry)
+    // Returns only the head of a long row. Only local-only entries have such rows, because they include long values.
+    private static StoredEntry ReadBounded(int maxValueBytes, string key, ReadOnlySpan<byte> row)
     {
-        StoredEntry stored = engine.Get(ColumnFamily.Entries, bytes, row => RowFormat.Read(key, row), options);
-        entry = stored.Head is { } head ? WithValue(head, bytes, options) : stored.Entry;
-        return stored.Head is null || entry is not null;
+        if (row.Length > maxValueBytes)
+        {
+            return new StoredEntry(Entry: null, RowFormat.ReadHead(key, row));
+        }
+
+        return RowFormat.Read(key, row);
     }
 
-    private Entry? WithValue(EntryHead head, ReadOnlySpan<byte> bytes, EngineReadOptions? options) =>
-        engine.Get(ColumnFamily.Values, bytes, row => RowFormat.ReadValue(head.Version, row), options) is { } value
-            ? With(head, value)
-            : null;
+    // Returns false if the entry has a separate value, and the row of that value is missing or has another version.
+    private bool TryRead(string key, ReadOnlySpan<byte> keyBytes, EngineReadOptions? options, out Entry? entry)
+    {
+        StoredEntry stored = engine.Get(ColumnFamily.Entries, keyBytes, row => RowFormat.Read(key, row), options);
+        if (stored.Head is null)
+        {
+            entry = stored.Entry;
+            return true;
+        }
 
-    private static Entry With(EntryHead head, byte[] value) =>
+        entry = ReadWithValue(stored.Head, keyBytes, options);
+        return entry is not null;
+    }
+
+    private Entry? ReadWithValue(EntryHead head, ReadOnlySpan<byte> keyBytes, EngineReadOptions? options)
+    {
+        byte[]? value = engine.Get(
+            ColumnFamily.Values,
+            keyBytes,
+            row => RowFormat.ReadValue(head.Version, row),
+            options
+        );
+        return value is null ? null : ToEntry(head, value);
+    }
+
+    private static Entry ToEntry(EntryHead head, byte[] value) =>
         new(head.Key, value, head.ContentType, head.Version, head.ExpiresAt);
 
     private StoreFailedException MissingValue(string key) =>

@@ -7,37 +7,37 @@ namespace Diststore.Storage;
 /// </summary>
 internal sealed class ExpiryScanWatermark
 {
-    private readonly Lock _gate = new();
-    private long _ticks = long.MinValue; // guarded by _gate, like the next two
-    private long _writing = long.MaxValue; // the earliest row of the batch that is being written
-    private long _missed = long.MaxValue; // the earliest row that the current scan may miss
+    private readonly Lock _lock = new();
+    private long _ticks = long.MinValue; // guarded by _lock, like the next two
+    private long _earliestBeingWritten = long.MaxValue; // of the rows in the batch that is being written
+    private long _earliestMissed = long.MaxValue; // of the rows that the current scan may miss
 
     /// <summary>Announces rows that expire at <paramref name="ticks"/> (UTC) or later. Writer thread only.</summary>
     public void Lower(long ticks)
     {
-        lock (_gate)
+        lock (_lock)
         {
-            _writing = ticks;
+            _earliestBeingWritten = ticks;
             _ticks = Math.Min(_ticks, ticks);
-            _missed = Math.Min(_missed, ticks);
+            _earliestMissed = Math.Min(_earliestMissed, ticks);
         }
     }
 
-    /// <summary>The batch is visible, or has failed. Writer thread only.</summary>
+    /// <summary>Notes that the announced batch is visible, or has failed. Writer thread only.</summary>
     public void Written()
     {
-        lock (_gate)
+        lock (_lock)
         {
-            _writing = long.MaxValue;
+            _earliestBeingWritten = long.MaxValue;
         }
     }
 
     /// <summary>Returns the time where a scan begins. Call this before you take the snapshot.</summary>
     public long Begin()
     {
-        lock (_gate)
+        lock (_lock)
         {
-            _missed = _writing;
+            _earliestMissed = _earliestBeingWritten;
             return _ticks;
         }
     }
@@ -45,9 +45,9 @@ internal sealed class ExpiryScanWatermark
     /// <summary>Ends a scan with the time of its first row, or <see cref="long.MaxValue"/> if it found none.</summary>
     public void Raise(long first)
     {
-        lock (_gate)
+        lock (_lock)
         {
-            _ticks = Math.Min(first, _missed);
+            _ticks = Math.Min(first, _earliestMissed);
         }
     }
 }

@@ -19,12 +19,13 @@ internal enum CompletionPoint
 
 /// <summary>
 /// Group commit. One thread runs the operations in order, writes one batch for each, and syncs RocksDB's write-ahead
-/// log once for all consecutive ones that need it. It then completes them itself, and may run the node that waits for
-/// them: see <see cref="NodeScheduler.LendThread"/>. So a lone write wakes one thread and not three.
+/// log once for all consecutive ones that need it. The same thread then completes them, and may also run the node's
+/// code that waits for them (<see cref="NodeScheduler.LendThread"/>). So a single write wakes one thread instead of
+/// three.
 /// </summary>
 internal sealed class GroupCommitter : IDisposable
 {
-    // Operations that share a sync. Without a limit, the first would wait as long as others keep coming.
+    // The most operations that share one sync. Without a limit, the first would wait as long as others keep coming.
     private const int MaxUnsynced = 256;
 
     private readonly StoreWriter _writer;
@@ -112,13 +113,25 @@ internal sealed class GroupCommitter : IDisposable
         while (Dequeue() is { } operation)
         {
             Write(operation);
-            if (_unsynced.Count >= MaxUnsynced || (_unsynced.Count > 0 && !NextNeedsSync()))
+            if (IsSyncDue())
             {
                 Sync();
             }
         }
     }
 
+    // A sync is put off while the next operation can share it.
+    private bool IsSyncDue()
+    {
+        if (_unsynced.Count == 0)
+        {
+            return false;
+        }
+
+        return _unsynced.Count >= MaxUnsynced || !NextNeedsSync();
+    }
+
+    // Waits for the next operation. Returns null once the queue is closed and empty.
     private Operation? Dequeue()
     {
         lock (_queue)
@@ -145,9 +158,9 @@ internal sealed class GroupCommitter : IDisposable
         try
         {
             ThrowIfFailed();
-            long before = _engine.Sequence;
+            long sequenceBefore = _engine.Sequence;
             operation.Run(_writer);
-            if (operation.Completion == CompletionPoint.Synced && (_unsynced.Count > 0 || _engine.Sequence != before))
+            if (operation.Completion == CompletionPoint.Synced && MustWaitForSync(sequenceBefore))
             {
                 _unsynced.Add(operation);
                 return;
@@ -156,12 +169,26 @@ internal sealed class GroupCommitter : IDisposable
         catch (Exception e)
         {
             // The batch may or may not be in the log. No further batch can follow it safely.
-            operation.Fail(e as StoreFailedException ?? _engine.Fail("writing", e.ToString(), isDamage: false));
+            operation.Fail(ToFailure(e, "writing"));
             return;
         }
 
         _state = _writer.State;
         operation.Complete(_state);
+    }
+
+    // An operation that wrote nothing still waits for earlier unsynced ones, because its result may depend on them.
+    private bool MustWaitForSync(long sequenceBefore) => _unsynced.Count > 0 || _engine.Sequence != sequenceBefore;
+
+    // The engine already knows of a StoreFailedException. Any other exception must end writing too.
+    private StoreFailedException ToFailure(Exception exception, string action)
+    {
+        if (exception is StoreFailedException failure)
+        {
+            return failure;
+        }
+
+        return _engine.Fail(action, exception.ToString(), isDamage: false);
     }
 
     private void Sync()
@@ -175,8 +202,7 @@ internal sealed class GroupCommitter : IDisposable
         }
         catch (Exception e)
         {
-            StoreFailedException failure =
-                e as StoreFailedException ?? _engine.Fail("syncing the log", e.ToString(), isDamage: false);
+            StoreFailedException failure = ToFailure(e, "syncing the log");
             Array.ForEach(operations, operation => operation.Fail(failure));
             return;
         }
@@ -214,7 +240,9 @@ internal sealed class GroupCommitter : IDisposable
 
         public abstract void Run(StoreWriter writer);
 
-        /// <summary>Completes the task. An operation that returns the state returns the published one.</summary>
+        /// <summary>
+        /// Completes the task. If its result is a <see cref="StoreState"/>, <paramref name="published"/> replaces it.
+        /// </summary>
         public abstract void Complete(StoreState published);
 
         public abstract void Fail(Exception failure);

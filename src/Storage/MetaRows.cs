@@ -41,7 +41,7 @@ internal static class MetaRows
     public static (string ClusterId, Guid StoreId) ReadIdentity(ReadOnlySpan<byte> row)
     {
         var reader = new RowReader(row);
-        reader.Int();
+        reader.Int(); // skips the format
         string clusterId = reader.Text()!;
         return (clusterId, reader.Id());
     }
@@ -56,25 +56,7 @@ internal static class MetaRows
     /// <summary>Writes the summary, and the rows in which the two states differ.</summary>
     public static void Write(RowWriter row, Put put, StoreState? old, StoreState state)
     {
-        row.Clear()
-            .Position(state.Applied)
-            .Long(state.CompactedThrough)
-            .Flag(state.IsFullySynced)
-            .Long(state.HighestEpoch)
-            .Id(state.History)
-            .Long(state.Entries)
-            .Long(state.LocalEntries)
-            .Long(state.LiveBytes)
-            .Long(state.LocalBytes)
-            .Long(state.Idempotency.Count)
-            .Long(state.Idempotency.ExpiredThrough)
-            .Long(state.Idempotency.PurgedThrough)
-            .Long(state.ShortIdempotency.Count)
-            .Long(state.ShortIdempotency.ExpiredThrough)
-            .Long(state.ShortIdempotency.PurgedThrough)
-            .Long(state.ShortIdempotencyBytes)
-            .Long(state.Digest)
-            .Position(state.Last);
+        WriteSummary(row.Clear(), state);
         put(Summary, row.Written);
         if (old is null || state.Epochs != old.Epochs)
         {
@@ -168,33 +150,62 @@ internal static class MetaRows
         return state;
     }
 
+    private static void WriteSummary(RowWriter row, StoreState state)
+    {
+        row.Position(state.Applied)
+            .Long(state.CompactedThrough)
+            .Flag(state.IsFullySynced)
+            .Long(state.HighestEpoch)
+            .Id(state.History)
+            .Long(state.Entries)
+            .Long(state.LocalEntries)
+            .Long(state.LiveBytes)
+            .Long(state.LocalBytes);
+        WriteRange(row, state.Idempotency);
+        WriteRange(row, state.ShortIdempotency);
+        row.Long(state.ShortIdempotencyBytes).Long(state.Digest).Position(state.Last);
+    }
+
     public static StoreState ReadSummary(ReadOnlySpan<byte> row)
     {
         var reader = new RowReader(row);
-        StoreState state = StoreState.Empty with { Applied = reader.Position() };
-        state = state with { CompactedThrough = reader.Long() };
-        state = state with { IsFullySynced = reader.Flag() };
-        state = state with { HighestEpoch = reader.Long() };
-        state = state with { History = reader.Id() };
-        state = state with { Entries = reader.Long() };
-        state = state with { LocalEntries = reader.Long() };
-        state = state with { LiveBytes = reader.Long() };
-        state = state with { LocalBytes = reader.Long() };
-        state = state with { Idempotency = ReadRange(ref reader) };
-        state = state with { ShortIdempotency = ReadRange(ref reader) };
-        state = state with { ShortIdempotencyBytes = reader.Long() };
-        return state with { Digest = reader.Long() };
+
+        // The members are in the order of the row's fields.
+        return StoreState.Empty with
+        {
+            Applied = reader.Position(),
+            CompactedThrough = reader.Long(),
+            IsFullySynced = reader.Flag(),
+            HighestEpoch = reader.Long(),
+            History = reader.Id(),
+            Entries = reader.Long(),
+            LocalEntries = reader.Long(),
+            LiveBytes = reader.Long(),
+            LocalBytes = reader.Long(),
+            Idempotency = ReadRange(ref reader),
+            ShortIdempotency = ReadRange(ref reader),
+            ShortIdempotencyBytes = reader.Long(),
+            Digest = reader.Long(),
+        };
     }
 
     /// <summary>Returns the end of the log from a summary. The pending batches must reach it.</summary>
-    public static LogPosition ReadLogEnd(ReadOnlySpan<byte> summary) =>
-        new RowReader(summary[^(2 * sizeof(long))..]).Position();
+    public static LogPosition ReadLogEnd(ReadOnlySpan<byte> summary)
+    {
+        const int PositionBytes = 2 * sizeof(long);
+        ReadOnlySpan<byte> lastField = summary[^PositionBytes..];
+        return new RowReader(lastField).Position();
+    }
+
+    private static void WriteRange(RowWriter row, IdempotencyRange range) =>
+        row.Long(range.Count).Long(range.ExpiredThrough).Long(range.PurgedThrough);
 
     private static IdempotencyRange ReadRange(ref RowReader reader)
     {
         long count = reader.Long();
         long expiredThrough = reader.Long();
-        return new IdempotencyRange(count, expiredThrough, reader.Long());
+        long purgedThrough = reader.Long();
+        return new IdempotencyRange(count, expiredThrough, purgedThrough);
     }
 
     public static EpochHistory ReadEpochs(ReadOnlySpan<byte> row)
@@ -202,7 +213,7 @@ internal static class MetaRows
         var reader = new RowReader(row);
         int count = reader.Int();
 
-        // Backups have this row too. Their count can be wrong.
+        // The row may come from a damaged backup. So the count is checked before the array is allocated.
         ArgumentOutOfRangeException.ThrowIfNotEqual(reader.Rest.Length, 2L * sizeof(long) * count, nameof(row));
         var starts = new EpochStart[count];
         for (int i = 0; i < starts.Length; i++)
@@ -242,10 +253,8 @@ internal static class MetaRows
         bool hasOther = reader.Flag();
         MasterId primary = ReadMaster(ref reader);
         MasterId? other = hasOther ? ReadMaster(ref reader) : null;
-        return ReadReservationAndMaintenance(
-            ref reader,
-            new MasterView(epoch, history, primary, other, otherInSync, isForced, isContested)
-        );
+        var view = new MasterView(epoch, history, primary, other, otherInSync, isForced, isContested);
+        return ReadReservationAndMaintenance(ref reader, view);
     }
 
     private static void WriteReservationAndMaintenance(RowWriter row, MasterView view)
@@ -269,22 +278,35 @@ internal static class MetaRows
 
     private static MasterView ReadReservationAndMaintenance(ref RowReader reader, MasterView view)
     {
-        RestartReservation? reservation = reader.Flag()
-            ? new RestartReservation(reader.Text()!, reader.Id(), reader.Position(), TimeSpan.FromTicks(reader.Long()))
-            : null;
+        bool hasReservation = reader.Flag();
+        RestartReservation? reservation = hasReservation ? ReadReservation(ref reader) : null;
         var maintained = new Maintenance[reader.Int()];
         for (int i = 0; i < maintained.Length; i++)
         {
             maintained[i] = new Maintenance(reader.Id(), TimeSpan.FromTicks(reader.Long()));
         }
 
+        // Builds the linked list from its end.
+        Maintenance? list = null;
+        for (int i = maintained.Length - 1; i >= 0; i--)
+        {
+            list = maintained[i] with { Next = list };
+        }
+
         return view with
         {
             Reservation = reservation,
-            Maintenance = maintained
-                .Reverse()
-                .Aggregate((Maintenance?)null, static (rest, item) => item with { Next = rest }),
+            Maintenance = list,
         };
+    }
+
+    private static RestartReservation ReadReservation(ref RowReader reader)
+    {
+        string name = reader.Text()!;
+        Guid storeId = reader.Id();
+        LogPosition appliedThrough = reader.Position();
+        TimeSpan duration = TimeSpan.FromTicks(reader.Long());
+        return new RestartReservation(name, storeId, appliedThrough, duration);
     }
 
     private static SyncCursor? ReadCursor(ReadOnlySpan<byte> row)

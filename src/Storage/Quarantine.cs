@@ -7,7 +7,7 @@ using Diststore.Storage.Files;
 
 namespace Diststore.Storage;
 
-/// <summary>The stores that a data directory has set aside, with their descriptions. Thread-safe.</summary>
+/// <summary>The quarantined stores of a data directory, with their descriptions. Thread-safe.</summary>
 /// <param name="options">The data directory's options.</param>
 public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
 {
@@ -16,7 +16,7 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
 
     // A damaged store can take minutes to open; other reads wait for it without a thread.
     private readonly SemaphoreSlim _reading = new(1);
-    private volatile IReadOnlyList<QuarantinedStore> _known = [];
+    private volatile IReadOnlyList<QuarantinedStore> _stores = [];
 
     /// <inheritdoc cref="IQuarantine.All"/>
     public IReadOnlyList<QuarantinedStore> All
@@ -27,9 +27,9 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
             {
                 // An operator may remove a folder at any time.
                 IReadOnlyList<string> names = _folders.Names;
-                if (!names.SequenceEqual(_known.Select(static store => store.Name)))
+                if (!names.SequenceEqual(_stores.Select(static store => store.Name)))
                 {
-                    _known = [.. names.Select(Read)];
+                    _stores = [.. names.Select(Read)];
                 }
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
@@ -37,17 +37,17 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
                 // The folder is being removed. The next call reads it again.
             }
 
-            return _known;
+            return _stores;
         }
     }
 
-    /// <summary>The folder of all kept stores.</summary>
+    /// <summary>The folder of all quarantined stores.</summary>
     public string Path { get; } = System.IO.Path.Combine(options.Path, QuarantineFolders.FolderName);
 
-    /// <summary>Whether the store in the data directory is kept when it is opened the next time.</summary>
+    /// <summary>True if the store in the data directory is quarantined when it is opened the next time.</summary>
     public bool IsMarked => _folders.IsMarked;
 
-    /// <summary>Returns the folder of a kept store.</summary>
+    /// <summary>Returns the folder of a quarantined store.</summary>
     public string PathOf(QuarantinedStore store)
     {
         ArgumentNullException.ThrowIfNull(store);
@@ -63,19 +63,18 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     {
         ArgumentNullException.ThrowIfNull(state);
         DateTimeOffset now = options.TimeProvider.GetUtcNow();
-        Write(QuarantinedStore.Of(reason, text, now, storeId, state), hasLocalEntries: true, description =>
-            _folders.Mark(now, description)
-        );
+        QuarantinedStore store = QuarantinedStore.Of(reason, text, now, storeId, state);
+        _folders.Mark(now, Serialize(store, hasLocalEntries: true));
     }
 
-    /// <summary>Marks a store that does not open. Reads its state as far as possible.</summary>
+    /// <summary>Marks a damaged store for quarantine. Reads its state as far as possible.</summary>
     public void KeepDamaged(string text)
     {
         Guid id = Guid.Empty;
         StoreState state = StoreState.Empty;
         try
         {
-            using RocksDb db = RocksDb.OpenReadOnly(options.Path, options.BlockBytes);
+            using RocksDb db = RocksDb.OpenReadOnly(options.Path, options.BlockCacheBytes);
             state = MetaRows.Read(name => db.Get(ColumnFamily.Meta, name));
             id = MetaRows.ReadIdentity(db.Get(ColumnFamily.Meta, MetaRows.Identity)).StoreId;
         }
@@ -91,10 +90,9 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     public void Describe(QuarantinedStore store)
     {
         ArgumentNullException.ThrowIfNull(store);
-        Write(store, ReadFile(store.Name).HasLocalEntries, description =>
-            _folders.WriteDescription(store.Name, description)
-        );
-        _known = [];
+        bool hasLocalEntries = ReadDescription(store.Name).HasLocalEntries;
+        _folders.WriteDescription(store.Name, Serialize(store, hasLocalEntries));
+        _stores = []; // makes All read the descriptions again
     }
 
     /// <inheritdoc cref="IQuarantine.Delete"/>
@@ -106,18 +104,34 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     }
 
     /// <inheritdoc cref="IQuarantine.ReadVersionAsync"/>
-    public async ValueTask<Entry?> ReadVersionAsync(KeyVersion wanted) =>
-        All is { Count: > 0 } stores ? await ReadAsync(() => _readers.Read(stores.Select(PathOf), wanted)) : null;
+    public async ValueTask<Entry?> ReadVersionAsync(KeyVersion wanted)
+    {
+        IReadOnlyList<QuarantinedStore> stores = All;
+        if (stores.Count == 0)
+        {
+            return null;
+        }
+
+        return await ReadAsync(() => _readers.Read(stores.Select(PathOf), wanted));
+    }
 
     /// <inheritdoc cref="IQuarantine.ReadIndexAsync"/>
-    public async ValueTask<KeyVersion[]> ReadIndexAsync(long after) =>
-        All is { Count: > 0 } stores ? await ReadAsync(() => _readers.ReadIndex(stores.Select(PathOf), after)) : [];
+    public async ValueTask<KeyVersion[]> ReadIndexAsync(long after)
+    {
+        IReadOnlyList<QuarantinedStore> stores = All;
+        if (stores.Count == 0)
+        {
+            return [];
+        }
+
+        return await ReadAsync(() => _readers.ReadIndex(stores.Select(PathOf), after));
+    }
 
     /// <inheritdoc cref="IQuarantine.RepairAsync"/>
-    /// <param name="damaged">The kept store.</param>
+    /// <param name="damaged">The quarantined store.</param>
     /// <param name="storeId">The id of the store in the data directory.</param>
     /// <param name="state">Its state.</param>
-    /// <param name="source">Has what the kept store lacks.</param>
+    /// <param name="source">Supplies the versions that the quarantined store lacks.</param>
     /// <param name="cancellationToken">Stops the repair.</param>
     /// <exception cref="StoreOpenException">Nothing can be read, or the new store cannot be written.</exception>
     public async Task<(RepairAttempt Attempt, bool IsUsed)> RepairAsync(
@@ -135,8 +149,9 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
         RepairAttempt attempt;
         try
         {
-            attempt = await RepairAsync(damaged, source, cancellationToken);
-            isUsed = attempt.IsComplete || damaged.Repair is not { } last || attempt.Missing < last.Missing;
+            attempt = await BuildRepairedAsync(damaged, source, cancellationToken);
+            bool isBestSoFar = damaged.Repair is not { } previous || attempt.Missing < previous.Missing;
+            isUsed = attempt.IsComplete || isBestSoFar;
         }
         finally
         {
@@ -148,7 +163,7 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
 
         if (isUsed)
         {
-            _folders.UseRepaired();
+            _folders.MarkRepairedReady();
             Keep(QuarantineReason.Replaced, $"the repaired store of {damaged.Name} takes its place", storeId, state);
         }
 
@@ -158,8 +173,8 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
     }
 
     /// <summary>
-    /// Copies the local-only entries of newly kept stores, as far as they can be read. No other node has them. Repeats
-    /// this after an interruption.
+    /// Copies the local-only entries of newly quarantined stores, as far as they can be read. No other node has them.
+    /// Repeats this after an interruption.
     /// </summary>
     /// <returns>The number of copied entries.</returns>
     /// <exception cref="StoreFailedException">The store accepts no writes.</exception>
@@ -169,26 +184,26 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
         int copied = 0;
         foreach (QuarantinedStore store in All)
         {
-            if (ReadFile(store.Name).HasLocalEntries)
+            if (!ReadDescription(store.Name).HasLocalEntries)
             {
-                copied += CopyLocalEntries(PathOf(store), to);
-                if (store.Reason == QuarantineReason.Replaced)
-                {
-                    Delete(store);
-                }
-                else
-                {
-                    Write(store, hasLocalEntries: false, description =>
-                        _folders.WriteDescription(store.Name, description)
-                    );
-                }
+                continue;
+            }
+
+            copied += CopyLocalEntries(PathOf(store), to);
+            if (store.Reason == QuarantineReason.Replaced)
+            {
+                Delete(store);
+            }
+            else
+            {
+                _folders.WriteDescription(store.Name, Serialize(store, hasLocalEntries: false));
             }
         }
 
         return copied;
     }
 
-    /// <summary>Closes the kept stores that were read.</summary>
+    /// <summary>Closes the quarantined stores that were read.</summary>
     public void Dispose()
     {
         _readers.Dispose();
@@ -208,37 +223,43 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
         }
     }
 
-    private async Task<RepairAttempt> RepairAsync(
+    // Writes the repaired store, and a file with the keys that no node could supply.
+    private async Task<RepairAttempt> BuildRepairedAsync(
         QuarantinedStore damaged,
         IRepairSource source,
         CancellationToken cancellationToken
     )
     {
-        var first = new List<string>();
+        var firstMissingKeys = new List<string>();
         long missing = 0;
-        await using StreamWriter file = File.CreateText(
-            System.IO.Path.Combine(PathOf(damaged), RepairAttempt.MissingKeysFile)
-        );
+        string missingKeysPath = System.IO.Path.Combine(PathOf(damaged), RepairAttempt.MissingKeysFile);
+        await using StreamWriter file = File.CreateText(missingKeysPath);
+
+        void OnMissing(KeyVersion version)
+        {
+            if (InternalKeys.Is(version.Key))
+            {
+                return;
+            }
+
+            string key = JsonSerializer.Serialize(version.Key, QuarantineJson.Default.String);
+            file.WriteLine(key);
+            missing++;
+            if (firstMissingKeys.Count < RepairAttempt.MaxNamed)
+            {
+                firstMissingKeys.Add(key);
+            }
+        }
+
+        RocksStoreOptions repairedOptions = options with { Path = _folders.RepairedPath };
         RepairedStore repaired = await StoreRepair.RunAsync(
             () => _readers.Open(PathOf(damaged)),
-            options with
-            {
-                Path = _folders.RepairedPath,
-            },
+            repairedOptions,
             source,
-            version =>
-            {
-                if (!InternalKeys.Is(version.Key))
-                {
-                    string key = JsonSerializer.Serialize(version.Key, QuarantineJson.Default.String);
-                    file.WriteLine(key);
-                    missing++;
-                    first.AddRange(first.Count < RepairAttempt.MaxNamed ? [key] : []);
-                }
-            },
+            OnMissing,
             cancellationToken
         );
-        return new RepairAttempt(repaired.IsComplete, missing, [.. first], [.. source.Nodes]);
+        return new RepairAttempt(repaired.IsComplete, missing, [.. firstMissingKeys], [.. source.Nodes]);
     }
 
     private int CopyLocalEntries(string path, RocksStore to)
@@ -267,7 +288,7 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
 
     private IEnumerable<Entry> ReadLocalEntries(string path)
     {
-        using RocksDb? db = RocksDb.TryOpenReadOnly(path, options.BlockBytes);
+        using RocksDb? db = RocksDb.TryOpenReadOnly(path, options.BlockCacheBytes);
         if (db is null)
         {
             yield break;
@@ -295,15 +316,14 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
         }
     }
 
-    private QuarantinedStore Read(string name) =>
-        ReadFile(name).Store with
-        {
-            Name = name,
-            Bytes = _folders.SizeOf(name),
-        };
+    private QuarantinedStore Read(string name)
+    {
+        QuarantinedStore store = ReadDescription(name).Store;
+        return store with { Name = name, Bytes = _folders.SizeOf(name) };
+    }
 
     // A description that was changed by hand must not stop the node.
-    private Description ReadFile(string name)
+    private Description ReadDescription(string name)
     {
         try
         {
@@ -319,12 +339,12 @@ public sealed partial class Quarantine(RocksStoreOptions options) : IDisposable
         }
     }
 
-    private static void Write(QuarantinedStore store, bool hasLocalEntries, Action<string> write) =>
-        write(JsonSerializer.Serialize(new Description(store, hasLocalEntries), QuarantineJson.Default.Description));
+    private static string Serialize(QuarantinedStore store, bool hasLocalEntries) =>
+        JsonSerializer.Serialize(new Description(store, hasLocalEntries), QuarantineJson.Default.Description);
 
     /// <summary>The content of <c>kept.json</c>.</summary>
-    /// <param name="Store">The kept store.</param>
-    /// <param name="HasLocalEntries">Whether its local-only entries still have to be copied.</param>
+    /// <param name="Store">The quarantined store.</param>
+    /// <param name="HasLocalEntries">True if its local-only entries still have to be copied.</param>
     private sealed record Description(QuarantinedStore Store, bool HasLocalEntries);
 
     private sealed class ReasonConverter() : JsonStringEnumConverter<QuarantineReason>(JsonNamingPolicy.KebabCaseLower);

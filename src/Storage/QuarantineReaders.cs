@@ -6,27 +6,28 @@ using Diststore.Storage.Files;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Reads versions from kept stores. Opens them when they are needed, and closes them when they are idle. Thread-safe.
+/// Reads versions from quarantined stores. Opens them when they are needed, and closes them when they are idle.
+/// Thread-safe.
 /// </summary>
 internal sealed class QuarantineReaders : IDisposable
 {
     private const long CacheBytes = 4 << 20; // for each open store
     private static readonly TimeSpan IdleLimit = TimeSpan.FromSeconds(30);
 
-    private readonly Lock _gate = new(); // also while a store is opened, because that can change its files
+    private readonly Lock _lock = new(); // also held while a store is opened, because opening can change its files
 
-    // By folder; null if it cannot be read.
+    // The open stores by folder. A store that cannot be opened is null. Guarded by _lock.
     private readonly Dictionary<string, DamagedStore?> _open = new(StringComparer.Ordinal);
-    private readonly ITimer _idle;
+    private readonly ITimer _idleTimer;
 
     public QuarantineReaders(TimeProvider time) =>
-        _idle = time.CreateTimer(_ => Close(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
+        _idleTimer = time.CreateTimer(_ => Close(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
 
-    /// <summary>Opens a store for a longer time. The caller disposes it.</summary>
+    /// <summary>Opens a store that stays open until the caller disposes it.</summary>
     /// <exception cref="RocksDbException">Nothing can be read.</exception>
     public DamagedStore Open(string folder)
     {
-        lock (_gate)
+        lock (_lock)
         {
             return DamagedStore.Open(folder, CacheBytes);
         }
@@ -35,35 +36,45 @@ internal sealed class QuarantineReaders : IDisposable
     /// <summary>Returns this version from the first store that has it, or <see langword="null"/>.</summary>
     public Entry? Read(IEnumerable<string> folders, KeyVersion wanted)
     {
-        lock (_gate)
+        lock (_lock)
         {
-            _idle.Change(IdleLimit, Timeout.InfiniteTimeSpan);
-            return folders
-                .Select(folder => Find(folder)?.Read(wanted))
-                .FirstOrDefault(static entry => entry is not null);
+            _idleTimer.Change(IdleLimit, Timeout.InfiniteTimeSpan);
+            foreach (string folder in folders)
+            {
+                Entry? entry = GetOrOpen(folder)?.Read(wanted);
+                if (entry is not null)
+                {
+                    return entry;
+                }
+            }
+
+            return null;
         }
     }
 
     /// <summary>Returns the next rows of the stores' change indexes, in the order of their sequences.</summary>
     public KeyVersion[] ReadIndex(IEnumerable<string> folders, long after)
     {
-        lock (_gate)
+        lock (_lock)
         {
-            _idle.Change(IdleLimit, Timeout.InfiniteTimeSpan);
-            return
-            [
-                .. folders
-                    .SelectMany(folder => Find(folder)?.ReadIndex(after).Take(BatchLimits.MaxRequests) ?? [])
-                    .OrderBy(static row => row.Version.Sequence)
-                    .Take(BatchLimits.MaxRequests),
-            ];
+            _idleTimer.Change(IdleLimit, Timeout.InfiniteTimeSpan);
+            var rows = new List<KeyVersion>();
+            foreach (string folder in folders)
+            {
+                if (GetOrOpen(folder) is { } store)
+                {
+                    rows.AddRange(store.ReadIndex(after).Take(BatchLimits.MaxRequests));
+                }
+            }
+
+            return [.. rows.OrderBy(static row => row.Version.Sequence).Take(BatchLimits.MaxRequests)];
         }
     }
 
     /// <summary>Closes all stores that <see cref="Read"/> has opened.</summary>
     public void Close()
     {
-        lock (_gate)
+        lock (_lock)
         {
             foreach (DamagedStore? store in _open.Values)
             {
@@ -76,11 +87,11 @@ internal sealed class QuarantineReaders : IDisposable
 
     public void Dispose()
     {
-        _idle.Dispose();
+        _idleTimer.Dispose();
         Close();
     }
 
-    private DamagedStore? Find(string folder)
+    private DamagedStore? GetOrOpen(string folder)
     {
         if (!_open.TryGetValue(folder, out DamagedStore? store))
         {

@@ -5,15 +5,21 @@ namespace Diststore.Storage;
 /// <summary>Iterates over the rows of a family in key order, and skips blocks that cannot be read.</summary>
 internal sealed class ReadableRows(RocksDb db, ColumnFamily family, byte[]? from = null) : IDisposable
 {
-    private const int MaxKeyBytes = 16; // in addition to those of the last readable key
+    // The search for a readable key tries keys that are up to this much longer than the last readable one.
+    private const int MaxExtraKeyBytes = 16;
+
+    // Bounds of the binary search, just outside the values of a byte.
+    private const int BelowAllBytes = -1;
+    private const int AboveAllBytes = 256;
 
     private readonly Iterator _rows = db.Scan(
         family,
         new EngineReadOptions().SetVerifyChecksums(true).SetFillCache(false)
     );
-    private readonly RowWriter _last = new(); // the key of the current row, after a 1; empty before the first row
+    private readonly RowWriter _lastKey = new(); // a copy of the key of the last readable row
+    private bool _hasReadRow;
 
-    /// <summary>Whether rows were skipped.</summary>
+    /// <summary>True if rows were skipped.</summary>
     public bool HasGaps { get; private set; }
 
     /// <summary>The key, valid until the next move.</summary>
@@ -25,7 +31,7 @@ internal sealed class ReadableRows(RocksDb db, ColumnFamily family, byte[]? from
     /// <summary>Moves to the next readable row. Returns false at the end.</summary>
     public bool MoveNext()
     {
-        if (_last.Written.IsEmpty)
+        if (!_hasReadRow)
         {
             _rows.Seek(from);
         }
@@ -45,60 +51,71 @@ internal sealed class ReadableRows(RocksDb db, ColumnFamily family, byte[]? from
             return false;
         }
 
-        _last.Clear().Byte(1).Bytes(_rows.Key);
+        _lastKey.Clear().Bytes(_rows.Key);
+        _hasReadRow = true;
         return true;
     }
 
     public void Dispose() => _rows.Dispose();
 
-    // The engine does not say where an unreadable block ends. Searches the lowest key from which it can read again, one
-    // byte after the other. Between two unreadable blocks this can miss rows.
+    // The engine does not say where an unreadable block ends. So this searches the lowest key from which it can read
+    // again, with one binary search for each byte of that key. It can miss rows that lie between two unreadable blocks.
     private void SkipUnreadable()
     {
-        // The lowest unreadable key that is known.
-        byte[] unreadable = _last.Written.IsEmpty ? [] : [.. _last.Written[1..], 0];
+        // The search narrows the range between these two keys. It starts at the key directly after the last readable
+        // one.
+        byte[] unreadable = _hasReadRow ? [.. _lastKey.Written, 0] : [];
         byte[]? readable = null;
-        int depth = unreadable.Length + MaxKeyBytes;
-        for (int at = 0; at < depth; at++)
+        int maxLength = unreadable.Length + MaxExtraKeyBytes;
+        for (int index = 0; index < maxLength; index++)
         {
-            byte[] tried = new byte[at + 1];
-            unreadable.AsSpan(0, at).CopyTo(tried);
-            int first = at < unreadable.Length ? unreadable[at] : -1,
-                low = first,
-                high = 256;
+            byte[] candidate = new byte[index + 1];
+            unreadable.AsSpan(0, index).CopyTo(candidate);
+
+            // As the candidate's last byte, `low` is unreadable and `high` is readable.
+            int knownUnreadable = index < unreadable.Length ? unreadable[index] : BelowAllBytes;
+            int low = knownUnreadable;
+            int high = AboveAllBytes;
             while (high - low > 1)
             {
                 int middle = (low + high) / 2;
-                tried[at] = (byte)middle;
-                (low, high) = CanSeek(tried) ? (low, middle) : (middle, high);
+                candidate[index] = (byte)middle;
+                if (TrySeek(candidate))
+                {
+                    high = middle;
+                }
+                else
+                {
+                    low = middle;
+                }
             }
 
-            if (high < 256)
+            if (high != AboveAllBytes)
             {
-                tried[at] = (byte)high;
-                readable = [.. tried];
+                candidate[index] = (byte)high;
+                readable = [.. candidate];
             }
 
-            if (low < 0)
+            if (low == BelowAllBytes)
             {
-                break; // the key is directly after the unreadable one
+                break; // no key lies between the unreadable and the readable one
             }
 
-            if (low > first)
+            if (low > knownUnreadable)
             {
-                tried[at] = (byte)low;
-                unreadable = tried;
+                candidate[index] = (byte)low;
+                unreadable = candidate;
             }
         }
 
         // Without a readable key, the damage reaches to the end.
         if (readable is not null)
         {
-            _ = CanSeek(readable);
+            _ = TrySeek(readable);
         }
     }
 
-    private bool CanSeek(byte[] key)
+    private bool TrySeek(byte[] key)
     {
         _rows.Seek(key);
         return _rows.IsValid || !HasFailed();
@@ -112,7 +129,7 @@ internal sealed class ReadableRows(RocksDb db, ColumnFamily family, byte[]? from
             return false;
         }
 
-        _ = RocksDbException.Take(error);
+        _ = RocksDbException.TakeMessage(error); // frees the message
         return true;
     }
 }

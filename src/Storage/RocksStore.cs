@@ -34,19 +34,19 @@ public sealed partial class RocksStore : IStore, IQuarantine
     private readonly StoreWriter _writer;
     private readonly GroupCommitter _committer;
     private readonly StorageInstruments _instruments;
-    private readonly Quarantine _kept;
+    private readonly Quarantine _quarantine;
     private int _disposed;
-    private byte[]? _nextTombstone; // where the next step begins; one caller at a time
-    private StoreScrub? _scrub; // one caller at a time; closing disposes it when no read is left
+    private byte[]? _nextTombstone; // the row at which CollectTombstonesAsync continues; one caller at a time
+    private StoreScrub? _scrub; // the scrub in progress; one caller at a time
 
     private RocksStore(RocksStoreOptions options, DataDirectory directory, RocksDb db, OpenedStore opened)
     {
         _options = options;
         _directory = directory;
-        _kept = new Quarantine(options);
+        _quarantine = new Quarantine(options);
         Id = opened.Id;
         _engine = new Engine(db, OnFailed);
-        var cache = new EntryCache(options.HotBytes);
+        var cache = new EntryCache(options.EntryCacheBytes);
         _instruments = new StorageInstruments(options.NodeName, options.Path, options.TimeProvider);
         var entries = new EntryRows(_engine);
         var expiries = new ExpiryScanWatermark();
@@ -77,14 +77,14 @@ public sealed partial class RocksStore : IStore, IQuarantine
     /// <summary>The reason why this store accepts no more writes, or <see langword="null"/>. Thread-safe.</summary>
     public StoreFailedException? Failure => _engine.Failure;
 
-    /// <summary>Whether this store is set aside when it is opened the next time.</summary>
-    public bool IsMarkedForQuarantine => _kept.IsMarked;
+    /// <summary>True if this store is quarantined when it is opened the next time.</summary>
+    public bool IsMarkedForQuarantine => _quarantine.IsMarked;
 
     /// <inheritdoc/>
     IQuarantine IStore.Quarantine => this;
 
     /// <inheritdoc/>
-    IReadOnlyList<QuarantinedStore> IQuarantine.All => _kept.All;
+    IReadOnlyList<QuarantinedStore> IQuarantine.All => _quarantine.All;
 
     internal StorageInstruments Instruments => _instruments;
 
@@ -130,37 +130,26 @@ public sealed partial class RocksStore : IStore, IQuarantine
     }
 
     /// <inheritdoc/>
-    void IQuarantine.Keep(QuarantineReason reason, string text) => _kept.Keep(reason, text, Id, State);
+    void IQuarantine.Keep(QuarantineReason reason, string text) => _quarantine.Keep(reason, text, Id, State);
 
     /// <inheritdoc/>
-    void IQuarantine.Describe(QuarantinedStore store) => _kept.Describe(store);
+    void IQuarantine.Describe(QuarantinedStore store) => _quarantine.Describe(store);
 
     /// <inheritdoc/>
-    void IQuarantine.Delete(QuarantinedStore store) =>
-        _ = Task.Run(() =>
-        {
-            try
-            {
-                _kept.Delete(store);
-            }
-            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-            {
-                LogNotDeleted(_options.Logger, _kept.PathOf(store), e.Message);
-            }
-        });
+    void IQuarantine.Delete(QuarantinedStore store) => _ = Task.Run(() => DeleteQuarantined(store));
 
     /// <inheritdoc/>
-    ValueTask<Entry?> IQuarantine.ReadVersionAsync(KeyVersion wanted) => _kept.ReadVersionAsync(wanted);
+    ValueTask<Entry?> IQuarantine.ReadVersionAsync(KeyVersion wanted) => _quarantine.ReadVersionAsync(wanted);
 
     /// <inheritdoc/>
-    ValueTask<KeyVersion[]> IQuarantine.ReadIndexAsync(long after) => _kept.ReadIndexAsync(after);
+    ValueTask<KeyVersion[]> IQuarantine.ReadIndexAsync(long after) => _quarantine.ReadIndexAsync(after);
 
     /// <inheritdoc/>
     Task<(RepairAttempt Attempt, bool IsUsed)> IQuarantine.RepairAsync(
         QuarantinedStore damaged,
         IRepairSource source,
         CancellationToken cancellationToken
-    ) => Task.Run(() => _kept.RepairAsync(damaged, Id, State, source, cancellationToken), cancellationToken);
+    ) => Task.Run(() => _quarantine.RepairAsync(damaged, Id, State, source, cancellationToken), cancellationToken);
 
     /// <summary>
     /// Deletes the store in a folder, damaged or not. The next start creates a store with a new id. Use this only if
@@ -175,19 +164,27 @@ public sealed partial class RocksStore : IStore, IQuarantine
         {
             using DataDirectory directory = DataDirectory.AcquireStopped(path);
             directory.Clear();
-            return true;
+            return true; // Run needs a result
         });
     }
 
-    /// <summary>Returns whether a stopped node has a store in a folder. Changes nothing.</summary>
+    /// <summary>Returns true if a stopped node has a store in a folder. Changes nothing.</summary>
     /// <exception cref="StoreOpenException">
     /// A node is running on the folder, or it has other files and no store.
     /// </exception>
-    public static bool Exists(string path) => Directory.Exists(path) && OwnerImpersonation.Run(path, () =>
+    public static bool Exists(string path)
+    {
+        if (!Directory.Exists(path))
+        {
+            return false;
+        }
+
+        return OwnerImpersonation.Run(path, () =>
         {
             using DataDirectory directory = DataDirectory.AcquireStopped(path);
             return directory.Files().Count > 0;
         });
+    }
 
     /// <summary>
     /// Makes the store in a folder the first one of a new cluster. All entries stay, also the local-only ones. Root
@@ -225,8 +222,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
     public static BackupInfo Verify(Stream file)
     {
         ArgumentNullException.ThrowIfNull(file);
-        (string clusterId, StoreState state, long bytes) = BackupFile.Check(file);
-        return new BackupInfo(clusterId, state.Applied, state.Entries, bytes);
+        return BackupFile.Check(file);
     }
 
     /// <summary>
@@ -246,7 +242,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
         return OwnerImpersonation.Run(options.Path, () =>
         {
             BackupInfo restored = StoreBackup.RestoreAsOwner(file, options);
-            DataDirectory.Acquire(options.Path).Dispose(); // moves the new store to its place
+            DataDirectory.Acquire(options.Path).Dispose(); // acquiring moves the new store into the data directory
             return restored;
         });
     }
@@ -389,58 +385,48 @@ public sealed partial class RocksStore : IStore, IQuarantine
     {
         // Most requests of an up-to-date node find nothing new. Answer them without a scan.
         StoreState state = State;
-        return since >= state.Applied.Sequence
-            ? new(
+        if (since >= state.Applied.Sequence)
+        {
+            return new(
                 new ChangePage(
                     [],
                     state.Applied.Sequence,
-                    true,
+                    IsComplete: true,
                     state.Applied,
                     state.Epochs,
                     state.CompactedThrough,
                     state.Idempotency.ExpiredThrough,
                     state.ShortIdempotency.ExpiredThrough
                 )
-            )
-            : RunAsync(_replicationScans, () => _scanner.ReadChanges(since, maxBytes));
+            );
+        }
+
+        return RunAsync(_replicationScans, () => _scanner.ReadChanges(since, maxBytes));
     }
 
     /// <inheritdoc/>
     public ValueTask<ChangeIndexPage> ReadChangeIndexAsync(long since, int maxRows)
     {
         StoreState state = State;
-        return since >= state.Applied.Sequence
-            ? new(
+        if (since >= state.Applied.Sequence)
+        {
+            return new(
                 new ChangeIndexPage(
                     [],
                     state.Applied.Sequence,
-                    true,
+                    IsComplete: true,
                     state.Applied,
                     state.Epochs,
                     state.CompactedThrough
                 )
-            )
-            : RunAsync(_replicationScans, () => _scanner.ReadChangeIndex(since, maxRows));
+            );
+        }
+
+        return RunAsync(_replicationScans, () => _scanner.ReadChangeIndex(since, maxRows));
     }
 
     /// <inheritdoc/>
-    public ValueTask<ScrubResult?> ScrubAsync(bool restart) => RunAsync(_listingScans, () =>
-        {
-            if (restart || _scrub is null)
-            {
-                _scrub?.Dispose();
-                _scrub = new StoreScrub(_engine);
-            }
-
-            ScrubResult? result = _scrub.Step();
-            if (result is not null)
-            {
-                _scrub.Dispose();
-                _scrub = null;
-            }
-
-            return result;
-        });
+    public ValueTask<ScrubResult?> ScrubAsync(bool restart) => RunAsync(_listingScans, () => ScrubStep(restart));
 
     /// <inheritdoc/>
     /// <remarks>A read thread searches. The writer thread removes the tombstones that still exist.</remarks>
@@ -464,15 +450,20 @@ public sealed partial class RocksStore : IStore, IQuarantine
     /// </remarks>
     public async ValueTask<bool> PurgeIdempotencyRecordsAsync()
     {
-        long syncs = _writer.LearnerSyncs; // read before the state
+        // Read before the state, so that the writer notices every sync that starts after the state was read.
+        long syncs = _writer.LearnerSyncs;
         if (State.NextPurge is not { } purge)
         {
             return false;
         }
 
-        (List<ExpiredIdempotencyRow> found, long through) = purge.IsEmpty
-            ? ([], purge.End)
-            : await RunAsync(_listingScans, () => _scanner.ReadExpiredIdempotencyRecords(purge));
+        List<ExpiredIdempotencyRow> found = [];
+        long through = purge.End;
+        if (!purge.IsEmpty)
+        {
+            (found, through) = await RunAsync(_listingScans, () => _scanner.ReadExpiredIdempotencyRecords(purge));
+        }
+
         bool isDone = await _committer.RunAsync(CompletionPoint.Written, writer =>
             writer.PurgeIdempotencyRecords(purge, found, through, syncs)
         );
@@ -501,40 +492,53 @@ public sealed partial class RocksStore : IStore, IQuarantine
         }
 
         // Joining threads here would block the caller's scheduler.
-        await Task.Factory.StartNew(
-            _committer.Dispose,
-            CancellationToken.None,
-            TaskCreationOptions.LongRunning,
-            TaskScheduler.Default
-        );
+        await RunOnOwnThreadAsync(_committer.Dispose);
         await _engine.CloseAsync();
         _snapshots.Dispose();
         _scrub?.Dispose();
-        await Task.Factory.StartNew(
-            StopReads,
-            CancellationToken.None,
-            TaskCreationOptions.LongRunning,
-            TaskScheduler.Default
-        );
-        await Task.Factory.StartNew(
-            _engine.Dispose,
-            CancellationToken.None,
-            TaskCreationOptions.LongRunning,
-            TaskScheduler.Default
-        );
+        await RunOnOwnThreadAsync(StopReads);
+        await RunOnOwnThreadAsync(_engine.Dispose);
         _instruments.Dispose();
-        _kept.Dispose();
+        _quarantine.Dispose();
         _directory.Dispose();
         LogClosed(_options.Logger, _options.Path);
     }
 
     /// <summary>Flushes memory to table files. Tests then damage those.</summary>
-    internal void Flush() =>
-        _engine.Use(() =>
+    internal void Flush() => _engine.Use(_engine.Flush);
+
+    private static Task RunOnOwnThreadAsync(Action action) =>
+        Task.Factory.StartNew(action, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+
+    private ScrubResult? ScrubStep(bool restart)
+    {
+        if (restart || _scrub is null)
         {
-            _engine.Flush();
-            return true;
-        });
+            _scrub?.Dispose();
+            _scrub = new StoreScrub(_engine);
+        }
+
+        ScrubResult? result = _scrub.Step();
+        if (result is not null)
+        {
+            _scrub.Dispose();
+            _scrub = null;
+        }
+
+        return result;
+    }
+
+    private void DeleteQuarantined(QuarantinedStore store)
+    {
+        try
+        {
+            _quarantine.Delete(store);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            LogNotDeleted(_options.Logger, _quarantine.PathOf(store), e.Message);
+        }
+    }
 
     private ValueTask<T> RunAsync<T>(ReadThreads threads, Func<T> read) =>
         new(threads.RunAsync(() => _engine.Use(read)));
@@ -577,7 +581,7 @@ public sealed partial class RocksStore : IStore, IQuarantine
     [LoggerMessage(3, LogLevel.Critical, "The store in {Path} accepts no more writes until it is reopened")]
     private static partial void LogFailed(ILogger logger, Exception failure, string path);
 
-    [LoggerMessage(4, LogLevel.Warning, "The kept store {Path} cannot be deleted: {Reason}")]
+    [LoggerMessage(4, LogLevel.Warning, "The quarantined store {Path} cannot be deleted: {Reason}")]
     private static partial void LogNotDeleted(ILogger logger, string path, string reason);
 }
 

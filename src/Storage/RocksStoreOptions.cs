@@ -31,9 +31,9 @@ public sealed record RocksStoreOptions
     /// <summary>Records a failure of the store.</summary>
     public EventRecorder Events { get; init; } = EventRecorder.None;
 
-    internal long HotBytes => CacheBytes / 3;
+    internal long EntryCacheBytes => CacheBytes / 3;
 
-    internal long BlockBytes => CacheBytes - HotBytes;
+    internal long BlockCacheBytes => CacheBytes - EntryCacheBytes;
 
     internal void Check()
     {

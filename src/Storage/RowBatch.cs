@@ -30,7 +30,7 @@ internal sealed class RowBatch : IDisposable
     private long _shortIdempotencyBytes;
 
     /// <param name="engine">The engine that the batch is written to.</param>
-    /// <param name="table">A table of <see cref="NewTable"/>. Reuse it, because it can grow large.</param>
+    /// <param name="table">A table from <see cref="NewTable"/>. Batches reuse it, because it can grow large.</param>
     public RowBatch(Engine engine, Dictionary<string, StoredRow?> table)
     {
         _engine = engine;
@@ -52,7 +52,9 @@ internal sealed class RowBatch : IDisposable
 
     public bool IsEmpty => Bytes == 0;
 
-    /// <summary>Returns a state with the counts of another one, as this batch changes them.</summary>
+    /// <summary>
+    /// Returns <paramref name="next"/> with the counts of <paramref name="old"/> plus the changes of this batch.
+    /// </summary>
     public StoreState WithCounts(StoreState next, StoreState old) =>
         next with
         {
@@ -78,11 +80,8 @@ internal sealed class RowBatch : IDisposable
         long ticks = orderedAt.UtcTicks;
         _key.Clear().Tail(entry.Key);
         long hash = entry.IsTombstone ? 0 : EntryHash.Of(_key.Written, entry);
-        Put(
-            ColumnFamily.Entries,
-            _key,
-            RowFormat.Entry(_row.Clear(), entry, entry.IsTombstone ? ticks : hash, separateValue).Written
-        );
+        long mark = entry.IsTombstone ? ticks : hash;
+        Put(ColumnFamily.Entries, _key, RowFormat.Entry(_row.Clear(), entry, mark, separateValue).Written);
         long liveBytes = entry.Value is null ? 0 : _key.Written.Length + entry.Value.Length;
         if (separateValue)
         {
@@ -95,7 +94,7 @@ internal sealed class RowBatch : IDisposable
         }
         else
         {
-            Count(entry.Key, 1, liveBytes, hash);
+            AddToCounts(entry.Key, sign: 1, liveBytes, hash);
         }
 
         long? expiry = entry.IsTombstone ? null : entry.ExpiresAt?.UtcTicks;
@@ -124,7 +123,7 @@ internal sealed class RowBatch : IDisposable
     }
 
     /// <summary>Returns the header of a key's row after this batch, or <see langword="null"/>.</summary>
-    public StoredRow? Find(string key) => FindExisting(key, default);
+    public StoredRow? Find(string key) => FindExisting(key, ExistingRow.Unknown);
 
     public void PutPending(Batch batch) =>
         Put(ColumnFamily.Pending, RowFormat.PendingKey(_key, batch.Last), RowFormat.Batch(_row, batch).Written);
@@ -134,7 +133,8 @@ internal sealed class RowBatch : IDisposable
     public void PutLocal(Entry entry)
     {
         _key.Clear().Tail(entry.Key);
-        Put(ColumnFamily.Local, _key, RowFormat.Entry(_row.Clear(), entry, EntryHash.Of(_key.Written, entry)).Written);
+        long hash = EntryHash.Of(_key.Written, entry);
+        Put(ColumnFamily.Local, _key, RowFormat.Entry(_row.Clear(), entry, hash).Written);
     }
 
     public void DeleteLocal(string key) => Delete(ColumnFamily.Local, _key.Clear().Tail(key));
@@ -153,7 +153,8 @@ internal sealed class RowBatch : IDisposable
 
     public void Dispose() => _batch.Dispose();
 
-    // Sorted by sequence, because the engine inserts sorted rows faster. A page of a sync is sorted by key.
+    // Adds the rows of the change index. Sorts them by sequence first, because the engine inserts sorted rows faster
+    // and the entries of a sync arrive in key order.
     private void PutChanges()
     {
         long[] sequences = new long[_changed.Count];
@@ -161,9 +162,11 @@ internal sealed class RowBatch : IDisposable
         int count = 0;
         foreach ((string key, StoredRow? header) in _changed)
         {
-            if (header is { } made)
+            if (header is { } changed)
             {
-                (sequences[count], keys[count++]) = (made.Version.Sequence, key);
+                sequences[count] = changed.Version.Sequence;
+                keys[count] = key;
+                count++;
             }
         }
 
@@ -171,9 +174,13 @@ internal sealed class RowBatch : IDisposable
         for (int i = 0; i < count; i++)
         {
             // With the size in the index, a purge of idempotency records does not read the records.
-            ReadOnlySpan<byte> size = InternalKeys.Is(keys[i])
-                ? _row.Clear().Int((int)_changed[keys[i]]!.Value.LiveBytes).Written
-                : [];
+            ReadOnlySpan<byte> size = [];
+            if (InternalKeys.Is(keys[i]))
+            {
+                StoredRow header = _changed[keys[i]]!.Value;
+                size = _row.Clear().Int((int)header.LiveBytes).Written;
+            }
+
             Put(ColumnFamily.Changes, RowFormat.ChangeKey(_key, sequences[i], keys[i]), size);
         }
     }
@@ -192,7 +199,7 @@ internal sealed class RowBatch : IDisposable
         }
         else
         {
-            Count(key, -1, old.LiveBytes, old.Hash);
+            AddToCounts(key, sign: -1, old.LiveBytes, old.Hash);
         }
 
         if (old.HasSeparateValue && !keepValueRow)
@@ -206,30 +213,34 @@ internal sealed class RowBatch : IDisposable
         }
     }
 
-    private void Count(string key, int by, long bytes, long hash)
+    // `sign` is 1 for an entry that is added, and -1 for one that is removed.
+    private void AddToCounts(string key, int sign, long bytes, long hash)
     {
         if (InternalKeys.IsShortIdempotencyRecord(key))
         {
-            _shortIdempotencyRecords += by;
-            _shortIdempotencyBytes += by * bytes;
+            _shortIdempotencyRecords += sign;
+            _shortIdempotencyBytes += sign * bytes;
         }
         else if (InternalKeys.Is(key))
         {
-            _idempotencyRecords += InternalKeys.IsIdempotencyRecord(key) ? by : 0;
+            if (InternalKeys.IsIdempotencyRecord(key))
+            {
+                _idempotencyRecords += sign;
+            }
         }
         else
         {
-            _entries += by;
-            _liveBytes += by * bytes;
-            _digest += by * hash;
+            _entries += sign;
+            _liveBytes += sign * bytes;
+            _digest += sign * hash;
         }
     }
 
     private StoredRow? FindExisting(string key, ExistingRow existing)
     {
-        if (_changed.TryGetValue(key, out StoredRow? made))
+        if (_changed.TryGetValue(key, out StoredRow? changed))
         {
-            return made;
+            return changed;
         }
 
         if (existing.IsKnown)
@@ -238,7 +249,7 @@ internal sealed class RowBatch : IDisposable
         }
 
         byte[] bytes = RowFormat.Key(key);
-        return _engine.Get<StoredRow?>(ColumnFamily.Entries, bytes, row => RowFormat.ReadStored(bytes.Length, row));
+        return _engine.Get<StoredRow?>(ColumnFamily.Entries, bytes, row => RowFormat.ReadHeader(bytes.Length, row));
     }
 
     private void Put(ColumnFamily family, RowWriter key, ReadOnlySpan<byte> row)
@@ -258,7 +269,11 @@ internal sealed class RowBatch : IDisposable
 [StructLayout(LayoutKind.Auto)]
 internal readonly record struct ExistingRow(bool IsKnown, StoredRow? Header)
 {
-    public static ExistingRow None => new(true, null);
+    /// <summary>The caller has not read the row. This is the default value.</summary>
+    public static ExistingRow Unknown => default;
 
-    public static ExistingRow Entry(StoredRow header) => new(true, header);
+    /// <summary>The caller knows that the key has no row.</summary>
+    public static ExistingRow None => new(IsKnown: true, Header: null);
+
+    public static ExistingRow Entry(StoredRow header) => new(IsKnown: true, header);
 }

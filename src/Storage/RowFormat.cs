@@ -68,6 +68,9 @@ internal static class RowFormat
 
     public static RowWriter PendingKey(RowWriter to, LogPosition last) => to.Clear().Long(last.Sequence);
 
+    /// <summary>Returns true if this is the key of an internal row. Such a key begins with a zero byte.</summary>
+    public static bool IsInternalKey(ReadOnlySpan<byte> key) => key[0] == 0;
+
     /// <summary>Returns true if an exception means that a row cannot be read or parsed.</summary>
     public static bool IsDamage(Exception exception) =>
         exception is RocksDbException or ArgumentException or InvalidDataException or OverflowException;
@@ -111,18 +114,19 @@ internal static class RowFormat
         var fields = new Fields(row);
         if (fields.IsValueSeparate)
         {
-            return new StoredEntry(null, fields.Head(key));
+            return new StoredEntry(Entry: null, fields.Head(key));
         }
 
         byte[]? value = fields.IsTombstone ? null : fields.Value.ToArray();
-        return new StoredEntry(new Entry(key, value, fields.ContentType, fields.Version, fields.ExpiresAt), null);
+        var entry = new Entry(key, value, fields.ContentType, fields.Version, fields.ExpiresAt);
+        return new StoredEntry(entry, Head: null);
     }
 
     public static EntryHead ReadHead(string key, ReadOnlySpan<byte> row) => new Fields(row).Head(key);
 
     public static bool IsTombstone(ReadOnlySpan<byte> row) => (row[VersionBytes] & TombstoneFlag) != 0;
 
-    /// <summary>Returns the mark of an entry row.</summary>
+    /// <summary>Returns the mark of an entry row: the time from which a tombstone ages, or a value's hash.</summary>
     public static long Mark(ReadOnlySpan<byte> row) => new RowReader(row[(VersionBytes + 1)..]).Long();
 
     /// <summary>Returns true if the value of an entry row has a row of its own.</summary>
@@ -142,7 +146,7 @@ internal static class RowFormat
         return valueRow[..VersionBytes].SequenceEqual(entryRow[..VersionBytes]);
     }
 
-    /// <summary>Hashes the content of a row that is no tombstone.</summary>
+    /// <summary>Hashes the content of a row that is not a tombstone.</summary>
     /// <param name="key">The row's key.</param>
     /// <param name="row">The entry row.</param>
     /// <param name="separateValue">The value if it has a row of its own.</param>
@@ -151,19 +155,15 @@ internal static class RowFormat
         var reader = new RowReader(row);
         LogPosition version = reader.Position();
         byte flags = reader.Byte();
-        reader.Long(); // the mark
+        reader.Long(); // skips the mark
         long? expiry = (flags & ExpiresFlag) != 0 ? reader.Long() : null;
-        ReadOnlySpan<byte> mediaType = reader.Take(Math.Max(0, reader.Int()));
-        return EntryHash.Of(
-            key,
-            version,
-            expiry,
-            mediaType,
-            (flags & SeparateValueFlag) != 0 ? separateValue : reader.Rest
-        );
+        ReadOnlySpan<byte> mediaType = reader.TextBytes();
+        ReadOnlySpan<byte> value = (flags & SeparateValueFlag) != 0 ? separateValue : reader.Rest;
+        return EntryHash.Of(key, version, expiry, mediaType, value);
     }
 
-    public static StoredRow ReadStored(int keyBytes, ReadOnlySpan<byte> row)
+    /// <summary>Parses the header of an entry row. Copies nothing.</summary>
+    public static StoredRow ReadHeader(int keyBytes, ReadOnlySpan<byte> row)
     {
         var reader = new RowReader(row);
         LogPosition version = reader.Position();
@@ -172,19 +172,13 @@ internal static class RowFormat
         long? expiry = (flags & ExpiresFlag) != 0 ? reader.Long() : null;
         if ((flags & TombstoneFlag) != 0)
         {
-            return new StoredRow(version, mark, null, 0);
+            return new StoredRow(version, TombstoneTicks: mark, ExpiryTicks: null, LiveBytes: 0);
         }
 
-        reader.Take(Math.Max(0, reader.Int())); // the media type
+        reader.TextBytes(); // skips the media type
         bool separateValue = (flags & SeparateValueFlag) != 0;
-        return new StoredRow(
-            version,
-            null,
-            expiry,
-            keyBytes + (separateValue ? reader.Int() : reader.Rest.Length),
-            separateValue,
-            mark
-        );
+        int valueBytes = separateValue ? reader.Int() : reader.Rest.Length;
+        return new StoredRow(version, TombstoneTicks: null, expiry, keyBytes + valueBytes, separateValue, Hash: mark);
     }
 
     public static RowWriter Batch(RowWriter to, Batch batch)
@@ -193,7 +187,7 @@ internal static class RowFormat
         foreach (Entry entry in batch.Entries)
         {
             to.Text(entry.Key).Int(RowBytes(entry));
-            Entry(to, entry, 0);
+            Entry(to, entry, mark: 0);
         }
 
         return to;
@@ -209,7 +203,8 @@ internal static class RowFormat
         for (int i = 0; i < count; i++)
         {
             string key = reader.Text()!;
-            entries.Add(ReadEntry(key, reader.Take(reader.Int())));
+            int rowBytes = reader.Int();
+            entries.Add(ReadEntry(key, reader.Take(rowBytes)));
         }
 
         return new Batch(before, entries.MoveToImmutable(), orderedAt);
@@ -232,13 +227,18 @@ internal static class RowFormat
             var reader = new RowReader(row);
             Version = reader.Position();
             _flags = reader.Byte();
-            reader.Long();
+            reader.Long(); // skips the mark
             ExpiresAt = (_flags & ExpiresFlag) != 0 ? new DateTimeOffset(reader.Long(), TimeSpan.Zero) : null;
             ContentType = Core.Model.Entries.Entry.SharedContentType(reader.Text());
-            ValueBytes =
-                IsValueSeparate ? reader.Int()
-                : IsTombstone ? 0
-                : reader.Rest.Length;
+            if (IsValueSeparate)
+            {
+                ValueBytes = reader.Int();
+            }
+            else
+            {
+                ValueBytes = IsTombstone ? 0 : reader.Rest.Length;
+            }
+
             Value = reader.Rest;
         }
 

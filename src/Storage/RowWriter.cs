@@ -20,7 +20,7 @@ internal sealed class RowWriter
 
     public RowWriter Byte(byte value)
     {
-        Room(1)[0] = value;
+        Append(1)[0] = value;
         return this;
     }
 
@@ -28,13 +28,13 @@ internal sealed class RowWriter
 
     public RowWriter Int(int value)
     {
-        BinaryPrimitives.WriteInt32BigEndian(Room(sizeof(int)), value);
+        BinaryPrimitives.WriteInt32BigEndian(Append(sizeof(int)), value);
         return this;
     }
 
     public RowWriter Long(long value)
     {
-        BinaryPrimitives.WriteInt64BigEndian(Room(sizeof(long)), value);
+        BinaryPrimitives.WriteInt64BigEndian(Append(sizeof(long)), value);
         return this;
     }
 
@@ -42,7 +42,7 @@ internal sealed class RowWriter
 
     public RowWriter Id(Guid value)
     {
-        value.TryWriteBytes(Room(16));
+        value.TryWriteBytes(Append(16));
         return this;
     }
 
@@ -56,7 +56,7 @@ internal sealed class RowWriter
 
     public RowWriter Bytes(ReadOnlySpan<byte> value)
     {
-        value.CopyTo(Room(value.Length));
+        value.CopyTo(Append(value.Length));
         return this;
     }
 
@@ -71,12 +71,13 @@ internal sealed class RowWriter
         return Int(Encoding.UTF8.GetByteCount(value)).Tail(value);
     }
 
-    private Span<byte> Room(int bytes)
+    // Extends the row, and returns the new bytes for the caller to fill.
+    private Span<byte> Append(int bytes)
     {
         Reserve(bytes);
-        Span<byte> room = _buffer.AsSpan(_length, bytes);
+        Span<byte> appended = _buffer.AsSpan(_length, bytes);
         _length += bytes;
-        return room;
+        return appended;
     }
 
     private void Reserve(int bytes)
@@ -115,6 +116,13 @@ internal ref struct RowReader(ReadOnlySpan<byte> row)
     {
         int length = Int();
         return length < 0 ? null : Encoding.UTF8.GetString(Take(length));
+    }
+
+    /// <summary>Reads a text without decoding it. A <see langword="null"/> text gives no bytes.</summary>
+    public ReadOnlySpan<byte> TextBytes()
+    {
+        int length = Int();
+        return Take(Math.Max(0, length));
     }
 
     public ReadOnlySpan<byte> Take(int count)

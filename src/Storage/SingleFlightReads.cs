@@ -17,7 +17,8 @@ internal sealed class SingleFlightReads(ReadThreads threads, Func<ColumnFamily, 
         {
             if (!_waiting.TryGetValue((family, key), out Task<Entry?>? result))
             {
-                _waiting[(family, key)] = result = threads.RunAsync(() => Begin(family, key));
+                result = threads.RunAsync(() => Begin(family, key));
+                _waiting[(family, key)] = result;
             }
 
             return result;

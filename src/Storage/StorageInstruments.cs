@@ -9,17 +9,18 @@ namespace Diststore.Storage;
 internal sealed class StorageInstruments : IDisposable
 {
     private const double HighPercentile = 0.99;
+    private const long Unknown = -1;
 
     private readonly TimeProvider _time;
     private readonly DriveInfo _disk;
     private readonly SharedResult<long> _freeBytesReading;
-    private long _freeBytes; // -1 if unknown
+    private long _freeBytes; // the last reading, or Unknown
     private readonly Meter _meter;
     private readonly Counter<long> _batches;
     private readonly Counter<long> _fsyncs;
     private readonly Histogram<double> _fsyncDuration;
     private readonly Counter<long> _bytes;
-    private readonly KeyValuePair<string, object?> _node;
+    private readonly KeyValuePair<string, object?> _nodeTag;
     private readonly Lock _lock = new();
     private readonly LatencyHistogram _latencies = new(); // guarded by _lock, like the next two
     private readonly DecayingWindow _window = new(TimeSpan.FromSeconds(10));
@@ -32,14 +33,12 @@ internal sealed class StorageInstruments : IDisposable
     /// <param name="time">The clock.</param>
     public StorageInstruments(string node, string path, TimeProvider time)
     {
-        (_time, _advancedAt, _disk) = (time, time.GetTimestamp(), new DriveInfo(Path.GetFullPath(path)));
-        _freeBytes = FreeBytes ?? -1;
-        _freeBytesReading = new(
-            () => Task.Run(() => Interlocked.Exchange(ref _freeBytes, FreeBytes ?? -1)),
-            TimeSpan.FromSeconds(1),
-            time
-        );
-        _node = new("node", node);
+        _time = time;
+        _advancedAt = time.GetTimestamp();
+        _disk = new DriveInfo(Path.GetFullPath(path));
+        _freeBytes = FreeBytes ?? Unknown;
+        _freeBytesReading = new(() => Task.Run(RefreshFreeBytes), TimeSpan.FromSeconds(1), time);
+        _nodeTag = new("node", node);
         _meter = new Meter("Diststore.Storage");
         _batches = _meter.CreateCounter<long>("diststore.storage.batches", "{batch}", "Atomic batches written.");
         _fsyncs = _meter.CreateCounter<long>(
@@ -68,14 +67,16 @@ internal sealed class StorageInstruments : IDisposable
     public long Batches => Volatile.Read(ref _batchCount);
 
     /// <summary>
-    /// The free bytes as last read, or <see langword="null"/>. Reads them again in the background, for a disk may hang.
+    /// The free bytes as last read, or <see langword="null"/>. Reads them again in the background, because a disk may
+    /// hang.
     /// </summary>
     public long? RecentFreeBytes
     {
         get
         {
             _ = _freeBytesReading.GetAsync();
-            return Volatile.Read(ref _freeBytes) is >= 0 and var free ? free : null;
+            long free = Volatile.Read(ref _freeBytes);
+            return free >= 0 ? free : null;
         }
     }
 
@@ -86,29 +87,31 @@ internal sealed class StorageInstruments : IDisposable
     /// <summary>Adds gauges of the store's state. <paramref name="state"/> must be thread-safe.</summary>
     public void Observe(Func<StoreState> state)
     {
-        Gauge("diststore.storage.entries", "{entry}", "Applied entries without tombstones.", () => state().Entries);
-        Gauge("diststore.storage.local_entries", "{entry}", "Local-only entries.", () => state().LocalEntries);
-        Gauge("diststore.storage.pending", "{batch}", "Batches persisted but not applied.", () =>
+        AddGauge("diststore.storage.entries", "{entry}", "Applied entries without tombstones.", () => state().Entries);
+        AddGauge("diststore.storage.local_entries", "{entry}", "Local-only entries.", () => state().LocalEntries);
+        AddGauge("diststore.storage.pending", "{batch}", "Batches persisted but not applied.", () =>
             state().Pending.Count
         );
-        Gauge("diststore.storage.applied", "{sequence}", "The last applied sequence.", () => state().Applied.Sequence);
-        Gauge("diststore.storage.data", "By", "Keys and values of applied entries.", () => state().LiveBytes);
-        Gauge("diststore.disk.free", "By", "Free bytes of the file system of the data directory.", () => FreeBytes);
-        Gauge("diststore.disk.size", "By", "Bytes of the file system of the data directory.", () => SizeBytes);
+        AddGauge("diststore.storage.applied", "{sequence}", "The last applied sequence.", () =>
+            state().Applied.Sequence
+        );
+        AddGauge("diststore.storage.data", "By", "Keys and values of applied entries.", () => state().LiveBytes);
+        AddGauge("diststore.disk.free", "By", "Free bytes of the file system of the data directory.", () => FreeBytes);
+        AddGauge("diststore.disk.size", "By", "Bytes of the file system of the data directory.", () => SizeBytes);
     }
 
     public void OnBatchWritten(long bytes)
     {
         Interlocked.Increment(ref _batchCount);
-        _batches.Add(1, _node);
-        _bytes.Add(bytes, _node);
+        _batches.Add(1, _nodeTag);
+        _bytes.Add(bytes, _nodeTag);
     }
 
     public void OnLogSynced(TimeSpan duration)
     {
         Interlocked.Increment(ref _fsyncCount);
-        _fsyncs.Add(1, _node);
-        _fsyncDuration.Record(duration.TotalSeconds, _node);
+        _fsyncs.Add(1, _nodeTag);
+        _fsyncDuration.Record(duration.TotalSeconds, _nodeTag);
         lock (_lock)
         {
             AdvanceWindow();
@@ -126,11 +129,13 @@ internal sealed class StorageInstruments : IDisposable
             fsyncSeconds = _latencies.Percentile(HighPercentile);
         }
 
-        // Not under the lock, which each fsync takes: a disk that hangs may not answer.
+        // The disk is asked outside the lock. Otherwise a disk that hangs would block each fsync, which takes the lock.
         return new DiskStats(fsyncSeconds, FreeBytes, SizeBytes);
     }
 
     public void Dispose() => _meter.Dispose();
+
+    private long RefreshFreeBytes() => Interlocked.Exchange(ref _freeBytes, FreeBytes ?? Unknown);
 
     private void AdvanceWindow()
     {
@@ -153,11 +158,10 @@ internal sealed class StorageInstruments : IDisposable
         }
     }
 
-    private void Gauge(string name, string unit, string description, Func<long?> value) =>
-        _meter.CreateObservableGauge<long>(
-            name,
-            () => value() is { } known ? [new(known, _node)] : [],
-            unit,
-            description
-        );
+    private void AddGauge(string name, string unit, string description, Func<long?> value)
+    {
+        IEnumerable<Measurement<long>> Measure() => value() is { } known ? [new(known, _nodeTag)] : [];
+
+        _meter.CreateObservableGauge(name, Measure, unit, description);
+    }
 }

@@ -27,16 +27,16 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
                 .SetSnapshot(snapshot);
             StoreState state = await threads.RunAsync(() => StartBackup(snapshot, rows, chunk));
             long bytes = 0;
-            bool more;
+            bool hasMore;
             do
             {
                 cancellationToken.ThrowIfCancellationRequested();
-                more = await threads.RunAsync(() => FillChunk(rows, chunk, options));
+                hasMore = await threads.RunAsync(() => FillChunk(rows, chunk, options));
                 hash.AppendData(chunk.Written);
                 await destination.WriteAsync(chunk.Written.ToArray(), cancellationToken);
                 bytes += chunk.Written.Length;
                 chunk.Clear();
-            } while (more);
+            } while (hasMore);
             byte[] checksum = hash.GetHashAndReset();
             await destination.WriteAsync(checksum, cancellationToken);
             return new BackupInfo(ownClusterId, state.Applied, state.Entries, bytes + checksum.Length);
@@ -56,7 +56,7 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
         {
             folders.EnsureRoom();
             long start = file.Position;
-            (string clusterId, _, _) = BackupFile.Check(file);
+            string clusterId = BackupFile.Check(file).ClusterId;
             if (clusterId != options.ClusterId)
             {
                 throw new StoreOpenException(
@@ -67,11 +67,11 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
 
             file.Position = start;
             BackupInfo restored = Build(file, options with { Path = folders.RepairedPath });
-            folders.UseRepaired();
+            folders.MarkRepairedReady();
             if (directory.Files().Count > 0)
             {
-                using var kept = new Quarantine(options);
-                kept.Keep(QuarantineReason.Replaced, "a backup takes its place", Guid.Empty, StoreState.Empty);
+                using var quarantine = new Quarantine(options);
+                quarantine.Keep(QuarantineReason.Replaced, "a backup takes its place", Guid.Empty, StoreState.Empty);
             }
 
             isRestored = true;
@@ -111,11 +111,13 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
             builder.Put(read.Entry, read.OrderedAt, ExistingRow.None);
         }
 
-        // The digest stays that of the backed-up store. So a scrub finds whether the backup had all its entries.
-        state = builder.Finish(
-            Guid.NewGuid(),
-            state.Restored(Guid.NewGuid(), RandomNumberGenerator.GetInt32(int.MaxValue), Guid.NewGuid())
-        );
+        // The digest stays that of the backed-up store. So a scrub detects a backup that lacked entries.
+        var storeId = Guid.NewGuid();
+        var history = Guid.NewGuid();
+        int skippedEpochs = RandomNumberGenerator.GetInt32(int.MaxValue);
+        var clusterIdentity = Guid.NewGuid();
+        StoreState restored = state.Restored(history, skippedEpochs, clusterIdentity);
+        state = builder.Finish(storeId, restored);
         return new BackupInfo(clusterId, state.Applied, state.Entries, file.Position);
     }
 
@@ -131,19 +133,19 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
             );
         }
 
-        byte[] epochs = engine.Get(ColumnFamily.Meta, MetaRows.Epochs, options)
-            ?? new RowWriter().Int(0).Written.ToArray();
+        byte[]? epochs = engine.Get(ColumnFamily.Meta, MetaRows.Epochs, options);
+        epochs ??= new RowWriter().Int(0).Written.ToArray(); // a history with no epochs
         BackupFile.WriteHead(chunk, ownClusterId, summary, epochs);
         rows.Seek([]);
         return state;
     }
 
-    // Writes each entry as one row that includes its value.
+    // Writes each entry as one row that includes its value. Returns false after the last entry.
     private bool FillChunk(RowIterator rows, RowWriter chunk, EngineReadOptions options)
     {
         ObjectDisposedException.ThrowIf(engine.IsClosing, typeof(RocksStore));
         var row = new RowWriter();
-        for (; chunk.Written.Length < BackupChunkBytes; rows.Next())
+        while (chunk.Written.Length < BackupChunkBytes)
         {
             if (!rows.IsValid)
             {
@@ -152,11 +154,9 @@ internal sealed class StoreBackup(Engine engine, EntryRows entries, ReadThreads 
             }
 
             Entry entry = entries.Read(RowFormat.Text(rows.Key), rows.Key, rows.Row, options);
-            BackupFile.WriteEntry(
-                chunk,
-                rows.Key,
-                RowFormat.Entry(row.Clear(), entry, RowFormat.Mark(rows.Row)).Written
-            );
+            RowFormat.Entry(row.Clear(), entry, RowFormat.Mark(rows.Row));
+            BackupFile.WriteEntry(chunk, rows.Key, row.Written);
+            rows.Next();
         }
 
         return true;

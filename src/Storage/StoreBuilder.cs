@@ -7,8 +7,8 @@ using Diststore.Storage.Files;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Writes a whole store into a folder without one. The identity comes last, so the remains of an interrupted attempt do
-/// not open. Not thread-safe.
+/// Writes a complete store into a folder that has none. It writes the identity last, so the remains of an interrupted
+/// attempt do not open. Not thread-safe.
 /// </summary>
 internal sealed class StoreBuilder : IDisposable
 {
@@ -20,13 +20,14 @@ internal sealed class StoreBuilder : IDisposable
     private readonly Engine _engine;
     private readonly Dictionary<string, StoredRow?> _table = RowBatch.NewTable();
     private RowBatch _batch;
-    private StoreState _written = StoreState.Empty; // the counts of the batches before
+    private StoreState _written = StoreState.Empty; // holds only the counts of the batches written so far
 
     public StoreBuilder(RocksStoreOptions options, DataDirectory directory)
     {
-        (_options, _directory) = (options, directory);
-        _db = RocksDb.Open(options.Path, options.BlockBytes);
-        _engine = new Engine(_db, static (_, _) => { });
+        _options = options;
+        _directory = directory;
+        _db = RocksDb.Open(options.Path, options.BlockCacheBytes);
+        _engine = new Engine(_db, onFailed: static (_, _) => { });
         _batch = new RowBatch(_engine, _table);
     }
 
@@ -54,7 +55,7 @@ internal sealed class StoreBuilder : IDisposable
 
     /// <summary>Completes the store.</summary>
     /// <param name="id">Its id.</param>
-    /// <param name="state">Its state. The counts are replaced, but not the digest.</param>
+    /// <param name="state">Its state. The counts of the written entries replace its counts. Its digest stays.</param>
     public StoreState Finish(Guid id, StoreState state)
     {
         state = _batch.WithCounts(state, _written) with { Digest = state.Digest };

@@ -28,7 +28,12 @@ internal static class StoreOpening
 
         if (!directory.HasStore)
         {
-            return directory.HasTraces ? throw Damaged(path, "its file CURRENT is missing") : true;
+            if (directory.HasStoreFiles)
+            {
+                throw Damaged(path, "its file CURRENT is missing");
+            }
+
+            return true;
         }
 
         (long watermark, bool isManifestCut) = ReadWatermark(path, directory);
@@ -51,10 +56,12 @@ internal static class StoreOpening
         byte[]? identity = Read(path, () => db.Get(ColumnFamily.Meta, MetaRows.Identity));
         if (identity is null)
         {
-            // Without any writes, the process ended while it created the store.
-            return sequence == 0 && mayBeNew
-                ? true
-                : throw Damaged(path, "its identity is missing, as after an interrupted restore");
+            if (sequence == 0 && mayBeNew)
+            {
+                return true; // the process ended while it created the store, before its first write
+            }
+
+            throw Damaged(path, "its identity is missing, as after an interrupted restore");
         }
 
         int format = Read(path, () => MetaRows.ReadFormat(identity));
@@ -62,7 +69,8 @@ internal static class StoreOpening
         {
             throw new StoreOpenException(
                 StoreOpenProblem.OtherFormat,
-                $"the data directory {path} was written by another release (format {format}, this one reads {MetaRows.Format})"
+                $"the data directory {path} was written by another release "
+                    + $"(format {format}, this one reads {MetaRows.Format})"
             );
         }
 
@@ -75,12 +83,16 @@ internal static class StoreOpening
             );
         }
 
-        return sequence >= watermark
-            ? false
-            : throw new StoreOpenException(
+        if (sequence < watermark)
+        {
+            throw new StoreOpenException(
                 StoreOpenProblem.Truncated,
-                $"the log in the data directory {path} was cut off or is damaged: only {sequence} of its {watermark} records can be read"
+                $"the log in the data directory {path} was cut off or is damaged: "
+                    + $"only {sequence} of its {watermark} records can be read"
             );
+        }
+
+        return false;
     }
 
     /// <summary>Opens the store for writing, and creates it if it is new.</summary>
@@ -91,17 +103,7 @@ internal static class StoreOpening
         {
             if (isNew)
             {
-                using var batch = new WriteBatch();
-                MetaRows.WriteIdentity(
-                    (name, row) => batch.Put(db[ColumnFamily.Meta], name, row),
-                    options.ClusterId,
-                    Guid.NewGuid()
-                );
-                Read(options.Path, () =>
-                {
-                    db.WriteSynced(batch);
-                    return true;
-                });
+                WriteNewIdentity(db, options);
             }
 
             return (db, Read(options.Path, () => Load(db)));
@@ -110,6 +112,21 @@ internal static class StoreOpening
         {
             db.Dispose();
             throw;
+        }
+    }
+
+    private static void WriteNewIdentity(RocksDb db, RocksStoreOptions options)
+    {
+        using var batch = new WriteBatch();
+        void Put(ReadOnlySpan<byte> name, ReadOnlySpan<byte> row) => batch.Put(db[ColumnFamily.Meta], name, row);
+        MetaRows.WriteIdentity(Put, options.ClusterId, storeId: Guid.NewGuid());
+        try
+        {
+            db.WriteSynced(batch);
+        }
+        catch (RocksDbException e)
+        {
+            throw Translate(options.Path, e);
         }
     }
 
@@ -129,10 +146,12 @@ internal static class StoreOpening
         LogPosition last = state.Applied;
         foreach (Batch batch in pending)
         {
-            last =
-                batch.Before == last
-                    ? batch.Last
-                    : throw new InvalidDataException($"the pending batch {batch.Last} does not follow {last}");
+            if (batch.Before != last)
+            {
+                throw new InvalidDataException($"the pending batch {batch.Last} does not follow {last}");
+            }
+
+            last = batch.Last;
         }
 
         return new OpenedStore(id, state with { Pending = pending.ToImmutable() });
@@ -143,8 +162,8 @@ internal static class StoreOpening
         try
         {
             return isReadOnly
-                ? RocksDb.OpenReadOnly(options.Path, options.BlockBytes)
-                : RocksDb.Open(options.Path, options.BlockBytes);
+                ? RocksDb.OpenReadOnly(options.Path, options.BlockCacheBytes)
+                : RocksDb.Open(options.Path, options.BlockCacheBytes);
         }
         catch (RocksDbException e)
         {
@@ -167,6 +186,7 @@ internal static class StoreOpening
         }
     }
 
+    // Runs a read, and turns its errors into a StoreOpenException.
     private static T Read<T>(string path, Func<T> read)
     {
         try
@@ -183,27 +203,32 @@ internal static class StoreOpening
         }
     }
 
-    private static StoreOpenException Translate(string path, RocksDbException e) =>
-        IsLocked(e.Message)
-            ? new StoreOpenException(
-                StoreOpenProblem.InUse,
-                $"the data directory {path} is in use by another process",
-                e
-            )
-        : IsDamage(e.Message) ? Damaged(path, e.Message, e)
-        : new StoreOpenException(
-            e.Message.StartsWith("IO error: No space left on device", StringComparison.Ordinal)
-                ? StoreOpenProblem.DiskFull
-                : StoreOpenProblem.Unusable,
-            $"the data directory {path} cannot be opened: {e.Message}",
-            e
-        );
+    private static StoreOpenException Translate(string path, RocksDbException e)
+    {
+        if (IsLocked(e.Message))
+        {
+            return StoreOpenException.InUse(path, e);
+        }
+
+        if (IsDamage(e.Message))
+        {
+            return Damaged(path, e.Message, e);
+        }
+
+        bool isDiskFull = e.Message.StartsWith("IO error: No space left on device", StringComparison.Ordinal);
+        StoreOpenProblem problem = isDiskFull ? StoreOpenProblem.DiskFull : StoreOpenProblem.Unusable;
+        return new StoreOpenException(problem, $"the data directory {path} cannot be opened: {e.Message}", e);
+    }
 
     // The message contains the path, which may contain any of these words. Therefore compare the start and the end.
-    private static bool IsLocked(string message) =>
-        message.StartsWith("IO error: While lock file: ", StringComparison.Ordinal)
-            && message.EndsWith(": Resource temporarily unavailable", StringComparison.Ordinal)
-        || message.StartsWith("IO error: lock hold by current process", StringComparison.Ordinal);
+    private static bool IsLocked(string message)
+    {
+        bool isLockedByOther =
+            message.StartsWith("IO error: While lock file: ", StringComparison.Ordinal)
+            && message.EndsWith(": Resource temporarily unavailable", StringComparison.Ordinal);
+        bool isLockedHere = message.StartsWith("IO error: lock hold by current process", StringComparison.Ordinal);
+        return isLockedByOther || isLockedHere;
+    }
 
     // The engine reports a missing table file as an I/O error.
     private static bool IsDamage(string message) =>

@@ -6,7 +6,7 @@ using Diststore.Storage.Files;
 namespace Diststore.Storage;
 
 /// <summary>
-/// Builds a whole store from a damaged one and from what other nodes have. The change index of the damaged store has
+/// Builds an intact store from a damaged one and from what other nodes have. The change index of the damaged store has
 /// the current version of each key. Only exactly this version is taken from others, so deleted keys do not return.
 /// </summary>
 internal static class StoreRepair
@@ -16,7 +16,7 @@ internal static class StoreRepair
     /// <summary>Writes the repaired store into a folder of its own.</summary>
     /// <param name="open">Opens the damaged store.</param>
     /// <param name="options">The folder of the new store, and its options. An earlier attempt in it is deleted.</param>
-    /// <param name="source">Has what the damaged store lacks.</param>
+    /// <param name="source">Supplies the versions that the damaged store lacks.</param>
     /// <param name="missing">Receives the versions that no node has.</param>
     /// <param name="cancellationToken">Stops the repair.</param>
     /// <exception cref="StoreOpenException">Nothing can be read, or the new store cannot be written.</exception>
@@ -41,6 +41,7 @@ internal static class StoreRepair
             CopyReadable(damaged, builder, cancellationToken);
             var search = new Search(damaged, builder, source, missing, options.TimeProvider.GetUtcNow());
             await search.RunAsync(cancellationToken);
+
             RepairedStore Describe() =>
                 damaged.State.Repaired(
                     damaged.Id,
@@ -49,6 +50,7 @@ internal static class StoreRepair
                     damaged.IsLogIntact,
                     isIndexIntact: search.FoundAll
                 );
+
             RepairedStore repaired = Describe();
             if (!repaired.IsComplete)
             {
@@ -90,7 +92,7 @@ internal static class StoreRepair
     {
         private readonly List<KeyVersion> _wanted = [];
 
-        /// <summary>Whether the index was read as a whole, and each version was found.</summary>
+        /// <summary>True if the whole change index could be read, and each version was found.</summary>
         public bool FoundAll { get; private set; } = true;
 
         public async Task RunAsync(CancellationToken cancellationToken)
@@ -99,23 +101,26 @@ internal static class StoreRepair
             while (rows.MoveNext())
             {
                 cancellationToken.ThrowIfCancellationRequested();
-                await CompareAsync(damaged.ReadVersion(rows.Key));
+                await EnsureVersionAsync(damaged.ReadVersion(rows.Key));
             }
 
-            await AskAsync();
-            FoundAll &= !rows.HasGaps;
+            await FetchWantedAsync();
+            if (rows.HasGaps)
+            {
+                FoundAll = false;
+            }
         }
 
         /// <summary>
-        /// Searches versions that the change index lacks, too, because the log has a hole. Other damaged stores may
-        /// have them in their indexes. The digest shows whether any are still missing.
+        /// Searches versions that are missing from the change index itself, because a part of the engine's log is lost.
+        /// The indexes of other damaged stores may list them. The digest shows whether any are still missing.
         /// </summary>
         public async Task FillHolesAsync(CancellationToken cancellationToken)
         {
             FoundAll = false;
-            foreach (Entry entry in damaged.Overtaken.SelectMany(static batch => batch.Entries))
+            foreach (Entry entry in damaged.AppliedBatches.SelectMany(static batch => batch.Entries))
             {
-                await CompareAsync(new KeyVersion(entry.Key, entry.Version));
+                await EnsureVersionAsync(new KeyVersion(entry.Key, entry.Version));
             }
 
             foreach (string node in source.Nodes)
@@ -124,23 +129,25 @@ internal static class StoreRepair
                 while (await source.ReadIndexAsync(node, after) is { Length: > 0 } page)
                 {
                     cancellationToken.ThrowIfCancellationRequested();
-                    foreach (
-                        KeyVersion version in page.Where(row =>
-                            damaged.State.Epochs.Contains(row.Version, damaged.State.Applied)
-                        )
-                    )
+                    foreach (KeyVersion version in page)
                     {
-                        await CompareAsync(version);
+                        bool isInOwnHistory = damaged.State.Epochs.Contains(version.Version, damaged.State.Applied);
+                        if (isInOwnHistory)
+                        {
+                            await EnsureVersionAsync(version);
+                        }
                     }
 
                     after = page[^1].Version.Sequence;
                 }
 
-                await AskAsync();
+                await FetchWantedAsync();
             }
         }
 
-        private async Task CompareAsync(KeyVersion version)
+        // If the new store lacks this version, copies it from the damaged store or queues it for a request to other
+        // nodes.
+        private async Task EnsureVersionAsync(KeyVersion version)
         {
             long sequence = builder.SequenceOf(version.Key);
             if (sequence >= version.Version.Sequence)
@@ -150,12 +157,13 @@ internal static class StoreRepair
 
             if (sequence > 0)
             {
-                builder.Remove(version.Key); // the store has lost the newer row
+                // The copied row is outdated, because the damaged store has lost the newer one.
+                builder.Remove(version.Key);
             }
 
-            if (damaged.Read(version) is { } skipped)
+            if (damaged.Read(version) is { } found)
             {
-                builder.Put(skipped, now);
+                builder.Put(found, now);
             }
             else
             {
@@ -164,27 +172,29 @@ internal static class StoreRepair
 
             if (_wanted.Count == MaxWanted)
             {
-                await AskAsync();
+                await FetchWantedAsync();
             }
         }
 
-        private async Task AskAsync()
+        private async Task FetchWantedAsync()
         {
-            for (int asked = 0; asked < _wanted.Count; )
+            // The source may answer only the first part of a request.
+            int answered = 0;
+            while (answered < _wanted.Count)
             {
-                IReadOnlyList<Entry?> answers = await source.ReadVersionsAsync(
-                    _wanted.GetRange(asked, _wanted.Count - asked)
-                );
+                List<KeyVersion> remaining = _wanted.GetRange(answered, _wanted.Count - answered);
+                IReadOnlyList<Entry?> answers = await source.ReadVersionsAsync(remaining);
                 foreach (Entry? answer in answers)
                 {
-                    Take(_wanted[asked++], answer);
+                    StoreAnswer(_wanted[answered], answer);
+                    answered++;
                 }
             }
 
             _wanted.Clear();
         }
 
-        private void Take(KeyVersion version, Entry? answer)
+        private void StoreAnswer(KeyVersion version, Entry? answer)
         {
             if (answer is not null && version.Matches(answer))
             {

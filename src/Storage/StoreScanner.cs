@@ -17,7 +17,8 @@ internal sealed class StoreScanner(
     ScanSnapshots<Snapshot> snapshots
 )
 {
-    // Rows read for one page. Rows of local-only entries include long values.
+    // The most bytes of rows that one page reads. A limit in rows is not enough, because rows of local-only entries
+    // include long values.
     private const int MaxScanBytes = 4 << 20;
 
     private const int MaxCollectedPerStep = 512; // removed by one write operation
@@ -30,18 +31,23 @@ internal sealed class StoreScanner(
         var keys = new List<string>();
         byte[]? end = through is null ? null : RowFormat.Key(through);
         long bytes = 0;
-        long read = 0;
-        using RowIterator rows = engine.Scan(ColumnFamily.Local, null, fillCache: false);
-        for (SeekPast(rows, after); rows.IsValid && (end is null || rows.Key.SequenceCompareTo(end) <= 0); rows.Next())
+        long readBytes = 0;
+        using RowIterator rows = engine.Scan(ColumnFamily.Local, snapshot: null, fillCache: false);
+        for (SeekPast(rows, after); rows.IsValid; rows.Next())
         {
-            if (bytes >= maxBytes || read >= MaxScanBytes)
+            if (end is not null && rows.Key.SequenceCompareTo(end) > 0)
+            {
+                break;
+            }
+
+            if (bytes >= maxBytes || readBytes >= MaxScanBytes)
             {
                 return new LocalKeysPage(keys, HasMore: true);
             }
 
             keys.Add(RowFormat.Text(rows.Key));
-            bytes += 2 * keys[^1].Length;
-            read += rows.Row.Length;
+            bytes += sizeof(char) * keys[^1].Length;
+            readBytes += rows.Row.Length;
         }
 
         return new LocalKeysPage(keys, HasMore: false);
@@ -73,7 +79,7 @@ internal sealed class StoreScanner(
                 continue;
             }
 
-            // This row is not in the page, so there is more.
+            // If the page is full, this row belongs to the next page.
             more = entries.Count >= scan.MaxKeys || (entries.Count > 0 && bytes >= scan.MaxBytes);
             if (more)
             {
@@ -92,7 +98,7 @@ internal sealed class StoreScanner(
     {
         if (scan.Snapshot is { } id)
         {
-            return snapshots.Read(id, engine.Snapshot, kept => ScanHeads(scan, kept));
+            return snapshots.Read(id, engine.Snapshot, shared => ScanHeads(scan, shared));
         }
 
         using Snapshot snapshot = engine.Snapshot();
@@ -104,36 +110,38 @@ internal sealed class StoreScanner(
         ImmutableArray<EntryHead>.Builder heads = ImmutableArray.CreateBuilder<EntryHead>();
         byte[] prefix = RowFormat.Key(scan.Prefix);
         byte[] begin = RowFormat.Key(scan.First);
-        string? scanned = null;
-        long shown = 0;
-        long read = 0;
+        string? lastKey = null;
+        long pageBytes = 0;
+        long readBytes = 0;
         int count = 0;
         StoreState state = StateOf(snapshot);
         using RowIterator rows = engine.Scan(ColumnFamily.Entries, snapshot, fillCache: false);
-        for (
-            SeekPast(rows, scan.After, begin);
-            rows.IsValid && rows.Key.StartsWith(prefix) && rows.Key[0] != 0;
-            rows.Next()
-        )
+        for (SeekPast(rows, scan.After, begin); rows.IsValid; rows.Next())
         {
-            bool isFull = heads.Count >= scan.MaxKeys || (heads.Count > 0 && shown >= scan.MaxBytes);
-            if (isFull || count >= HeadScan.MaxRows || read >= MaxScanBytes)
+            if (!rows.Key.StartsWith(prefix) || RowFormat.IsInternalKey(rows.Key))
             {
-                return new HeadPage(heads.DrainToImmutable(), scanned, state.Applied);
+                break;
+            }
+
+            bool isFull = heads.Count >= scan.MaxKeys || (heads.Count > 0 && pageBytes >= scan.MaxBytes);
+            if (isFull || count >= HeadScan.MaxRows || readBytes >= MaxScanBytes)
+            {
+                return new HeadPage(heads.DrainToImmutable(), lastKey, state.Applied);
             }
 
             count++;
-            scanned = RowFormat.Text(rows.Key);
-            read += rows.Key.Length + rows.Row.Length;
-            EntryHead head = RowFormat.ReadHead(scanned, rows.Row);
-            if (!head.IsTombstone && !(scan.NotExpiredAt is { } now && head.HasExpired(now)))
+            lastKey = RowFormat.Text(rows.Key);
+            readBytes += rows.Key.Length + rows.Row.Length;
+            EntryHead head = RowFormat.ReadHead(lastKey, rows.Row);
+            bool hasExpired = scan.NotExpiredAt is { } now && head.HasExpired(now);
+            if (!head.IsTombstone && !hasExpired)
             {
                 heads.Add(head);
-                shown += head.SizeBytes;
+                pageBytes += head.SizeBytes;
             }
         }
 
-        return new HeadPage(heads.DrainToImmutable(), null, state.Applied);
+        return new HeadPage(heads.DrainToImmutable(), Next: null, state.Applied);
     }
 
     public ChangePage ReadChanges(long since, int maxBytes)
@@ -152,7 +160,8 @@ internal sealed class StoreScanner(
         for (SeekChange(rows, since); since < end && rows.IsValid; rows.Next())
         {
             var row = new RowReader(rows.Key);
-            if (row.Long() > end)
+            long sequence = row.Long();
+            if (sequence > end)
             {
                 break;
             }
@@ -164,12 +173,16 @@ internal sealed class StoreScanner(
             }
 
             string key = RowFormat.Text(row.Rest);
-            Entry entry = entryRows.Read(key, row.Rest, options)
-                ?? throw engine.Fail(
+            Entry? entry = entryRows.Read(key, row.Rest, options);
+            if (entry is null)
+            {
+                throw engine.Fail(
                     "reading changes",
                     $"the change index names '{key}', which has no entry",
                     isDamage: true
                 );
+            }
+
             entries.Add(entry);
             bytes += entry.SizeBytes;
         }
@@ -237,11 +250,7 @@ internal sealed class StoreScanner(
             using Snapshot snapshot = engine.Snapshot();
             EngineReadOptions options = ScanOptions(snapshot);
             using RowIterator rows = engine.Scan(ColumnFamily.Expiries, snapshot, fillCache: false);
-            for (
-                rows.Seek(new RowWriter().Long(Math.Max(from, 0)).Written);
-                heads.Count < limit && rows.IsValid;
-                rows.Next()
-            )
+            for (SeekNumber(rows, Math.Max(from, 0)); heads.Count < limit && rows.IsValid; rows.Next())
             {
                 var row = new RowReader(rows.Key);
                 long at = row.Long();
@@ -252,14 +261,22 @@ internal sealed class StoreScanner(
                 }
 
                 string key = RowFormat.Text(row.Rest);
-                heads.Add(
-                    engine.Get(ColumnFamily.Entries, row.Rest, value => RowFormat.ReadHead(key, value), options)
-                        ?? throw engine.Fail(
-                            "reading what expired",
-                            $"the expiry index names '{key}', which has no entry",
-                            isDamage: true
-                        )
+                EntryHead? head = engine.Get(
+                    ColumnFamily.Entries,
+                    row.Rest,
+                    value => RowFormat.ReadHead(key, value),
+                    options
                 );
+                if (head is null)
+                {
+                    throw engine.Fail(
+                        "reading what expired",
+                        $"the expiry index names '{key}', which has no entry",
+                        isDamage: true
+                    );
+                }
+
+                heads.Add(head);
             }
 
             expiries.Raise(first);
@@ -267,7 +284,8 @@ internal sealed class StoreScanner(
         }
     }
 
-    // Returns the oldest tombstones from a row on, and the row to continue with if there are more.
+    // Returns the oldest tombstones, beginning at the row `from`. If there are more, also returns the row to continue
+    // at.
     public (List<AgedTombstone> Found, byte[]? Next) ReadTombstones(
         byte[]? from,
         DateTimeOffset orderedBefore,
@@ -276,7 +294,7 @@ internal sealed class StoreScanner(
     {
         var found = new List<AgedTombstone>();
         int count = 0;
-        using RowIterator rows = engine.Scan(ColumnFamily.Tombstones, null, fillCache: false);
+        using RowIterator rows = engine.Scan(ColumnFamily.Tombstones, snapshot: null, fillCache: false);
         for (rows.Seek(from ?? []); rows.IsValid; rows.Next())
         {
             if (found.Count >= MaxCollectedPerStep || count >= MaxScannedPerStep)
@@ -308,8 +326,8 @@ internal sealed class StoreScanner(
         var found = new List<ExpiredIdempotencyRow>();
         int count = 0;
         long last = purge.After;
-        using RowIterator rows = engine.Scan(ColumnFamily.Changes, null, fillCache: false);
-        for (rows.Seek(new RowWriter().Long(purge.After + 1).Written); rows.IsValid; rows.Next())
+        using RowIterator rows = engine.Scan(ColumnFamily.Changes, snapshot: null, fillCache: false);
+        for (SeekNumber(rows, purge.After + 1); rows.IsValid; rows.Next())
         {
             var row = new RowReader(rows.Key);
             long sequence = row.Long();
@@ -318,14 +336,21 @@ internal sealed class StoreScanner(
                 break;
             }
 
-            if (sequence > last && (found.Count >= MaxCollectedPerStep || count >= MaxScannedPerStep))
+            bool isStepFull = found.Count >= MaxCollectedPerStep || count >= MaxScannedPerStep;
+            if (isStepFull && sequence > last)
             {
                 return (found, last);
             }
 
             count++;
             last = sequence;
-            if (row.Rest[0] == 0 && RowFormat.Text(row.Rest) is var key && purge.Covers(key))
+            if (!RowFormat.IsInternalKey(row.Rest))
+            {
+                continue;
+            }
+
+            string key = RowFormat.Text(row.Rest);
+            if (purge.Covers(key))
             {
                 found.Add(ExpiredIdempotencyRow.Read(sequence, key, rows.Row));
             }
@@ -334,12 +359,18 @@ internal sealed class StoreScanner(
         return (found, purge.End);
     }
 
+    // Moves to the first row whose key is greater than `after`, and not less than `first`.
     private static void SeekPast(RowIterator rows, string? after, ReadOnlySpan<byte> first = default)
     {
-        byte[]? past = after is null ? null : RowFormat.Key(after);
-        bool continues = past is not null && past.AsSpan().SequenceCompareTo(first) >= 0;
-        rows.Seek(continues ? past : first);
-        if (continues && rows.IsValid && rows.Key.SequenceEqual(past))
+        byte[]? afterKey = after is null ? null : RowFormat.Key(after);
+        if (afterKey is null || afterKey.AsSpan().SequenceCompareTo(first) < 0)
+        {
+            rows.Seek(first);
+            return;
+        }
+
+        rows.Seek(afterKey);
+        if (rows.IsValid && rows.Key.SequenceEqual(afterKey))
         {
             rows.Next();
         }
@@ -348,8 +379,10 @@ internal sealed class StoreScanner(
     private static EngineReadOptions ScanOptions(Snapshot snapshot) =>
         new EngineReadOptions().SetVerifyChecksums(true).SetFillCache(false).SetSnapshot(snapshot);
 
-    private static void SeekChange(RowIterator rows, long since) =>
-        rows.Seek(new RowWriter().Long(since < 0 ? 0 : since + 1).Written);
+    private static void SeekChange(RowIterator rows, long since) => SeekNumber(rows, since < 0 ? 0 : since + 1);
+
+    // Seeks in an index whose keys begin with a number: a sequence, or a time in ticks.
+    private static void SeekNumber(RowIterator rows, long number) => rows.Seek(new RowWriter().Long(number).Written);
 
     private EpochHistory EpochsOf(EngineReadOptions options) =>
         engine.Get(ColumnFamily.Meta, MetaRows.Epochs, MetaRows.ReadEpochs, options) ?? EpochHistory.Empty;

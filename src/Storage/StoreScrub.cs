@@ -13,7 +13,7 @@ internal sealed class StoreScrub : IDisposable
     private const int MaxStepRows = 4096;
     private const long MaxStepBytes = 1 << 20;
 
-    // Long values are read with their entries.
+    // The family of long values is left out, because each value is read together with its entry.
     private static readonly ColumnFamily[] Families =
     [
         .. Enum.GetValues<ColumnFamily>().Where(static family => family != ColumnFamily.Values),
@@ -22,10 +22,10 @@ internal sealed class StoreScrub : IDisposable
     private readonly Engine _engine;
     private readonly Snapshot _snapshot;
     private readonly StoreState _state;
-    private int _family; // index in Families
-    private byte[] _next = []; // where the next step begins
+    private int _familyIndex; // index in Families
+    private byte[] _nextKey = []; // the key at which the next step begins
     private long _digest;
-    private string? _changed; // the first key whose content has another hash than its row
+    private string? _firstChangedKey; // the first key whose content does not match its stored hash
 
     public StoreScrub(Engine engine)
     {
@@ -40,34 +40,38 @@ internal sealed class StoreScrub : IDisposable
     /// <exception cref="StoreFailedException">The store is damaged.</exception>
     public ScrubResult? Step()
     {
-        int rows = 0;
+        int rowCount = 0;
         long bytes = 0;
-        for (; _family < Families.Length; _family++, _next = [])
+        while (_familyIndex < Families.Length)
         {
-            ColumnFamily family = Families[_family];
-            using RowIterator all = _engine.Scan(family, _snapshot, fillCache: false);
+            ColumnFamily family = Families[_familyIndex];
+            using RowIterator rows = _engine.Scan(family, _snapshot, fillCache: false);
             using RowIterator? values =
                 family == ColumnFamily.Entries ? _engine.Scan(ColumnFamily.Values, _snapshot, fillCache: false) : null;
-            bool isAtValue = false;
-            for (all.Seek(_next); all.IsValid; all.Next())
+            bool holdsEntries = family is ColumnFamily.Entries or ColumnFamily.Local;
+            bool hasSeeked = false;
+            for (rows.Seek(_nextKey); rows.IsValid; rows.Next())
             {
-                if (rows >= MaxStepRows || bytes >= MaxStepBytes)
+                if (rowCount >= MaxStepRows || bytes >= MaxStepBytes)
                 {
-                    _next = all.Key.ToArray();
+                    _nextKey = rows.Key.ToArray();
                     return null;
                 }
 
-                rows++;
-                bytes += all.Key.Length + all.Row.Length;
-                if (family is ColumnFamily.Entries or ColumnFamily.Local && !RowFormat.IsTombstone(all.Row))
+                rowCount++;
+                bytes += rows.Key.Length + rows.Row.Length;
+                if (holdsEntries && !RowFormat.IsTombstone(rows.Row))
                 {
-                    ReadOnlySpan<byte> value = RowFormat.HasSeparateValue(all.Row)
-                        ? FindValue(all.Key, all.Row, values!, ref isAtValue)
+                    ReadOnlySpan<byte> value = RowFormat.HasSeparateValue(rows.Row)
+                        ? FindValue(rows.Key, rows.Row, values!, ref hasSeeked)
                         : default;
                     bytes += value.Length;
-                    Add(family, all.Key, all.Row, value);
+                    CheckEntry(family, rows.Key, rows.Row, value);
                 }
             }
+
+            _familyIndex++;
+            _nextKey = [];
         }
 
         return new ScrubResult(_state.Applied, FindDifference());
@@ -75,34 +79,47 @@ internal sealed class StoreScrub : IDisposable
 
     public void Dispose() => _snapshot.Dispose();
 
-    private void Add(ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row, ReadOnlySpan<byte> value)
+    private void CheckEntry(
+        ColumnFamily family,
+        ReadOnlySpan<byte> key,
+        ReadOnlySpan<byte> row,
+        ReadOnlySpan<byte> value
+    )
     {
         long hash = RowFormat.Hash(key, row, value);
         if (hash != RowFormat.Mark(row))
         {
-            _changed ??= RowFormat.Text(key);
+            _firstChangedKey ??= RowFormat.Text(key);
         }
 
-        _digest += family == ColumnFamily.Entries && key[0] != 0 ? hash : 0;
+        if (family == ColumnFamily.Entries && !RowFormat.IsInternalKey(key))
+        {
+            _digest += hash;
+        }
     }
 
-    private string? FindDifference() =>
-        _changed is not null ? $"the entry of key '{_changed}' is not the one that was written"
-        : _digest != _state.Digest ? "entries are missing, or earlier versions replace them"
-        : null;
+    private string? FindDifference()
+    {
+        if (_firstChangedKey is not null)
+        {
+            return $"the entry of key '{_firstChangedKey}' is not the one that was written";
+        }
 
-    // Both families have the same order, so the next value is near.
+        return _digest != _state.Digest ? "entries are missing, or earlier versions replace them" : null;
+    }
+
+    // Entries and values have the same key order. So the iterator seeks only once in a step, and then moves forward.
     private ReadOnlySpan<byte> FindValue(
         ReadOnlySpan<byte> key,
         ReadOnlySpan<byte> row,
         RowIterator values,
-        ref bool isAtValue
+        ref bool hasSeeked
     )
     {
-        if (!isAtValue)
+        if (!hasSeeked)
         {
             values.Seek(key);
-            isAtValue = true;
+            hasSeeked = true;
         }
 
         while (values.IsValid && values.Key.SequenceCompareTo(key) < 0)
@@ -110,11 +127,12 @@ internal sealed class StoreScrub : IDisposable
             values.Next();
         }
 
-        return
-            values.IsValid
-            && values.Key.SequenceEqual(key)
-            && RowFormat.TryReadValue(row, values.Row, out ReadOnlySpan<byte> value)
-            ? value
-            : throw _engine.Fail("scrubbing", $"the value of key '{RowFormat.Text(key)}' is missing", isDamage: true);
+        bool hasRow = values.IsValid && values.Key.SequenceEqual(key);
+        if (hasRow && RowFormat.TryReadValue(row, values.Row, out ReadOnlySpan<byte> value))
+        {
+            return value;
+        }
+
+        throw _engine.Fail("scrubbing", $"the value of key '{RowFormat.Text(key)}' is missing", isDamage: true);
     }
 }

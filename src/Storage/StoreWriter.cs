@@ -31,8 +31,9 @@ internal sealed class StoreWriter
     private readonly RowWriter _row = new();
     private readonly Dictionary<string, StoredRow?> _table = RowBatch.NewTable();
     private volatile StoreState _state;
-    private long _manifestLength = -1; // when all meta rows were written last
-    private RangeCleanup? _cleanup; // of the page that is being written in several operations
+    private long _manifestLength = -1; // the manifest's length when all meta rows were last written
+    private RangeCleanup? _cleanup; // set while the write of a page takes several operations
+    private long _startedSyncs;
 
     public StoreWriter(
         Engine engine,
@@ -51,7 +52,8 @@ internal sealed class StoreWriter
         _time = options.TimeProvider;
         _clusterId = options.ClusterId;
         _expiries = expiries;
-        (_id, _state) = opened;
+        _id = opened.Id;
+        _state = opened.State;
     }
 
     /// <summary>The last written state, synced or not. Thread-safe.</summary>
@@ -62,7 +64,7 @@ internal sealed class StoreWriter
         using var batch = NewBatch();
 
         // Writes even if nothing changes, because a node adopts its view again to test whether the disk accepts writes.
-        Write(batch, State.WithView(view, asPrimary, Highest), always: true);
+        Write(batch, State.WithView(view, asPrimary, ReadHighestVersion), evenIfUnchanged: true);
         return State;
     }
 
@@ -76,11 +78,14 @@ internal sealed class StoreWriter
     public AppendResult Append(long epoch, Batch appended)
     {
         AppendStatus status = State.EvaluateAppend(epoch, appended);
-        if (
-            status == AppendStatus.Persisted
-            && State.WithAppended(appended) is var next
-            && !ReferenceEquals(next, State)
-        )
+        if (status != AppendStatus.Persisted)
+        {
+            return new AppendResult(status, State.Last);
+        }
+
+        StoreState next = State.WithAppended(appended);
+        bool isNew = !ReferenceEquals(next, State);
+        if (isNew)
         {
             using var batch = NewBatch();
             batch.PutPending(appended);
@@ -127,7 +132,8 @@ internal sealed class StoreWriter
 
     public WriteOutcome PutLocal(Entry entry, long maxBytes)
     {
-        (long? old, long bytes) = (LocalBytesOf(entry.Key), RowFormat.LiveBytes(entry));
+        long? old = LocalBytesOf(entry.Key);
+        long bytes = RowFormat.LiveBytes(entry);
         WriteOutcome outcome = State.EvaluateLocal(old, bytes, maxBytes);
         if (outcome != WriteOutcome.OverQuota)
         {
@@ -142,27 +148,29 @@ internal sealed class StoreWriter
     public bool DeleteLocal(string key)
     {
         long? old = LocalBytesOf(key);
-        if (old is not null)
+        if (old is null)
         {
-            using var batch = NewBatch();
-            batch.DeleteLocal(key);
-            Write(batch, State.WithLocal(old, null));
+            return false;
         }
 
-        return old is not null;
+        using var batch = NewBatch();
+        batch.DeleteLocal(key);
+        Write(batch, State.WithLocal(old, bytes: null));
+        return true;
     }
 
     private long? LocalBytesOf(string key)
     {
         byte[] bytes = RowFormat.Key(key);
-        return _engine.Get<long?>(ColumnFamily.Local, bytes, row => RowFormat.ReadStored(bytes.Length, row).LiveBytes);
+        return _engine.Get<long?>(ColumnFamily.Local, bytes, row => RowFormat.ReadHeader(bytes.Length, row).LiveBytes);
     }
 
     private RowBatch NewBatch() => new(_engine, _table);
 
-    private LogPosition Highest()
+    // Returns the version of the entry with the highest sequence.
+    private LogPosition ReadHighestVersion()
     {
-        using RowIterator changes = _engine.Scan(ColumnFamily.Changes, null, fillCache: false);
+        using RowIterator changes = _engine.Scan(ColumnFamily.Changes, snapshot: null, fillCache: false);
         changes.SeekToLast();
         if (!changes.IsValid)
         {
@@ -171,23 +179,28 @@ internal sealed class StoreWriter
 
         ReadOnlySpan<byte> key = changes.Key[sizeof(long)..];
         int length = key.Length;
-        return
-            _engine.Get<StoredRow?>(ColumnFamily.Entries, key, row => RowFormat.ReadStored(length, row)) is { } header
-            ? header.Version
-            : throw _engine.Fail(
+        StoredRow? header = _engine.Get<StoredRow?>(ColumnFamily.Entries, key, row =>
+            RowFormat.ReadHeader(length, row)
+        );
+        if (header is null)
+        {
+            throw _engine.Fail(
                 "reading",
                 $"the change index names '{Encoding.UTF8.GetString(key)}', which has no entry",
                 isDamage: true
             );
+        }
+
+        return header.Value.Version;
     }
 
     // Replaces the counts in `next` by those of the batch, and deletes the rows of batches that are no longer pending.
     // The cache drops the entries before the batch becomes visible.
-    private void Write(RowBatch batch, StoreState next, bool always = false)
+    private void Write(RowBatch batch, StoreState next, bool evenIfUnchanged = false)
     {
         StoreState old = State;
         next = batch.WithCounts(next, old);
-        if (batch.IsEmpty && next == old && !always)
+        if (batch.IsEmpty && next == old && !evenIfUnchanged)
         {
             return;
         }
@@ -218,8 +231,8 @@ internal sealed class StoreWriter
         _instruments.OnBatchWritten(batch.Bytes);
     }
 
-    // After the engine has written table files, the log gets all rows again. Otherwise one table would have the only
-    // copy of the store's id and epochs. No other node has them, so a repair would fail if that table is damaged.
+    // Writes all meta rows again after the engine has written table files. Otherwise one table would have the only copy
+    // of the store's id and epochs. No other node has them, so a repair would fail if that table is damaged.
     private void WriteMeta(RowBatch batch, StoreState old, StoreState next)
     {
         if (_manifestLength == _directory.ManifestLength)
@@ -233,10 +246,8 @@ internal sealed class StoreWriter
         }
     }
 
-    private long _syncs;
-
     /// <summary>Number of syncs started. A sync invalidates the results of earlier scans. Thread-safe.</summary>
-    public long LearnerSyncs => Volatile.Read(ref _syncs);
+    public long LearnerSyncs => Volatile.Read(ref _startedSyncs);
 
     public bool StartSync(long epoch, SyncKind kind, Guid history)
     {
@@ -246,7 +257,7 @@ internal sealed class StoreWriter
         }
 
         _cleanup = null;
-        Volatile.Write(ref _syncs, _syncs + 1);
+        Volatile.Write(ref _startedSyncs, _startedSyncs + 1);
         using var batch = NewBatch();
         Write(batch, started);
         return true;
@@ -255,11 +266,11 @@ internal sealed class StoreWriter
     public PageOutcome WritePage(long epoch, string? after, KeyPage page)
     {
         StoreState state = State;
-        (bool isTaken, StoreState otherwise) = state.EvaluatePage(epoch, after, page);
+        (bool isAccepted, StoreState stateIfRefused) = state.EvaluatePage(epoch, after, page);
         using var batch = NewBatch();
-        if (!isTaken)
+        if (!isAccepted)
         {
-            Write(batch, otherwise);
+            Write(batch, stateIfRefused);
             return PageOutcome.Refused;
         }
 
@@ -268,10 +279,16 @@ internal sealed class StoreWriter
             _cleanup = new RangeCleanup(page);
         }
 
-        if ((page.LastKey(after) is not null || !page.HasMore) && !RemoveMissing(batch, after, _cleanup))
+        // An empty first page that is not the last one covers no keys.
+        bool coversKeys = page.LastKey(after) is not null || !page.HasMore;
+        if (coversKeys)
         {
-            Write(batch, state);
-            return PageOutcome.Partial;
+            bool isCleanedUp = RemoveMissing(batch, after, _cleanup);
+            if (!isCleanedUp)
+            {
+                Write(batch, state);
+                return PageOutcome.Partial;
+            }
         }
 
         Dictionary<string, StoredRow> existing = _cleanup.Existing;
@@ -279,17 +296,23 @@ internal sealed class StoreWriter
         DateTimeOffset now = _time.GetUtcNow();
         foreach (Entry entry in page.Entries)
         {
-            // The cleanup has seen all rows of the range, so a key in the range without a header has no row.
-            bool isInRange = after is null || KeyOrder.Instance.Compare(entry.Key, after) > 0;
-            ExistingRow row =
-                existing.TryGetValue(entry.Key, out StoredRow old) ? ExistingRow.Entry(old)
-                : isInRange ? ExistingRow.None
-                : default;
-            batch.Put(entry, now, row);
+            batch.Put(entry, now, ExistingRowOf(entry.Key, after, existing));
         }
 
         Write(batch, state.AfterPage(after, page));
         return PageOutcome.Written;
+    }
+
+    private static ExistingRow ExistingRowOf(string key, string? after, Dictionary<string, StoredRow> existing)
+    {
+        if (existing.TryGetValue(key, out StoredRow header))
+        {
+            return ExistingRow.Entry(header);
+        }
+
+        // The cleanup has seen all rows of the range, so a key in the range without a header has no row.
+        bool isInRange = after is null || KeyOrder.Instance.Compare(key, after) > 0;
+        return isInRange ? ExistingRow.None : ExistingRow.Unknown;
     }
 
     public bool WriteChanges(long epoch, ChangePage page)
@@ -318,17 +341,17 @@ internal sealed class StoreWriter
         using var batch = NewBatch();
         foreach ((long ticks, long sequence, string key) in found)
         {
-            // If the index row still exists, the tombstone was not replaced.
-            if (
-                sequence <= end
-                && _engine.Get(
-                    ColumnFamily.Tombstones,
-                    RowFormat.TombstoneKey(_row, ticks, sequence, key).Written,
-                    static _ => true
-                )
-            )
+            if (sequence > end)
             {
-                batch.Remove(key, ExistingRow.Entry(new StoredRow(new LogPosition(0, sequence), ticks, null, 0)));
+                continue;
+            }
+
+            // If the index row still exists, the tombstone was not replaced.
+            if (HasRow(ColumnFamily.Tombstones, RowFormat.TombstoneKey(_row, ticks, sequence, key)))
+            {
+                // The index has no epoch, and removing a row needs only the sequence.
+                var header = new StoredRow(new LogPosition(0, sequence), ticks, ExpiryTicks: null, LiveBytes: 0);
+                batch.Remove(key, ExistingRow.Entry(header));
                 compactedThrough = Math.Max(compactedThrough, sequence);
             }
         }
@@ -348,7 +371,7 @@ internal sealed class StoreWriter
         long syncs
     )
     {
-        if (syncs != _syncs)
+        if (syncs != _startedSyncs)
         {
             return false;
         }
@@ -356,7 +379,7 @@ internal sealed class StoreWriter
         using var batch = NewBatch();
         foreach ((long sequence, string key, ExistingRow row) in found)
         {
-            if (_engine.Get(ColumnFamily.Changes, RowFormat.ChangeKey(_row, sequence, key).Written, static _ => true))
+            if (HasRow(ColumnFamily.Changes, RowFormat.ChangeKey(_row, sequence, key)))
             {
                 batch.Remove(key, row);
             }
@@ -366,27 +389,35 @@ internal sealed class StoreWriter
         return true;
     }
 
+    private bool HasRow(ColumnFamily family, RowWriter key) => _engine.Get(family, key.Written, static _ => true);
+
     // Removes entries in the page's range that the page lacks, and collects the headers of the others for the write
     // that follows. Returns false if one operation's limit is reached. Several batches are safe, because a store serves
     // no reads during a full sync, and the same page can be written again after a crash.
     private bool RemoveMissing(RowBatch batch, string? after, RangeCleanup cleanup)
     {
         KeyPage page = cleanup.Page;
-        byte[]? first = after is null ? null : RowFormat.Key(after);
-        byte[]? last =
-            !page.HasMore ? null
-            : page.Entries.Length > 0 ? RowFormat.Key(page.Entries[^1].Key)
-            : first;
+        // The range begins after `afterKey` and ends with `lastKey`. A null key means that the range is open at that
+        // end.
+        byte[]? afterKey = after is null ? null : RowFormat.Key(after);
+        byte[]? lastKey = null;
+        if (page.HasMore)
+        {
+            lastKey = page.Entries.Length > 0 ? RowFormat.Key(page.Entries[^1].Key) : afterKey;
+        }
+
         int scanned = 0;
         int removed = 0;
-        using RowIterator rows = _engine.Scan(ColumnFamily.Entries, null, fillCache: false);
-        for (
-            rows.Seek(cleanup.ResumeKey ?? first ?? []);
-            rows.IsValid && (last is null || rows.Key.SequenceCompareTo(last) <= 0);
-            rows.Next()
-        )
+        byte[]? startKey = cleanup.ResumeKey ?? afterKey;
+        using RowIterator rows = _engine.Scan(ColumnFamily.Entries, snapshot: null, fillCache: false);
+        for (rows.Seek(startKey ?? []); rows.IsValid; rows.Next())
         {
-            if (first is not null && rows.Key.SequenceEqual(first))
+            if (lastKey is not null && rows.Key.SequenceCompareTo(lastKey) > 0)
+            {
+                break;
+            }
+
+            if (afterKey is not null && rows.Key.SequenceEqual(afterKey))
             {
                 continue;
             }
@@ -399,7 +430,7 @@ internal sealed class StoreWriter
 
             scanned++;
             string key = RowFormat.Text(rows.Key);
-            StoredRow row = RowFormat.ReadStored(rows.Key.Length, rows.Row);
+            StoredRow row = RowFormat.ReadHeader(rows.Key.Length, rows.Row);
             if (cleanup.Keys.Contains(key))
             {
                 cleanup.Existing[key] = row;
@@ -443,11 +474,10 @@ internal readonly record struct ExpiredIdempotencyRow(long Sequence, string Key,
     {
         int bytes = new RowReader(row).Int();
         bool hasSeparateValue = bytes - key.Length > RowFormat.MaxInlineBytes; // the key is ASCII
-        return new ExpiredIdempotencyRow(
-            sequence,
-            key,
-            ExistingRow.Entry(new StoredRow(new LogPosition(0, sequence), null, null, bytes, hasSeparateValue))
-        );
+        // The index has no epoch, and removing a row needs only the sequence.
+        var version = new LogPosition(0, sequence);
+        var header = new StoredRow(version, TombstoneTicks: null, ExpiryTicks: null, bytes, hasSeparateValue);
+        return new ExpiredIdempotencyRow(sequence, key, ExistingRow.Entry(header));
     }
 }
 

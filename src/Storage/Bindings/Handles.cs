@@ -7,18 +7,27 @@ namespace Diststore.Storage.Bindings;
 internal sealed class DatabaseOptions : IDisposable
 {
     // The engine needs options before anything else, so this runs before its first call.
-    static DatabaseOptions() => NativeLibrary.SetDllImportResolver(typeof(Native).Assembly, Find);
+    static DatabaseOptions() => NativeLibrary.SetDllImportResolver(typeof(Native).Assembly, FindLibrary);
 
     public nint Handle { get; } = Native.rocksdb_options_create();
 
     public void Dispose() => Native.rocksdb_options_destroy(Handle);
 
     // On musl systems, only the build for musl is published (Directory.Build.targets).
-    private static nint Find(string name, Assembly assembly, DllImportSearchPath? paths) =>
-        NativeLibrary.TryLoad(name, assembly, paths, out nint library)
-        || NativeLibrary.TryLoad($"{name}-musl", assembly, paths, out library)
-            ? library
-            : 0; // the runtime then throws, and lists the paths that it tried
+    private static nint FindLibrary(string name, Assembly assembly, DllImportSearchPath? paths)
+    {
+        if (NativeLibrary.TryLoad(name, assembly, paths, out nint library))
+        {
+            return library;
+        }
+
+        if (NativeLibrary.TryLoad($"{name}-musl", assembly, paths, out library))
+        {
+            return library;
+        }
+
+        return 0; // the runtime then throws, and lists the paths that it tried
+    }
 }
 
 /// <summary>Options of reads. Keep a reference while the engine uses them, because the finalizer frees them.</summary>
@@ -77,20 +86,18 @@ internal sealed unsafe class WriteBatch : IDisposable
 
     public void Put(nint family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
     {
-        fixed (
-            byte* k = key,
-                r = row
-        )
+        fixed (byte* keyStart = key)
+        fixed (byte* rowStart = row)
         {
-            Native.rocksdb_writebatch_put_cf(Handle, family, k, (nuint)key.Length, r, (nuint)row.Length);
+            Native.rocksdb_writebatch_put_cf(Handle, family, keyStart, (nuint)key.Length, rowStart, (nuint)row.Length);
         }
     }
 
     public void Delete(nint family, ReadOnlySpan<byte> key)
     {
-        fixed (byte* k = key)
+        fixed (byte* keyStart = key)
         {
-            Native.rocksdb_writebatch_delete_cf(Handle, family, k, (nuint)key.Length);
+            Native.rocksdb_writebatch_delete_cf(Handle, family, keyStart, (nuint)key.Length);
         }
     }
 
@@ -107,7 +114,7 @@ internal sealed unsafe class WriteBatch : IDisposable
 /// <summary>Iterates over rows. It also ends after an error: check <see cref="TakeError"/>.</summary>
 internal sealed unsafe class Iterator(RocksDb db, ColumnFamily family, EngineReadOptions options) : IDisposable
 {
-    private readonly EngineReadOptions _options = options; // the engine uses them while it iterates
+    private readonly EngineReadOptions _options = options; // keeps their finalizer from freeing them too early
     private nint _handle = Native.rocksdb_create_iterator_cf(db.Handle, options.Handle, db[family]);
 
     public bool IsValid => Native.rocksdb_iter_valid(_handle) != 0;
@@ -120,9 +127,9 @@ internal sealed unsafe class Iterator(RocksDb db, ColumnFamily family, EngineRea
 
     public void Seek(ReadOnlySpan<byte> key)
     {
-        fixed (byte* k = key)
+        fixed (byte* keyStart = key)
         {
-            Native.rocksdb_iter_seek(_handle, k, (nuint)key.Length);
+            Native.rocksdb_iter_seek(_handle, keyStart, (nuint)key.Length);
         }
     }
 

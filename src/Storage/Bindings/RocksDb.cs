@@ -6,9 +6,13 @@ namespace Diststore.Storage.Bindings;
 internal sealed unsafe class RocksDb : IDisposable
 {
     private readonly nint[] _families; // by ColumnFamily
-    private readonly EngineReadOptions _read = new EngineReadOptions().SetVerifyChecksums(true);
+    private readonly EngineReadOptions _readOptions = new EngineReadOptions().SetVerifyChecksums(true);
 
-    private RocksDb(nint handle, nint[] families) => (Handle, _families) = (handle, families);
+    private RocksDb(nint handle, nint[] families)
+    {
+        Handle = handle;
+        _families = families;
+    }
 
     public nint Handle { get; private set; }
 
@@ -59,11 +63,18 @@ internal sealed unsafe class RocksDb : IDisposable
 
     public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key)
     {
-        nint pinned,
-            error = 0;
-        fixed (byte* k = key)
+        nint pinned;
+        nint error = 0;
+        fixed (byte* keyStart = key)
         {
-            pinned = Native.rocksdb_get_pinned_cf(Handle, _read.Handle, this[family], k, (nuint)key.Length, ref error);
+            pinned = Native.rocksdb_get_pinned_cf(
+                Handle,
+                _readOptions.Handle,
+                this[family],
+                keyStart,
+                (nuint)key.Length,
+                ref error
+            );
         }
 
         RocksDbException.ThrowIf(error);
@@ -114,35 +125,47 @@ internal sealed unsafe class RocksDb : IDisposable
     private static RocksDb Open(string path, long blockCacheBytes, bool isReadOnly)
     {
         ColumnFamily[] families = Enum.GetValues<ColumnFamily>(); // in the order of their numbers
-        using DatabaseOptions database = EngineOptions.Database();
-        DatabaseOptions[] options = EngineOptions.Families(families, blockCacheBytes);
+        using DatabaseOptions databaseOptions = EngineOptions.Database();
+        DatabaseOptions[] familyOptions = EngineOptions.Families(families, blockCacheBytes);
         string[] names = [.. families.Select(EngineOptions.Name)];
-        nint[] optionHandles = [.. options.Select(static family => family.Handle)],
-            handles = new nint[families.Length];
-        nint db,
-            error = 0;
-        fixed (
-            nint* o = optionHandles,
-                h = handles
-        )
+        nint[] optionHandles = [.. familyOptions.Select(static options => options.Handle)];
+        nint[] familyHandles = new nint[families.Length]; // the engine fills them in
+        const byte ErrorIfLogExists = 0;
+        nint db;
+        nint error = 0;
+        fixed (nint* optionsStart = optionHandles)
+        fixed (nint* familiesStart = familyHandles)
         {
-            db = isReadOnly
-                ? Native.rocksdb_open_for_read_only_column_families(
-                    database.Handle,
+            if (isReadOnly)
+            {
+                db = Native.rocksdb_open_for_read_only_column_families(
+                    databaseOptions.Handle,
                     path,
                     names.Length,
                     names,
-                    o,
-                    h,
-                    0,
+                    optionsStart,
+                    familiesStart,
+                    ErrorIfLogExists,
                     ref error
-                )
-                : Native.rocksdb_open_column_families(database.Handle, path, names.Length, names, o, h, ref error);
+                );
+            }
+            else
+            {
+                db = Native.rocksdb_open_column_families(
+                    databaseOptions.Handle,
+                    path,
+                    names.Length,
+                    names,
+                    optionsStart,
+                    familiesStart,
+                    ref error
+                );
+            }
         }
 
-        Array.ForEach(options, static family => family.Dispose());
+        Array.ForEach(familyOptions, static options => options.Dispose());
         RocksDbException.ThrowIf(error);
-        return new RocksDb(db, handles);
+        return new RocksDb(db, familyHandles);
     }
 }
 
@@ -154,12 +177,12 @@ internal sealed class RocksDbException(string message) : Exception(message)
     {
         if (error != 0)
         {
-            throw new RocksDbException(Take(error));
+            throw new RocksDbException(TakeMessage(error));
         }
     }
 
     /// <summary>Returns the text of an error, and frees the original.</summary>
-    public static string Take(nint error)
+    public static string TakeMessage(nint error)
     {
         string text = Marshal.PtrToStringUTF8(error) ?? "";
         Native.rocksdb_free(error);

@@ -5,20 +5,20 @@ using Microsoft.Win32.SafeHandles;
 
 namespace Diststore.Storage.Files;
 
-/// <summary>What the files of a store must have.</summary>
+/// <summary>The result of reading the watermark file, which shows whether a store has lost writes.</summary>
 /// <param name="Sequence">
 /// The engine's sequence number that its log must reach. After a power loss this is the last synced write. After a
 /// crash of the process alone, it is the last write that the operating system received.
 /// </param>
 /// <param name="IsManifestCut">
-/// Whether the engine's manifest is shorter than it was. It then lacks table files that were written later, and the
+/// True if the engine's manifest is shorter than it was. It then lacks table files that were written later, and the
 /// engine would delete them.
 /// </param>
 public readonly record struct DurableWatermark(long Sequence, bool IsManifestCut);
 
 /// <summary>
 /// The data directory of a store. Adds to the engine's files a lock, the durable watermark of the log, a marker for
-/// damage, and the stores that were set aside (<see cref="QuarantineFolders"/>).
+/// damage, and the quarantined stores (<see cref="QuarantineFolders"/>).
 /// </summary>
 public sealed class DataDirectory : IDisposable
 {
@@ -29,19 +29,19 @@ public sealed class DataDirectory : IDisposable
     // The watermark's file has four numbers and the boot id. Each number is followed by its complement, so that a
     // changed byte shows.
     private const int NumberBytes = 2 * sizeof(long);
-    private const int SyncedAt = 0;
-    private const int WrittenAt = NumberBytes;
-    private const int ManifestNumberAt = 2 * NumberBytes;
-    private const int ManifestLengthAt = 3 * NumberBytes;
-    private const int BootIdAt = 4 * NumberBytes;
-    private const int WatermarkBytes = BootIdAt + 16;
+    private const int SyncedOffset = 0;
+    private const int WrittenOffset = NumberBytes;
+    private const int ManifestNumberOffset = 2 * NumberBytes;
+    private const int ManifestLengthOffset = 3 * NumberBytes;
+    private const int BootIdOffset = 4 * NumberBytes;
+    private const int WatermarkBytes = BootIdOffset + 16;
 
     private const int MaxNewLogBytes = 256; // a new store's log has only its identity
     private const string ManifestPrefix = "MANIFEST-";
 
     // All files except the lock. The watermark is deleted last: until then the folder is recognized as the remains of a
     // store.
-    private static readonly string[] StoreFiles =
+    private static readonly string[] StoreFilePatterns =
     [
         "CURRENT",
         "IDENTITY",
@@ -59,7 +59,7 @@ public sealed class DataDirectory : IDisposable
     ];
 
     // Any of these marks a store or its remains. A log or table file alone may belong to another program.
-    private static readonly string[] Signs = ["CURRENT", LockName, WatermarkName, DamageName];
+    private static readonly string[] StoreMarkerFiles = ["CURRENT", LockName, WatermarkName, DamageName];
 
     private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
 
@@ -68,7 +68,11 @@ public sealed class DataDirectory : IDisposable
     private SafeFileHandle? _watermark;
     private FileStream? _manifest;
 
-    private DataDirectory(string path, FileStream lockFile) => (_path, _lock) = (path, lockFile);
+    private DataDirectory(string path, FileStream lockFile)
+    {
+        _path = path;
+        _lock = lockFile;
+    }
 
     /// <summary>True if the folder has the file <c>CURRENT</c>, the engine's pointer to all its other files.</summary>
     public bool HasStore => File.Exists(Path.Combine(_path, "CURRENT"));
@@ -77,7 +81,7 @@ public sealed class DataDirectory : IDisposable
     /// True if the folder has store files that may contain data. The engine creates a manifest, then <c>CURRENT</c>,
     /// then its log. A manifest alone therefore means that the process ended while it created the store.
     /// </summary>
-    public bool HasTraces =>
+    public bool HasStoreFiles =>
         File.Exists(Path.Combine(_path, WatermarkName))
         || Directory.EnumerateFiles(_path, "*.sst").Any()
         || Directory.EnumerateFiles(_path, "*.log").Any();
@@ -96,15 +100,22 @@ public sealed class DataDirectory : IDisposable
     public long ManifestLength { get; private set; }
 
     /// <summary>The damage that an earlier process found, or <see langword="null"/>.</summary>
-    public string? Damage =>
-        File.Exists(Path.Combine(_path, DamageName)) ? File.ReadAllText(Path.Combine(_path, DamageName)).Trim() : null;
+    public string? Damage
+    {
+        get
+        {
+            string file = Path.Combine(_path, DamageName);
+            return File.Exists(file) ? File.ReadAllText(file).Trim() : null;
+        }
+    }
 
     /// <summary>Returns true if the folder has a store or the remains of one. Changes nothing.</summary>
-    public static bool ContainsStore(string path) => Signs.Any(name => File.Exists(Path.Combine(path, name)));
+    public static bool ContainsStore(string path) =>
+        StoreMarkerFiles.Any(name => File.Exists(Path.Combine(path, name)));
 
     /// <summary>
-    /// Creates the folder if necessary and locks it against other processes. If its store is marked to be kept, moves
-    /// that store away.
+    /// Creates the folder if necessary and locks it against other processes. If its store is marked for quarantine,
+    /// moves that store away.
     /// </summary>
     /// <exception cref="StoreOpenException">The folder cannot be used, or another process has locked it.</exception>
     public static DataDirectory Acquire(string path)
@@ -138,8 +149,8 @@ public sealed class DataDirectory : IDisposable
     {
         if (Directory.Exists(path) && !ContainsStore(path) && Directory.EnumerateFileSystemEntries(path).Any(IsForeign))
         {
-            // Acquire would change its permissions, and other programs use the same file names as a store:
-            // /var/log/syslog.log.
+            // The folder may be another program's. Acquire would change its permissions, and a file such as
+            // /var/log/syslog.log would be taken for a file of the store.
             throw new StoreOpenException(
                 StoreOpenProblem.Unusable,
                 $"{path} is not a data directory: it has other files and no store"
@@ -149,7 +160,7 @@ public sealed class DataDirectory : IDisposable
         DataDirectory directory = Acquire(path);
         try
         {
-            directory.ReadWatermark(); // a running node has locked it, even if the lock file was deleted
+            directory.ReadWatermark(); // throws if a node is running, even if its lock file was deleted
             return directory;
         }
         catch (Exception)
@@ -159,7 +170,7 @@ public sealed class DataDirectory : IDisposable
         }
     }
 
-    // Not the folder that a mounted file system has, that of the voter, and kept stores.
+    // A data directory without a store may still have these folders: lost+found, the voter's, and the quarantine.
     private static bool IsForeign(string entry) =>
         Path.GetFileName(entry) is not ("lost+found" or "voter" or QuarantineFolders.FolderName);
 
@@ -201,7 +212,8 @@ public sealed class DataDirectory : IDisposable
         {
             // This user can list the folder but not open the lock: the files are probably root's.
             string reason = File.Exists(file)
-                ? $"this user may not open {LockName}; if root has run a node there, change the owner with chown --recursive"
+                ? $"this user may not open {LockName}; "
+                    + "if root has run a node there, change the owner with chown --recursive"
                 : e.Message;
             throw new StoreOpenException(
                 StoreOpenProblem.Unusable,
@@ -211,13 +223,12 @@ public sealed class DataDirectory : IDisposable
         }
         catch (IOException e)
         {
-            throw IsHeldByAnother(e)
-                ? new StoreOpenException(
-                    StoreOpenProblem.InUse,
-                    $"the data directory {path} is in use by another process",
-                    e
-                )
-                : StoreOpenException.Of($"the data directory {path} cannot be used", e);
+            if (IsHeldByAnother(e))
+            {
+                throw StoreOpenException.InUse(path, e);
+            }
+
+            throw StoreOpenException.Of($"the data directory {path} cannot be used", e);
         }
     }
 
@@ -225,7 +236,11 @@ public sealed class DataDirectory : IDisposable
     public IReadOnlyList<string> Files() => FilesIn(_path);
 
     private static IReadOnlyList<string> FilesIn(string path) =>
-        [.. StoreFiles.SelectMany(pattern => Directory.EnumerateFiles(path, pattern)).Distinct(StringComparer.Ordinal)];
+        [
+            .. StoreFilePatterns
+                .SelectMany(pattern => Directory.EnumerateFiles(path, pattern))
+                .Distinct(StringComparer.Ordinal),
+        ];
 
     /// <summary>Deletes the store's files. Other files stay.</summary>
     public void Clear()
@@ -250,8 +265,8 @@ public sealed class DataDirectory : IDisposable
     }
 
     /// <summary>
-    /// Compares the engine's files with what was recorded about them. A number that is missing or damaged demands
-    /// nothing.
+    /// Compares the engine's files with what was recorded about them. A recorded number that is missing or damaged
+    /// counts as 0, which any store satisfies.
     /// </summary>
     public DurableWatermark ReadWatermark()
     {
@@ -261,19 +276,25 @@ public sealed class DataDirectory : IDisposable
             return default; // power was lost before the first watermark reached the disk
         }
 
-        long Number(int at) =>
-            BinaryPrimitives.ReadInt64BigEndian(bytes.AsSpan(at)) is var number
-            && number == ~BinaryPrimitives.ReadInt64BigEndian(bytes.AsSpan(at + sizeof(long)))
-                ? number
-                : 0;
+        long synced = ReadNumber(bytes, SyncedOffset);
         Guid boot = BootId();
-        bool isSameBoot = boot != Guid.Empty && new Guid(bytes.AsSpan(BootIdAt..WatermarkBytes)) == boot;
-        return new DurableWatermark(
-            Math.Max(Number(SyncedAt), isSameBoot ? Number(WrittenAt) : 0),
+        bool isSameBoot = boot != Guid.Empty && new Guid(bytes.AsSpan(BootIdOffset..WatermarkBytes)) == boot;
+
+        // Without a reboot, the operating system still has the writes that were not synced.
+        long written = isSameBoot ? ReadNumber(bytes, WrittenOffset) : 0;
+        bool isManifestCut =
             FindManifest() is { } manifest
-                && NumberOf(manifest) == Number(ManifestNumberAt)
-                && manifest.Length < Number(ManifestLengthAt)
-        );
+            && NumberOf(manifest) == ReadNumber(bytes, ManifestNumberOffset)
+            && manifest.Length < ReadNumber(bytes, ManifestLengthOffset);
+        return new DurableWatermark(Math.Max(synced, written), isManifestCut);
+    }
+
+    // Returns 0 if the number does not match its complement.
+    private static long ReadNumber(byte[] bytes, int offset)
+    {
+        long number = BinaryPrimitives.ReadInt64BigEndian(bytes.AsSpan(offset));
+        long complement = BinaryPrimitives.ReadInt64BigEndian(bytes.AsSpan(offset + sizeof(long)));
+        return number == ~complement ? number : 0;
     }
 
     // Returns no bytes if there is no watermark.
@@ -287,35 +308,29 @@ public sealed class DataDirectory : IDisposable
         catch (IOException e) when (IsHeldByAnother(e))
         {
             // The lock file may have been deleted, but a process that writes the store holds the watermark open.
-            throw new StoreOpenException(
-                StoreOpenProblem.InUse,
-                $"the data directory {_path} is in use by another process",
-                e
-            );
+            throw StoreOpenException.InUse(_path, e);
         }
     }
 
-    // The one that CURRENT names.
+    // Returns the manifest that CURRENT names, or null if it does not exist.
     private FileInfo? FindManifest()
     {
         string current = Path.Combine(_path, "CURRENT");
         string name = File.Exists(current) ? File.ReadAllText(current).Trim() : "";
-        return
-            name.StartsWith(ManifestPrefix, StringComparison.Ordinal)
-            && new FileInfo(Path.Combine(_path, name)) is { Exists: true } file
-            ? file
-            : null;
+        if (!name.StartsWith(ManifestPrefix, StringComparison.Ordinal))
+        {
+            return null;
+        }
+
+        var manifest = new FileInfo(Path.Combine(_path, name));
+        return manifest.Exists ? manifest : null;
     }
 
-    private static long NumberOf(FileInfo manifest) =>
-        long.TryParse(
-            manifest.Name.AsSpan(ManifestPrefix.Length),
-            NumberStyles.None,
-            CultureInfo.InvariantCulture,
-            out long number
-        )
-            ? number
-            : 0;
+    private static long NumberOf(FileInfo manifest)
+    {
+        ReadOnlySpan<char> digits = manifest.Name.AsSpan(ManifestPrefix.Length);
+        return long.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out long number) ? number : 0;
+    }
 
     /// <summary>Starts a new watermark at the current end of the log.</summary>
     public void CreateDurableWatermark(long sequence)
@@ -327,36 +342,36 @@ public sealed class DataDirectory : IDisposable
             FileShare.None
         );
         Span<byte> bytes = stackalloc byte[WatermarkBytes];
-        WriteNumber(bytes[SyncedAt..], sequence);
-        WriteNumber(bytes[WrittenAt..], sequence);
-        BootId().TryWriteBytes(bytes[BootIdAt..]);
+        WriteNumber(bytes[SyncedOffset..], sequence);
+        WriteNumber(bytes[WrittenOffset..], sequence);
+        BootId().TryWriteBytes(bytes[BootIdOffset..]);
         if (FindManifest() is { } manifest)
         {
             _manifest = manifest.Open(FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
-            WriteNumber(bytes[ManifestNumberAt..], NumberOf(manifest));
+            WriteNumber(bytes[ManifestNumberOffset..], NumberOf(manifest));
         }
 
         RandomAccess.Write(_watermark, bytes, 0);
-        MarkManifest();
+        RecordManifestLength();
         RandomAccess.FlushToDisk(_watermark);
     }
 
     /// <summary>Records the last synced write. Does not sync the watermark, as an older one is also correct.</summary>
     public void MarkSynced(long sequence)
     {
-        WriteWatermark(sequence, SyncedAt);
-        MarkManifest();
+        WriteWatermark(sequence, SyncedOffset);
+        RecordManifestLength();
     }
 
     /// <summary>Records the last write that the operating system received.</summary>
-    public void MarkWritten(long sequence) => WriteWatermark(sequence, WrittenAt);
+    public void MarkWritten(long sequence) => WriteWatermark(sequence, WrittenOffset);
 
     /// <summary>Unlocks the folder.</summary>
     public void Dispose()
     {
         try
         {
-            MarkManifest();
+            RecordManifestLength();
         }
         catch (IOException)
         {
@@ -368,14 +383,14 @@ public sealed class DataDirectory : IDisposable
         _lock.Dispose();
     }
 
-    // The engine may not have synced its latest record yet. After a power loss, a whole manifest would then seem to be
-    // cut.
-    private void MarkManifest()
+    // Syncs the manifest first, because the engine may not have synced its latest record yet. Otherwise, after a power
+    // loss, an intact manifest could be shorter than the recorded length.
+    private void RecordManifestLength()
     {
         if (_manifest?.Length is { } length && length != ManifestLength)
         {
             RandomAccess.FlushToDisk(_manifest.SafeFileHandle);
-            WriteWatermark(length, ManifestLengthAt);
+            WriteWatermark(length, ManifestLengthOffset);
             ManifestLength = length;
         }
     }
@@ -394,16 +409,16 @@ public sealed class DataDirectory : IDisposable
         BinaryPrimitives.WriteInt64BigEndian(bytes[sizeof(long)..], ~number);
     }
 
-    // A store creates no links. A planted link could lead its writer, perhaps root, to a file outside the folder.
+    // A store creates no links. An attacker's link could make this process, perhaps root, write outside the folder.
     private static void RejectLinks(string path)
     {
-        string[] names = [.. StoreFiles, LockName, QuarantineFolders.FolderName];
+        string[] names = [.. StoreFilePatterns, LockName, QuarantineFolders.FolderName];
+        bool HasReservedName(FileSystemInfo entry) =>
+            names.Any(pattern => FileSystemName.MatchesSimpleExpression(pattern, entry.Name));
+
         FileSystemInfo? link = new DirectoryInfo(path)
             .EnumerateFileSystemInfos()
-            .FirstOrDefault(entry =>
-                entry.LinkTarget is not null
-                && names.Any(pattern => FileSystemName.MatchesSimpleExpression(pattern, entry.Name))
-            );
+            .FirstOrDefault(entry => entry.LinkTarget is not null && HasReservedName(entry));
         if (link is not null)
         {
             throw new StoreOpenException(
@@ -416,15 +431,19 @@ public sealed class DataDirectory : IDisposable
     // The codes of a locked file on Linux, macOS and Windows.
     private static bool IsHeldByAnother(IOException e) => e.HResult is 11 or 35 or unchecked((int)0x80070020);
 
-    // Linux draws a new id at each boot. On other systems only synced writes count.
+    // Linux draws a new id at each boot. Other systems give an empty id, so only synced writes are checked there.
     private static Guid BootId()
     {
-        const string File = "/proc/sys/kernel/random/boot_id";
+        const string BootIdFile = "/proc/sys/kernel/random/boot_id";
         try
         {
-            return System.IO.File.Exists(File) && Guid.TryParse(System.IO.File.ReadAllText(File).Trim(), out Guid id)
-                ? id
-                : Guid.Empty;
+            if (!File.Exists(BootIdFile))
+            {
+                return Guid.Empty;
+            }
+
+            string text = File.ReadAllText(BootIdFile).Trim();
+            return Guid.TryParse(text, out Guid id) ? id : Guid.Empty;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

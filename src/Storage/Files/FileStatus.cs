@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 
 namespace Diststore.Storage.Files;
 
-/// <summary>The owner of a file or directory, as Linux reports them.</summary>
+/// <summary>The user and group that own a file or directory. Linux only.</summary>
 /// <param name="User">User id of the owner.</param>
 /// <param name="Group">Group id.</param>
 internal readonly partial record struct FileStatus(int User, int Group)
@@ -23,10 +23,9 @@ internal readonly partial record struct FileStatus(int User, int Group)
     public static FileStatus Of(string path, bool ofLink = false)
     {
         Span<byte> status = stackalloc byte[StatusBytes];
-        if (
-            Statx(CurrentDirectory, path, ofLink ? NoFollow : 0, BasicFields, ref MemoryMarshal.GetReference(status))
-            != 0
-        )
+        int flags = ofLink ? NoFollow : 0;
+        int result = Statx(CurrentDirectory, path, flags, BasicFields, ref MemoryMarshal.GetReference(status));
+        if (result != 0)
         {
             int error = Marshal.GetLastPInvokeError();
             string problem = $"{path}: {Marshal.GetPInvokeErrorMessage(error)}";

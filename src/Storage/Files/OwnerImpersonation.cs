@@ -12,6 +12,10 @@ public static partial class OwnerImpersonation
     private const int Root = 0;
     private const int InvalidId = -1; // setfsuid(-1) and setfsgid(-1) change nothing and return the current id
 
+    // The numbers of the system call setgroups(2).
+    private const int SetGroupsOnX64 = 116;
+    private const int SetGroupsOnArm64 = 159;
+
     /// <summary>
     /// Runs <paramref name="work"/> as the owner of a folder if this process is root's; otherwise directly.
     /// </summary>
@@ -19,11 +23,13 @@ public static partial class OwnerImpersonation
     public static T Run<T>(string path, Func<T> work)
     {
         ArgumentNullException.ThrowIfNull(work);
-        if (
-            !OperatingSystem.IsLinux()
-            || !Environment.IsPrivilegedProcess
-            || OwnerOf(path) is not { User: not Root } owner
-        )
+        if (!OperatingSystem.IsLinux() || !Environment.IsPrivilegedProcess)
+        {
+            return work();
+        }
+
+        FileStatus owner = OwnerOf(path);
+        if (owner.User == Root)
         {
             return work();
         }
@@ -55,7 +61,7 @@ public static partial class OwnerImpersonation
     /// Returns the owner of a folder. If it does not exist yet, this is the owner of the nearest parent. Rejects links
     /// that belong to a third user, because they could lead to anybody's folder.
     /// </summary>
-    internal static (int User, int Group) OwnerOf(string path)
+    internal static FileStatus OwnerOf(string path)
     {
         string existing = Path.GetFullPath(path);
         while (!Directory.Exists(existing))
@@ -65,10 +71,10 @@ public static partial class OwnerImpersonation
 
         FileStatus owner = StatusOf(existing, ofLink: false);
         RejectLinks(existing, owner.User);
-        return (owner.User, owner.Group);
+        return owner;
     }
 
-    // Checks the links on the way to each target too. This ends, because the path exists.
+    // Also checks the path of each link's target. The recursion ends, because a path that exists has no cycle of links.
     private static void RejectLinks(string path, int owner)
     {
         for (string? part = path; part is not null; part = Path.GetDirectoryName(part))
@@ -91,22 +97,25 @@ public static partial class OwnerImpersonation
         }
     }
 
-    private static void Impersonate((int User, int Group) owner, string path)
+    private static void Impersonate(FileStatus owner, string path)
     {
-        // The number of setgroups(2). glibc's own function would change all threads.
-        int setGroups = RuntimeInformation.ProcessArchitecture == Architecture.X64 ? 116 : 159;
-        bool hasNoGroups = CallSystem(setGroups, 0, 0) == 0;
+        // Drops root's supplementary groups by a raw system call, because glibc's setgroups would change all threads.
+        bool isX64 = RuntimeInformation.ProcessArchitecture == Architecture.X64;
+        int setGroups = isX64 ? SetGroupsOnX64 : SetGroupsOnArm64;
+        bool hasNoGroups = CallSystem(setGroups, first: 0, second: 0) == 0;
         _ = SetGroup(owner.Group);
         _ = SetUser(owner.User);
         if (!hasNoGroups || SetGroup(InvalidId) != owner.Group || SetUser(InvalidId) != owner.User)
         {
             throw Unusable(
                 path,
-                $"belongs to the user {owner.User}, whose permissions root cannot take here: run this command as that user"
+                $"belongs to the user {owner.User}, whose permissions root cannot take here: "
+                    + "run this command as that user"
             );
         }
 
-        // Otherwise an assembly that is loaded later would be missing in the middle of the work.
+        // The owner must be able to read this program. Otherwise loading an assembly would fail in the middle of the
+        // work.
         if (!Directory.Exists(AppContext.BaseDirectory))
         {
             throw Unusable(

@@ -3,23 +3,23 @@ using System.Globalization;
 namespace Diststore.Storage.Files;
 
 /// <summary>
-/// The stores that a data directory has set aside, each in a folder of its own below <c>kept</c>. To keep a store, a
-/// marker with its description is written beside it. The next <see cref="DataDirectory.Acquire"/> moves the store's
-/// files, and the marker last: it becomes <c>kept.json</c>. So an interrupted move continues, and a folder with a
-/// description is complete.
+/// The quarantined stores of a data directory, each in a folder of its own below <c>kept</c>. To quarantine a store,
+/// <see cref="Mark"/> writes a marker with its description beside it. The next <see cref="DataDirectory.Acquire"/>
+/// moves the store's files. It moves the marker last, and renames it to <c>kept.json</c>. So an interrupted move
+/// continues at the next start, and a folder with a description is complete.
 /// </summary>
 /// <param name="dataPath">The data directory.</param>
 public sealed class QuarantineFolders(string dataPath)
 {
-    /// <summary>The name of the folder of all kept stores.</summary>
+    /// <summary>The name of the folder of all quarantined stores.</summary>
     public const string FolderName = "kept";
 
-    /// <summary>The number of stores that a node keeps at most. Each needs as much space as a store in use.</summary>
+    /// <summary>The maximum number of quarantined stores. Each needs as much space as a store in use.</summary>
     public const int MaxStores = 4;
 
-    private const string MarkerPrefix = "diststore.keep-"; // followed by the name of the kept store
+    private const string MarkerPrefix = "diststore.keep-"; // followed by the name of the quarantined store
     private const string DescriptionName = "kept.json";
-    private const string UnfinishedName = "diststore.keep.dbtmp"; // deleted with the temporary files of the engine
+    private const string TemporaryName = "diststore.keep.dbtmp"; // deleted with the temporary files of the engine
 
     private readonly string _folder = Path.Combine(dataPath, FolderName);
 
@@ -28,41 +28,46 @@ public sealed class QuarantineFolders(string dataPath)
 
     private string ReadyFile => Path.Combine(RepairedPath, "ready");
 
-    /// <summary>The names of the kept stores, the oldest first.</summary>
-    public IReadOnlyList<string> Names =>
-        !Directory.Exists(_folder)
-            ? []
-            :
-            [
-                .. Directory
-                    .EnumerateDirectories(_folder)
-                    .Where(static folder => File.Exists(Path.Combine(folder, DescriptionName)))
-                    .Select(static folder => Path.GetFileName(folder))
-                    .Order(StringComparer.Ordinal),
-            ];
+    /// <summary>The names of the quarantined stores, the oldest first.</summary>
+    public IReadOnlyList<string> Names
+    {
+        get
+        {
+            if (!Directory.Exists(_folder))
+            {
+                return [];
+            }
 
-    /// <summary>Whether the store in the data directory is marked to be kept.</summary>
+            IEnumerable<string> complete = Directory
+                .EnumerateDirectories(_folder)
+                .Where(static folder => File.Exists(Path.Combine(folder, DescriptionName)));
+            return [.. complete.Select(static folder => Path.GetFileName(folder)).Order(StringComparer.Ordinal)];
+        }
+    }
+
+    /// <summary>True if the store in the data directory is marked for quarantine.</summary>
     public bool IsMarked => FindMarker() is not null;
 
-    /// <summary>Returns the folder of a kept store.</summary>
+    /// <summary>Returns the folder of a quarantined store.</summary>
     public string PathOf(string name) => Path.Combine(_folder, name);
 
-    /// <summary>Returns the space that a kept store occupies, in bytes.</summary>
-    public long SizeOf(string name) =>
-        new DirectoryInfo(PathOf(name))
-            .EnumerateFiles("*", new EnumerationOptions { RecurseSubdirectories = true, IgnoreInaccessible = true })
-            .Sum(static file => file.Length);
+    /// <summary>Returns the space that a quarantined store occupies, in bytes.</summary>
+    public long SizeOf(string name)
+    {
+        var allFiles = new EnumerationOptions { RecurseSubdirectories = true, IgnoreInaccessible = true };
+        return new DirectoryInfo(PathOf(name)).EnumerateFiles("*", allFiles).Sum(static file => file.Length);
+    }
 
-    /// <summary>Reads the description of a kept store.</summary>
+    /// <summary>Reads the description of a quarantined store.</summary>
     public string ReadDescription(string name) => File.ReadAllText(Path.Combine(PathOf(name), DescriptionName));
 
-    /// <summary>Replaces the description of a kept store.</summary>
+    /// <summary>Replaces the description of a quarantined store.</summary>
     public void WriteDescription(string name, string description) =>
-        Write(Path.Combine(PathOf(name), UnfinishedName), Path.Combine(PathOf(name), DescriptionName), description);
+        Write(Path.Combine(PathOf(name), TemporaryName), Path.Combine(PathOf(name), DescriptionName), description);
 
-    /// <summary>Marks the store in the data directory to be kept. The first mark counts.</summary>
-    /// <param name="at">The time, which becomes the name of the kept store.</param>
-    /// <param name="description">The description that is kept with the store.</param>
+    /// <summary>Marks the store in the data directory for quarantine, unless it is already marked.</summary>
+    /// <param name="at">The time, which becomes the name of the quarantined store.</param>
+    /// <param name="description">The description that is saved with the store.</param>
     public void Mark(DateTimeOffset at, string description)
     {
         if (IsMarked)
@@ -70,21 +75,21 @@ public sealed class QuarantineFolders(string dataPath)
             return;
         }
 
-        string time = at.UtcDateTime.ToString("yyyy-MM-dd'T'HH-mm-ss'Z'", CultureInfo.InvariantCulture),
-            name = time;
+        string time = at.UtcDateTime.ToString("yyyy-MM-dd'T'HH-mm-ss'Z'", CultureInfo.InvariantCulture);
+        string name = time;
         for (int i = 2; Directory.Exists(PathOf(name)); i++)
         {
             name = $"{time}-{i}";
         }
 
-        Write(Path.Combine(dataPath, UnfinishedName), Path.Combine(dataPath, MarkerPrefix + name), description);
+        Write(Path.Combine(dataPath, TemporaryName), Path.Combine(dataPath, MarkerPrefix + name), description);
     }
 
     /// <summary>
-    /// Lets the store in <see cref="RepairedPath"/> take the place of the store in the data directory, once that one is
-    /// marked to be kept.
+    /// Marks the store in <see cref="RepairedPath"/> as ready. The next <see cref="DataDirectory.Acquire"/> moves it
+    /// into the data directory, if the store there is missing or marked for quarantine.
     /// </summary>
-    public void UseRepaired() => Write(Path.Combine(RepairedPath, UnfinishedName), ReadyFile, "");
+    public void MarkRepairedReady() => Write(Path.Combine(RepairedPath, TemporaryName), ReadyFile, "");
 
     /// <summary>Deletes the store in <see cref="RepairedPath"/>.</summary>
     public void DiscardRepaired()
@@ -95,15 +100,16 @@ public sealed class QuarantineFolders(string dataPath)
         }
     }
 
-    /// <summary>Deletes a kept store. The description goes last, so that an interrupted call can be repeated.</summary>
+    /// <summary>
+    /// Deletes a quarantined store. The description goes last, so that an interrupted call can be repeated.
+    /// </summary>
     public void Delete(string name)
     {
         var folder = new DirectoryInfo(PathOf(name));
-        foreach (
-            FileSystemInfo entry in folder
-                .EnumerateFileSystemInfos()
-                .OrderBy(static entry => entry.Name == DescriptionName)
-        )
+        IEnumerable<FileSystemInfo> descriptionLast = folder
+            .EnumerateFileSystemInfos()
+            .OrderBy(static entry => entry.Name == DescriptionName);
+        foreach (FileSystemInfo entry in descriptionLast)
         {
             if (entry is DirectoryInfo inner)
             {
@@ -118,25 +124,26 @@ public sealed class QuarantineFolders(string dataPath)
         folder.Delete();
     }
 
-    /// <summary>Checks that another store can be kept.</summary>
-    /// <exception cref="StoreOpenException">There are too many kept stores.</exception>
+    /// <summary>Checks that another store can be quarantined.</summary>
+    /// <exception cref="StoreOpenException">There are too many quarantined stores.</exception>
     public void EnsureRoom()
     {
         if (Names.Count >= MaxStores)
         {
             throw new StoreOpenException(
                 StoreOpenProblem.Unusable,
-                $"the store in {dataPath} has to be kept, but {_folder} has {MaxStores} stores already; save what you need of them, and remove one"
+                $"the store in {dataPath} has to be quarantined, but {_folder} has {MaxStores} stores already; "
+                    + "save what you need of them, and remove one"
             );
         }
     }
 
     /// <summary>
-    /// Moves the store's files if it is marked to be kept, and then those of a repaired store to their place. The
+    /// Moves a marked store into quarantine, and then a repaired store that is ready into the data directory. The
     /// caller has locked the data directory.
     /// </summary>
     /// <param name="files">Lists the files of the store in a folder.</param>
-    /// <exception cref="StoreOpenException">There are too many kept stores.</exception>
+    /// <exception cref="StoreOpenException">There are too many quarantined stores.</exception>
     internal void MoveMarked(Func<string, IEnumerable<string>> files)
     {
         if (FindMarker() is { } marker)
@@ -144,12 +151,15 @@ public sealed class QuarantineFolders(string dataPath)
             MoveToQuarantine(marker, files(dataPath));
         }
 
-        // CURRENT is moved first. While it is there, a store in the data directory was not marked, and stays.
-        bool isReady =
-            File.Exists(ReadyFile) && (!File.Exists(Path.Combine(RepairedPath, "CURRENT")) || !files(dataPath).Any());
-        foreach (string file in isReady ? files(RepairedPath) : [])
+        if (File.Exists(ReadyFile))
         {
-            File.Move(file, Path.Combine(dataPath, Path.GetFileName(file)), overwrite: true);
+            // CURRENT is moved first, so its absence means that an earlier move was interrupted and must continue.
+            // Otherwise the move begins only if the data directory has no store, because an unmarked store must stay.
+            bool wasInterrupted = !File.Exists(Path.Combine(RepairedPath, "CURRENT"));
+            if (wasInterrupted || !files(dataPath).Any())
+            {
+                MoveFiles(files(RepairedPath), dataPath);
+            }
         }
 
         DiscardRepaired();
@@ -157,25 +167,29 @@ public sealed class QuarantineFolders(string dataPath)
 
     private void MoveToQuarantine(string marker, IEnumerable<string> files)
     {
-        string name = Path.GetFileName(marker)[MarkerPrefix.Length..],
-            folder = PathOf(name);
+        string name = Path.GetFileName(marker)[MarkerPrefix.Length..];
+        string folder = PathOf(name);
         EnsureRoom();
         Directory.CreateDirectory(folder);
+        MoveFiles(files, folder);
+        File.Move(marker, Path.Combine(folder, DescriptionName));
+    }
+
+    private static void MoveFiles(IEnumerable<string> files, string folder)
+    {
         foreach (string file in files)
         {
             File.Move(file, Path.Combine(folder, Path.GetFileName(file)), overwrite: true);
         }
-
-        File.Move(marker, Path.Combine(folder, DescriptionName));
     }
 
     private string? FindMarker() =>
         Directory.Exists(dataPath) ? Directory.EnumerateFiles(dataPath, MarkerPrefix + "*").FirstOrDefault() : null;
 
-    // The file appears as a whole, also after a power loss.
-    private static void Write(string unfinished, string file, string text)
+    // Writes a temporary file and renames it, so that the file is complete or absent, also after a power loss.
+    private static void Write(string temporary, string file, string text)
     {
-        using (var stream = new FileStream(unfinished, FileMode.Create, FileAccess.Write))
+        using (var stream = new FileStream(temporary, FileMode.Create, FileAccess.Write))
         {
             using var writer = new StreamWriter(stream);
             writer.Write(text);
@@ -183,6 +197,6 @@ public sealed class QuarantineFolders(string dataPath)
             stream.Flush(flushToDisk: true);
         }
 
-        File.Move(unfinished, file, overwrite: true);
+        File.Move(temporary, file, overwrite: true);
     }
 }

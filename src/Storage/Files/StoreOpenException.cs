@@ -33,7 +33,7 @@ public sealed class StoreOpenException(StoreOpenProblem problem, string message,
     public StoreOpenProblem Problem => problem;
 
     /// <summary>Creates the exception for a failed access to the folder.</summary>
-    /// <param name="failure">What failed, without the reason.</param>
+    /// <param name="failure">A description of the failure, without the reason.</param>
     /// <param name="error">The reason.</param>
     public static StoreOpenException Of(string failure, Exception error)
     {
@@ -47,6 +47,10 @@ public sealed class StoreOpenException(StoreOpenProblem problem, string message,
             error
         );
     }
+
+    /// <summary>Creates the exception for a data directory that another process has locked.</summary>
+    internal static StoreOpenException InUse(string path, Exception error) =>
+        new(StoreOpenProblem.InUse, $"the data directory {path} is in use by another process", error);
 
     /// <summary>True if some of the data is lost.</summary>
     public bool IsDamaged => problem is StoreOpenProblem.Corrupt or StoreOpenProblem.Truncated;

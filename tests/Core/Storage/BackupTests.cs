@@ -212,7 +212,7 @@ public sealed class BackupTests : IDisposable
         await RocksStore.Open(_folder.Options with { Path = folders.RepairedPath }).DisposeAsync();
         if (isBuilt)
         {
-            folders.UseRepaired();
+            folders.MarkRepairedReady();
         }
 
         await using RocksStore same = _folder.Open();

@@ -15,7 +15,7 @@ public sealed class EntryCacheTests
         for (int i = 0; i < 1000; i++)
         {
             Entry entry = E($"k{i:0000}", i);
-            cache.Offer(entry, cache.Ticket(entry.Key));
+            cache.Offer(entry, cache.GenerationOf(entry.Key));
             Assert.True(cache.TryGet("k0000", out _) && cache.Bytes <= Room * Size);
         }
 
@@ -28,9 +28,9 @@ public sealed class EntryCacheTests
     public void What_was_read_before_a_change_is_not_kept_during_or_after_it()
     {
         var cache = new EntryCache(100 * Size);
-        int before = cache.Ticket("a");
+        int before = cache.GenerationOf("a");
         cache.StartChange(["a"]);
-        int during = cache.Ticket("a");
+        int during = cache.GenerationOf("a");
         cache.Offer(E("a", 1), before);
         cache.Offer(E("a", 1), during);
         Assert.False(cache.TryGet("a", out _));
@@ -39,7 +39,7 @@ public sealed class EntryCacheTests
         cache.Offer(E("a", 1), during);
         Assert.False(cache.TryGet("a", out _));
 
-        cache.Offer(E("a", 2), cache.Ticket("a"));
+        cache.Offer(E("a", 2), cache.GenerationOf("a"));
         Assert.True(cache.TryGet("a", out Entry? kept) && kept.Version.Sequence == 2);
         cache.StartChange(["a"]);
         Assert.False(cache.TryGet("a", out _));
@@ -50,8 +50,8 @@ public sealed class EntryCacheTests
     public void A_large_change_empties_the_cache()
     {
         var cache = new EntryCache(100 * Size);
-        cache.Offer(E("a", 1), cache.Ticket("a"));
-        int before = cache.Ticket("b");
+        cache.Offer(E("a", 1), cache.GenerationOf("a"));
+        int before = cache.GenerationOf("b");
         string[] keys = [.. Enumerable.Range(0, 5000).Select(i => $"x{i}")];
         cache.StartChange(keys);
         Assert.False(cache.TryGet("a", out _));
@@ -59,7 +59,7 @@ public sealed class EntryCacheTests
         cache.EndChange(keys);
         cache.Offer(E("b", 1), before);
         Assert.False(cache.TryGet("b", out _));
-        cache.Offer(E("b", 1), cache.Ticket("b"));
+        cache.Offer(E("b", 1), cache.GenerationOf("b"));
         Assert.True(cache.TryGet("b", out _));
     }
 
