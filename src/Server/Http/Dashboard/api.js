@@ -1,4 +1,4 @@
-// Calls the API of the node that served this page.
+// Calls the API of the node that served the dashboard.
 
 import { setClock } from './format.js';
 
@@ -7,7 +7,7 @@ const repeatMs = 15_000; // how long a write is repeated while a failover may be
 
 let token = null; // only in memory, so closing the tab removes it
 
-/** An answer that is no success. */
+/** A failed request: the node refused it, or did not answer. */
 export class ApiError extends Error {
   /** @param {number} status the HTTP status; 0 if the node did not answer
    * @param {string} type the word after `urn:diststore:problem:`
@@ -30,16 +30,26 @@ export function setToken(text) {
  * The time limit covers the headers. A body may take longer, such as a stream of changes or a backup.
  */
 export async function send(path, { method = 'GET', headers = {}, body, signal, timeout = timeoutMs } = {}) {
-  const options = { method, headers: { ...headers, ...(token && { Authorization: `Bearer ${token}` }) }, body, credentials: 'omit' };
+  const allHeaders = { ...headers };
+  if (token) allHeaders.Authorization = `Bearer ${token}`;
   const limit = new AbortController();
   const timer = setTimeout(() => limit.abort(), timeout);
+  const signals = signal ? [limit.signal, signal] : [limit.signal];
   let response;
   try {
-    // Without the browser's cache, reads are strong: what was just changed is shown.
-    response = await fetch(path, { ...options, cache: 'no-store', signal: AbortSignal.any([limit.signal, ...(signal ? [signal] : [])]) });
+    response = await fetch(path, {
+      method,
+      headers: allHeaders,
+      body,
+      credentials: 'omit',
+      cache: 'no-store', // makes reads strong, so the dashboard shows a change that it has just made
+      signal: AbortSignal.any(signals),
+    });
   } catch (error) {
     if (signal?.aborted) throw error;
-    throw new ApiError(0, method === 'GET' ? 'not-known' : 'outcome-unknown', 'the node does not answer'); // the request may have arrived
+    // The request may have arrived, so a write may have been done.
+    const type = method === 'GET' ? 'not-known' : 'outcome-unknown';
+    throw new ApiError(0, type, 'the node does not answer');
   } finally {
     clearTimeout(timer);
   }
@@ -48,7 +58,7 @@ export async function send(path, { method = 'GET', headers = {}, body, signal, t
   throw await problemOf(response);
 }
 
-/** Returns the JSON that a path gives. */
+/** Reads a path, and returns the parsed JSON. */
 export async function getJson(path, options) {
   const response = await send(path, options);
   setClock(response.headers.get('Date'));
@@ -57,24 +67,27 @@ export async function getJson(path, options) {
 
 /**
  * Sends a write until the node has done it or refused it. The idempotency key makes repeating safe: the write is done
- * once, however often it is sent. The first attempt has no position, so it only fetches one.
+ * once, however often it is sent. The first attempt has no position, so the node refuses it and sends one.
  */
 export async function write(path, options) {
   const headers = { ...options.headers, 'Idempotency-Key': randomKey(), 'Idempotency-Position': 'none' };
   const end = Date.now() + repeatMs;
-  let unknown = null;
+  let unknownOutcome = null; // the error of an attempt that may have been done
   for (;;) {
     try {
       return await send(path, { ...options, headers });
     } catch (error) {
       const isOutdated = error.type === 'outdated-position';
-      if (!isOutdated && ![0, 503].includes(error.status)) throw error;
+      const isUnavailable = error.status === 0 || error.status === 503;
+      if (!isOutdated && !isUnavailable) throw error;
       if (error.type === 'outcome-unknown' && headers['Idempotency-Position'] !== 'none') {
-        unknown = error;
+        unknownOutcome = error;
         headers['Idempotency-Repeat'] = 'true';
       }
 
-      if (Date.now() > end || (isOutdated && unknown)) throw unknown ?? error;
+      // With a new position, the node could do the write a second time.
+      if (isOutdated && unknownOutcome) throw unknownOutcome;
+      if (Date.now() > end) throw unknownOutcome ?? error;
       if (isOutdated) {
         headers['Idempotency-Position'] = error.position;
       } else {
@@ -99,10 +112,14 @@ export async function within(ms, result) {
 
 async function problemOf(response) {
   const problem = await response.json().catch(() => ({}));
-  const error = new ApiError(response.status, (problem.type ?? '').split(':').at(-1), problem.detail ?? `status ${response.status}`);
+  const type = (problem.type ?? '').split(':').at(-1);
+  const error = new ApiError(response.status, type, problem.detail ?? `status ${response.status}`);
   error.position = response.headers.get('Idempotency-Position');
   return error;
 }
 
 // crypto.randomUUID is missing on pages that came by plain HTTP.
-const randomKey = () => [...crypto.getRandomValues(new Uint8Array(16))].map(byte => byte.toString(16).padStart(2, '0')).join('');
+function randomKey() {
+  const bytes = crypto.getRandomValues(new Uint8Array(16));
+  return [...bytes].map(byte => byte.toString(16).padStart(2, '0')).join('');
+}

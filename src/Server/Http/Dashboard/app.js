@@ -1,4 +1,4 @@
-// The frame of the page: the header, the token, and the view that the address names.
+// The frame of the dashboard: the header, the token, and the view that the address names.
 
 import { html, render, useEffect, useState } from './vendor.js';
 import { hasToken, setToken } from './api.js';
@@ -19,16 +19,23 @@ const views = [
 
 function App() {
   const { value: cluster, error } = useFeed('/v1/cluster', 1_000);
-  const { value: activity } = useFeed('/v1/activity', 1_000);
+  const { value: stats } = useFeed('/v1/activity', 1_000);
   const { value: access } = useFeed('/v1/access', 30_000);
   const [path, parameters] = useAddress();
-  const [isAsking, setAsking] = useState(false);
+  const [isTokenFormOpen, setTokenFormOpen] = useState(false);
   const [name, title, View] = views.find(([name]) => name === path) ?? views[0];
   useEffect(() => {
     document.title = `${cluster?.writesRefused ? 'Writes refused' : title} · Diststore`;
   });
 
   const needsToken = error?.status === 401;
+  const tokenError = needsToken && hasToken() ? error : null;
+  const tokenLabel = access?.name ?? (hasToken() ? 'Token' : 'Use a token');
+  const isAdmin = access?.role === 'admin';
+  const canWrite = isAdmin || access?.role === 'write';
+  const failure = cluster ? 'The page shows the last known state' : 'The state of the cluster is unknown';
+  const viewLink = ([view, text]) =>
+    html`<a key=${view} href=${`#/${view}`} aria-current=${view === name ? 'page' : null}>${text}</a>`;
   return html`
     <a class="skip" href="#main" onClick=${event => {
       event.preventDefault();
@@ -37,10 +44,10 @@ function App() {
     <header>
       <b><img src="icon.svg" alt="" width="20" height="20" /> Diststore</b>
       <nav aria-label="Pages">
-        ${views.map(([view, text]) => html`<a key=${view} href=${`#/${view}`} aria-current=${view === name ? 'page' : null}>${text}</a>`)}
+        ${views.map(viewLink)}
       </nav>
-      <span class="seen">${activity && `seen from ${activity.node}`}</span>
-      <button class="quiet" onClick=${() => setAsking(!isAsking)}>${access?.name ?? (hasToken() ? 'Token' : 'Use a token')}</button>
+      <span class="seen">${stats && `seen from ${stats.node}`}</span>
+      <button class="quiet" onClick=${() => setTokenFormOpen(!isTokenFormOpen)}>${tokenLabel}</button>
     </header>
     <main id="main" tabindex="-1">
       ${
@@ -48,22 +55,25 @@ function App() {
         !needsToken &&
         html`
         <p class="failure" role="alert">
-          ${cluster ? 'The page shows the last known state' : 'The state of the cluster is unknown'}: ${error.message}. Trying again …
+          ${failure}: ${error.message}. Trying again …
         </p>`
       }
-      ${(needsToken || isAsking) && html`<${TokenForm} access=${access} error=${needsToken && hasToken() ? error : null} onDone=${() => setAsking(false)} />`}
+      ${
+        (needsToken || isTokenFormOpen) &&
+        html`<${TokenForm} access=${access} error=${tokenError} onDone=${() => setTokenFormOpen(false)} />`
+      }
       ${
         cluster &&
         !needsToken &&
         html`
-        <${View} cluster=${cluster} activity=${activity} parameters=${parameters}
-          canWrite=${access?.role === 'write' || access?.role === 'admin'} isAdmin=${access?.role === 'admin'} />`
+        <${View} cluster=${cluster} stats=${stats} parameters=${parameters}
+          canWrite=${canWrite} isAdmin=${isAdmin} />`
       }
     </main>`;
 }
 
 function TokenForm({ access, error, onDone }) {
-  const use = event => {
+  const onSubmit = event => {
     event.preventDefault();
     setToken(event.target.elements.token.value.trim());
     refreshFeeds();
@@ -78,14 +88,14 @@ function TokenForm({ access, error, onDone }) {
           : 'The page keeps it only in this tab, until you close or reload it.'
       }</p>
       ${error && html`<p class="failure" role="alert">This token is not valid.</p>`}
-      <form onSubmit=${use}>
+      <form onSubmit=${onSubmit}>
         <label>Token <input name="token" type="password" autocomplete="off" autofocus /></label>
         <button class="main">Use it</button>
       </form>
     </section>`;
 }
 
-// The part of the address after "#/": the view, and its parameters.
+// Returns the view and its parameters, from the part of the address after "#/".
 function useAddress() {
   const [hash, setHash] = useState(location.hash);
   useEffect(() => {
@@ -93,7 +103,8 @@ function useAddress() {
     addEventListener('hashchange', update);
     return () => removeEventListener('hashchange', update);
   }, []);
-  const [path, query = ''] = hash.replace(/^#\/?/, '').split(/\?(.*)/s);
+  const address = hash.replace(/^#\/?/, '');
+  const [path, query = ''] = address.split(/\?(.*)/s); // splits only at the first "?"
   return [path, new URLSearchParams(query)];
 }
 

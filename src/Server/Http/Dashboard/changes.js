@@ -6,13 +6,13 @@ import { untilVisible } from './feeds.js';
 import { Failure } from './dialogs.js';
 import { bytes, exactTime } from './format.js';
 
-const shown = 30;
+const maxShownChanges = 30;
 const pauseMs = 1_000;
 const silenceMs = 30_000; // a node sends a heartbeat every 10 s
 
 /**
- * Calls `onChange` for each change after `since`, until `signal` is aborted. Continues at another node if one is lost. If
- * changes were missed, calls it without one.
+ * Calls `onChange` for each change after `since`, until `signal` is aborted. Reconnects if the stream ends.
+ * If changes were missed, calls `onChange` without an argument.
  * @param {string} filter `key=...` or `prefix=...`, encoded
  */
 export async function follow(filter, since, onChange, signal) {
@@ -23,25 +23,38 @@ export async function follow(filter, since, onChange, signal) {
     const onHidden = () => document.hidden && hidden.abort();
     document.addEventListener('visibilitychange', onHidden);
     try {
-      const response = await send(`/v1/changes?values=false&since=${since}&${filter}`, { signal: AbortSignal.any([signal, hidden.signal]) });
-      const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
-      for (let rest = '', part; !(part = await within(silenceMs, reader.read())).done;) {
-        const lines = (rest + part.value).split('\n');
-        rest = lines.pop();
-        for (const change of lines.filter(Boolean).map(line => JSON.parse(line))) {
-          since = change.id ?? since;
-          if (change.key !== undefined) onChange(change);
-        }
-      }
+      const path = `/v1/changes?values=false&since=${since}&${filter}`;
+      const response = await send(path, { signal: AbortSignal.any([signal, hidden.signal]) });
+      await readJsonLines(response, change => {
+        since = change.id ?? since;
+        if (change.key !== undefined) onChange(change);
+      });
     } catch (error) {
       if (error.status === 410) {
+        // The position is too old. Continues at the current one.
         since = (await getJson('/v1/kv?limit=1')).id;
         onChange();
-      } else if (error.status && error.status !== 503) throw error;
+      } else if (error.status && error.status !== 503) {
+        throw error;
+      }
     } finally {
       document.removeEventListener('visibilitychange', onHidden);
     }
     await new Promise(resolve => setTimeout(resolve, pauseMs));
+  }
+}
+
+// Calls `onLine` with each parsed line of a response. Throws if the node sends nothing for too long.
+async function readJsonLines(response, onLine) {
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  let unfinishedLine = '';
+  for (;;) {
+    const { done, value } = await within(silenceMs, reader.read());
+    if (done) return;
+    const lines = (unfinishedLine + value).split('\n');
+    unfinishedLine = lines.pop();
+    const parsed = lines.filter(Boolean).map(line => JSON.parse(line));
+    for (const line of parsed) onLine(line);
   }
 }
 
@@ -55,7 +68,7 @@ export function LiveChanges({ prefix, since, onChange }) {
       `prefix=${encodeURIComponent(prefix)}`,
       since,
       change => {
-        if (change) setChanges(list => [{ ...change, at: Date.now() }, ...list].slice(0, shown));
+        if (change) setChanges(list => [{ ...change, at: Date.now() }, ...list].slice(0, maxShownChanges));
         onChange();
       },
       ended.signal,
@@ -66,14 +79,20 @@ export function LiveChanges({ prefix, since, onChange }) {
     <section class="card" aria-label="Live changes">
       <h2>Live changes</h2>
       <${Failure} error=${error} />
-      ${changes.length === 0 && html`<p class="soft">Waiting for the next change${prefix && ` below ${prefix}`} …</p>`}
+      ${
+        changes.length === 0 &&
+        html`<p class="soft">Waiting for the next change${prefix && ` below ${prefix}`} …</p>`
+      }
       <ol class="events live">
         ${changes.map(
           ({ id, key, deleted, size, at }) => html`
           <li key=${id}>
             <time>${exactTime(at)}</time>
             <i class=${deleted ? 'warning' : 'good'}></i>
-            <p><a class="key" href=${`#/keys?key=${encodeURIComponent(key)}`}>${key}</a> <span>${deleted ? 'deleted' : bytes(size)}</span></p>
+            <p>
+              <a class="key" href=${`#/keys?key=${encodeURIComponent(key)}`}>${key}</a>
+              ${' '}<span>${deleted ? 'deleted' : bytes(size)}</span>
+            </p>
           </li>`,
         )}
       </ol>

@@ -1,11 +1,11 @@
-// Questions before something is done, and what failed afterwards.
+// The dialog that confirms an action, and the message that explains a failure.
 
 import { html, render } from './vendor.js';
 
 /**
- * Asks before something is done.
+ * Asks the user to confirm an action.
  * @param {{title: string, text: string, action: string, isDangerous?: boolean}} question
- * @returns {Promise<boolean>} whether the person agreed
+ * @returns {Promise<boolean>} true if the user agreed
  */
 export function ask({ title, text, action, isDangerous }) {
   return new Promise(resolve => {
@@ -21,7 +21,10 @@ export function ask({ title, text, action, isDangerous }) {
       <form method="dialog">
         <h2 id="question">${title}</h2>
         <p>${text}</p>
-        <p class="buttons"><button value="no">Cancel</button> <button class=${isDangerous ? 'danger' : 'main'} value="yes">${action}</button></p>
+        <p class="buttons">
+          <button value="no">Cancel</button>
+          ${' '}<button class=${isDangerous ? 'danger' : 'main'} value="yes">${action}</button>
+        </p>
       </form>`,
       dialog,
     );

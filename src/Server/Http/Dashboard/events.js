@@ -1,40 +1,49 @@
-// What changed in the cluster, and why.
+// The cluster's events: its changes, with their reasons.
 
 import { html, useState } from './vendor.js';
 import { useFeed } from './feeds.js';
 import { briefTime, dayName, exactTime, sentence } from './format.js';
 
-const Event = ({ event, time }) => html`
+const Event = ({ event, formatTime }) => html`
   <li>
-    <time datetime=${event.time} title=${event.time}>${time(event.time)}</time>
+    <time datetime=${event.time} title=${event.time}>${formatTime(event.time)}</time>
     <i class=${event.level}></i>
     <p>${event.text}${event.detail && html` <span>${event.detail}</span>`}</p>
   </li>`;
+
+const EventList = ({ events, formatTime }) => html`
+  <ol class="events">
+    ${events.map(event => html`<${Event} key=${event.id} event=${event} formatTime=${formatTime} />`)}
+  </ol>`;
+
+const isProblem = event => event.level === 'warning' || event.level === 'bad';
 
 /** The newest events, for the overview. */
 export function NewestEvents({ feed, limit }) {
   if (!feed.value) return html`<p class="soft">${feed.error ? feed.error.message : 'Reading …'}</p>`;
   if (feed.value.events.length === 0) return html`<p class="soft">Nothing has changed yet.</p>`;
-  return html`<ol class="events">${feed.value.events.slice(0, limit).map(event => html`<${Event} key=${event.id} event=${event} time=${briefTime} />`)}</ol>`;
+  return html`<${EventList} events=${feed.value.events.slice(0, limit)} formatTime=${briefTime} />`;
 }
 
 /** All events that the cluster keeps, by day. */
 export function EventsPage() {
   const { value, error } = useFeed('/v1/events?limit=1000', 3_000);
   const [onlyProblems, setOnlyProblems] = useState(false);
-  const events = (value?.events ?? []).filter(event => !onlyProblems || event.level === 'warning' || event.level === 'bad');
+  const events = (value?.events ?? []).filter(event => !onlyProblems || isProblem(event));
+  const emptyText = onlyProblems ? 'No problems.' : 'Nothing has changed yet.';
   const days = Map.groupBy(events, event => dayName(event.time));
   return html`
     <h1>Events</h1>
     <p class="lead">What changed in the cluster, and why. The last thousand are kept.</p>
-    <label class="switch"><input type="checkbox" checked=${onlyProblems} onChange=${event => setOnlyProblems(event.target.checked)} /> Only problems</label>
+    <label class="switch"><input type="checkbox" checked=${onlyProblems}
+      onChange=${event => setOnlyProblems(event.target.checked)} /> Only problems</label>
     ${error && !value && html`<p role="alert">${sentence(error.message)}</p>`}
-    ${value && events.length === 0 && html`<section class="card"><p class="soft">${onlyProblems ? 'No problems.' : 'Nothing has changed yet.'}</p></section>`}
+    ${value && events.length === 0 && html`<section class="card"><p class="soft">${emptyText}</p></section>`}
     ${[...days].map(
       ([day, list]) => html`
       <section class="card" key=${day}>
         <h2>${day}</h2>
-        <ol class="events">${list.map(event => html`<${Event} key=${event.id} event=${event} time=${exactTime} />`)}</ol>
+        <${EventList} events=${list} formatTime=${exactTime} />
       </section>`,
     )}`;
 }

@@ -1,4 +1,4 @@
-// Data that the page keeps current. Components that use the same path share one request.
+// Data that the dashboard keeps current. Components that use the same path share one request.
 
 import { useEffect, useRef, useState } from './vendor.js';
 import { getJson } from './api.js';
@@ -10,12 +10,17 @@ const throttleMs = 1_000;
 /** The last five minutes of the cluster, one sample for each answer of `/v1/activity`. */
 export const samples = [];
 
-/** The answer of `/v1/activity` as a map. A gateway can have the name of a node, so its key begins with "gateway ". */
-export const processesOf = activity =>
-  new Map(activity?.processes.map(process => [process.kind === 'gateway' ? `gateway ${process.name}` : process.name, process]));
+/**
+ * Returns the answer of `/v1/activity` as a map by name. A gateway can have the name of a node, so its key begins with
+ * "gateway ".
+ */
+export function processesOf(stats) {
+  const keyOf = process => (process.kind === 'gateway' ? `gateway ${process.name}` : process.name);
+  return new Map(stats?.processes.map(process => [keyOf(process), process]));
+}
 
 /**
- * Reads a path again and again while the page is visible.
+ * Reads a path again and again while the tab is visible.
  * @returns {{value: any, error: Error | null}} the last answer, and why there was no newer one
  */
 export function useFeed(path, everyMs) {
@@ -36,9 +41,11 @@ export function refreshFeeds() {
   for (const feed of feeds.values()) read(feed);
 }
 
-/** Waits while the page is in the background. */
+/** Waits while the tab is in the background. */
 export async function untilVisible() {
-  while (document.hidden) await new Promise(resolve => document.addEventListener('visibilitychange', resolve, { once: true }));
+  while (document.hidden) {
+    await new Promise(resolve => document.addEventListener('visibilitychange', resolve, { once: true }));
+  }
 }
 
 async function run(feed) {
@@ -46,7 +53,7 @@ async function run(feed) {
   feed.isRunning = true;
   while (feed.users.size > 0) {
     await read(feed);
-    // At full seconds, so that a node with many open pages wakes up once for all of them.
+    // Reads at full seconds, so that a node with many open dashboards wakes up once for all of them.
     await new Promise(resolve => setTimeout(resolve, feed.everyMs - (Date.now() % feed.everyMs)));
     await untilVisible();
   }
@@ -57,11 +64,11 @@ async function read(feed) {
   try {
     feed.value = await getJson(feed.path, { headers: { 'Cache-Control': 'max-age=1' } });
     feed.error = null;
-    if (feed.path === '/v1/activity') record(feed.value);
+    if (feed.path === '/v1/activity') addSample(feed.value);
   } catch (error) {
     feed.error = error;
     if (error.status === 401 || error.status === 403) {
-      // What an earlier token allowed must not stay on the screen.
+      // Data that was read with an earlier token must not stay on the screen.
       feed.value = null;
       if (feed.path === '/v1/activity') samples.length = 0;
     }
@@ -69,9 +76,10 @@ async function read(feed) {
   for (const update of feed.users) update();
 }
 
-function record({ processes }) {
+function addSample({ processes }) {
   const sum = name => processes.reduce((total, process) => total + (process[name] ?? 0), 0);
-  const worst = name => processes.reduce((slowest, process) => Math.max(slowest ?? 0, process[name] ?? 0) || null, null);
+  // Returns null if no process has a value above 0.
+  const worst = name => Math.max(0, ...processes.map(process => process[name] ?? 0)) || null;
   const reads = sum('readsPerSecond');
   samples.push({
     time: Date.now() / 1000,
@@ -85,20 +93,24 @@ function record({ processes }) {
   samples.splice(0, samples.length - maxSamples);
 }
 
-/** Returns a function that calls `call` at most once a second, one call at a time, and once more after the last time. */
+/**
+ * Returns a function that requests a call of `call`. Calls happen at most once a second, and one at a time. Each
+ * request is followed by a call.
+ */
 export function useThrottled(call) {
   const timer = useRef(null);
-  const isWanted = useRef(false);
+  const isRequested = useRef(false);
   const latest = useRef(call);
   latest.current = call;
   useEffect(() => () => clearTimeout(timer.current), []);
   const start = () => {
-    isWanted.current = true;
-    timer.current ??= setTimeout(async () => {
-      isWanted.current = false;
+    isRequested.current = true;
+    if (timer.current !== null) return;
+    timer.current = setTimeout(async () => {
+      isRequested.current = false;
       await latest.current();
       timer.current = null;
-      if (isWanted.current) start();
+      if (isRequested.current) start();
     }, throttleMs);
   };
   return start;

@@ -1,40 +1,52 @@
 // Numbers, sizes and times as people read them.
 
-const plain = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
-const fine = new Intl.NumberFormat('en', { maximumSignificantDigits: 3 });
+const wholeNumber = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
+const threeDigits = new Intl.NumberFormat('en', { maximumSignificantDigits: 3 });
 const none = '–';
 
-export const count = value => (value == null ? none : plain.format(value));
+export const count = value => (value == null ? none : wholeNumber.format(value));
 
-/** A rate: fine below ten, so that a quiet cluster does not show zero. */
-export const rate = value => (value == null ? none : value > 0 && value < 10 ? fine.format(value) : plain.format(value));
+/** Formats a rate. A rate below ten gets decimals, so that a quiet cluster does not show zero. */
+export function rate(value) {
+  if (value == null) return none;
+  return value > 0 && value < 10 ? threeDigits.format(value) : wholeNumber.format(value);
+}
 
-export const percent = value => (value == null ? none : `${fine.format(value * 100)} %`);
+export const percent = value => (value == null ? none : `${threeDigits.format(value * 100)} %`);
 
-export const milliseconds = value => (value == null ? none : value >= 1000 ? `${(value / 1000).toFixed(1)} s` : `${fine.format(value)} ms`);
+export function milliseconds(value) {
+  if (value == null) return none;
+  return value >= 1000 ? `${(value / 1000).toFixed(1)} s` : `${threeDigits.format(value)} ms`;
+}
+
+const byteUnits = ['B', 'kB', 'MB', 'GB', 'TB'];
 
 export function bytes(value) {
   if (value == null) return none;
   let unit = 0;
-  for (; value >= 1000 && unit < 4; unit++) value /= 1000;
-  return `${unit === 0 || value >= 100 ? plain.format(value) : value.toFixed(1)} ${['B', 'kB', 'MB', 'GB', 'TB'][unit]}`;
+  while (value >= 1000 && unit < byteUnits.length - 1) {
+    value /= 1000;
+    unit++;
+  }
+  const number = unit === 0 || value >= 100 ? wholeNumber.format(value) : value.toFixed(1);
+  return `${number} ${byteUnits[unit]}`;
 }
 
-/** "4 s", "12 min", "3 h", "5 days" */
+const minuteSeconds = 60;
+const hourSeconds = 3_600;
+const daySeconds = 86_400;
+
+/** Formats a duration: "4 s", "12 min", "3 h", "5 days". */
 export function duration(seconds) {
-  const [size, unit] = [
-    [86_400, 'day'],
-    [3_600, 'h'],
-    [60, 'min'],
-    [1, 's'],
-  ].find(([size]) => seconds >= size * (size > 60 ? 2 : 1.5)) ?? [1, 's'];
-  const value = Math.round(seconds / size);
-  return `${value} ${unit}${unit === 'day' && value !== 1 ? 's' : ''}`;
+  if (seconds >= 2 * daySeconds) return `${Math.round(seconds / daySeconds)} days`;
+  if (seconds >= 2 * hourSeconds) return `${Math.round(seconds / hourSeconds)} h`;
+  if (seconds >= 1.5 * minuteSeconds) return `${Math.round(seconds / minuteSeconds)} min`;
+  return `${Math.round(seconds)} s`;
 }
 
 let serverAheadMs = 0;
 
-/** Compares the browser's clock with the header `Date` of a response. */
+/** Notes how far the node's clock is ahead of the browser's, by the header `Date` of a response. */
 export function setClock(date) {
   const difference = new Date(date) - Date.now();
   if (date && Math.abs(difference - serverAheadMs) > 2_000) serverAheadMs = difference;
@@ -50,19 +62,25 @@ const exact = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-dig
 const weekday = new Intl.DateTimeFormat('en-GB', { weekday: 'short' });
 const day = new Intl.DateTimeFormat('en-GB', { weekday: 'long', day: 'numeric', month: 'long' });
 
-/** The time for today, otherwise the day of the week. */
-export const briefTime = time =>
-  new Date(time).toDateString() === new Date().toDateString() ? clock.format(new Date(time)) : weekday.format(new Date(time));
+const isToday = time => new Date(time).toDateString() === new Date().toDateString();
+
+/** Returns the time of day if the time is today, otherwise the day of the week. */
+export const briefTime = time => (isToday(time) ? clock.format(new Date(time)) : weekday.format(new Date(time)));
 
 export const exactTime = time => exact.format(new Date(time));
 
-export const dayName = time => (new Date(time).toDateString() === new Date().toDateString() ? 'Today' : day.format(new Date(time)));
+export const dayName = time => (isToday(time) ? 'Today' : day.format(new Date(time)));
 
 /** Joins names: "a, b and c". */
-export const names = list => (list.length < 2 ? list.join('') : `${list.slice(0, -1).join(', ')} and ${list.at(-1)}`);
+export function names(list) {
+  if (list.length < 2) return list.join('');
+  return `${list.slice(0, -1).join(', ')} and ${list.at(-1)}`;
+}
 
-/** Makes a sentence of a reason that the API gives. A name such as `db-1` keeps its first letter. */
+/** Turns a reason from the API into a sentence. Does not capitalize a name such as `db-1`. */
 export function sentence(text) {
-  const first = /^[a-z]+(?=[ ,])/.test(text) ? text[0].toUpperCase() : text[0];
-  return first + text.slice(1) + (/[.!?]$/.test(text) ? '' : '.');
+  const startsWithWord = /^[a-z]+(?=[ ,])/.test(text);
+  const first = startsWithWord ? text[0].toUpperCase() : text[0];
+  const end = /[.!?]$/.test(text) ? '' : '.';
+  return first + text.slice(1) + end;
 }

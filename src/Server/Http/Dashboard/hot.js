@@ -1,10 +1,10 @@
-// Which keys are read most, and on which nodes they lie.
+// The keys that are read most, and the nodes that hold them.
 
 import { html } from './vendor.js';
 import { useFeed } from './feeds.js';
 import { count, rate } from './format.js';
 
-const maxColumns = 16; // more nodes than this are a bar instead of one cell each
+const maxColumns = 16; // with more nodes, a bar replaces the cells
 
 /** The hottest keys with one cell for each node. */
 export function HotKeys({ cluster, limit }) {
@@ -12,8 +12,9 @@ export function HotKeys({ cluster, limit }) {
   if (!hot) return html`<p class="soft">${error ? error.message : 'Reading …'}</p>`;
   if (hot.keys.length === 0) return html`<p class="soft">No key was read in the last minute.</p>`;
   const { masters } = cluster;
-  const first = [masters?.primary, masters?.secondary].filter(Boolean);
-  const nodes = [...first, ...cluster.nodes.map(node => node.name).filter(name => !first.includes(name))];
+  const masterNames = [masters?.primary, masters?.secondary].filter(Boolean);
+  const otherNames = cluster.nodes.map(node => node.name).filter(name => !masterNames.includes(name));
+  const nodes = [...masterNames, ...otherNames];
   const highest = hot.keys[0].readsPerSecond;
   return html`
     <table class="hot">
@@ -23,7 +24,10 @@ export function HotKeys({ cluster, limit }) {
           ({ key, readsPerSecond, nodes: holders }) => html`
           <tr key=${key}>
             <td class="key"><a href=${`#/keys?key=${encodeURIComponent(key)}`} title=${key}>${key}</a></td>
-            <td class="rate"><meter min="0" max=${highest} value=${readsPerSecond} aria-hidden="true"></meter>${rate(readsPerSecond)}/s</td>
+            <td class="rate">
+              <meter min="0" max=${highest} value=${readsPerSecond} aria-hidden="true"></meter>
+              ${rate(readsPerSecond)}/s
+            </td>
             <td><${Holders} nodes=${nodes} holders=${holders} masters=${masters} /></td>
           </tr>`,
         )}
@@ -40,32 +44,45 @@ function Holders({ nodes, holders, masters }) {
         <meter min="0" max=${nodes.length} value=${holders.length}></meter> ${holders.length} of ${nodes.length}
       </div>`;
   }
-  const kind = name =>
-    !holders.includes(name) ? '' : name === masters?.primary ? 'primary' : name === masters?.secondary ? 'secondary' : 'copy';
-  return html`<div class="cells" role="img" aria-label=${text}>${nodes.map(name => html`<i key=${name} class=${kind(name)} title=${name}></i>`)}</div>`;
+  const cellClass = name => {
+    if (!holders.includes(name)) return '';
+    if (name === masters?.primary) return 'primary';
+    if (name === masters?.secondary) return 'secondary';
+    return 'copy';
+  };
+  return html`
+    <div class="cells" role="img" aria-label=${text}>
+      ${nodes.map(name => html`<i key=${name} class=${cellClass(name)} title=${name}></i>`)}
+    </div>`;
 }
 
-/** How many nodes hold a key, by the rank of the key. */
+/** A chart of the number of nodes that hold a key, by the key's rank. */
 function Ranks({ cluster }) {
   const { value: hot } = useFeed('/v1/hot?limit=50', 5_000);
   if (!hot?.ranks.length) return null;
   const highest = Math.max(2, cluster.nodes.length);
   const masters = cluster.masters?.inSync.length ?? 0;
-  const label = ({ from, to }, index) => (from === to ? count(from) : index === hot.ranks.length - 1 ? 'all others' : `${count(from)}–${count(to)}`);
+  const label = ({ from, to }, index) => {
+    if (from === to) return count(from);
+    if (index === hot.ranks.length - 1) return 'all others';
+    return `${count(from)}–${count(to)}`;
+  };
+  const barStyle = nodes => ({ height: `${(100 * nodes) / highest}%` });
   return html`
     <section class="card">
       <h2>Copies by rank</h2>
       <p class="hint">
-        How many of the ${cluster.nodes.length} nodes hold a key. Keys that are read often are near their readers; all others are on the masters.
+        How many of the ${cluster.nodes.length} nodes hold a key.
+        ${' '}Keys that are read often are near their readers; all others are on the masters.
       </p>
       <ol class="ranks">
         ${hot.ranks.map(
           (rank, index) => html`
           <li key=${rank.from}>
-            <b>${rank.nodes.toFixed(rank.nodes % 1 ? 1 : 0)}</b>
+            <b>${rank.nodes.toFixed(Number.isInteger(rank.nodes) ? 0 : 1)}</b>
             <span class="bar">
-              <i class="copy" style=${{ height: `${(100 * Math.max(0, rank.nodes - masters)) / highest}%` }}></i>
-              <i class="second" style=${{ height: `${(100 * Math.min(masters, rank.nodes)) / highest}%` }}></i>
+              <i class="copy" style=${barStyle(Math.max(0, rank.nodes - masters))}></i>
+              <i class="second" style=${barStyle(Math.min(masters, rank.nodes))}></i>
             </span>
             <small>${label(rank, index)}</small>
           </li>`,

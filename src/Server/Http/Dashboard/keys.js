@@ -15,69 +15,87 @@ const link = parameters => `#/keys?${new URLSearchParams(parameters)}`;
 
 export function KeysPage({ parameters, canWrite }) {
   const key = parameters.get('key');
-  const prefix = parameters.get('prefix') ?? (key ? key.slice(0, key.lastIndexOf('/') + 1) : '');
+  const folderOfKey = key ? key.slice(0, key.lastIndexOf('/') + 1) : '';
+  const prefix = parameters.get('prefix') ?? folderOfKey;
   const [isLive, setLive] = useState(false);
   const [list, refresh, more] = useList(prefix);
   const refreshSoon = useThrottled(refresh);
+  const isEmpty = list.rows?.length === 0 && !list.error;
+  const isOpen = key !== null || parameters.has('new');
+
+  const onCreated = created => {
+    refresh();
+    location.hash = link({ key: created, prefix });
+  };
+  const onClosed = () => {
+    location.hash = link({ prefix });
+  };
+  const details = () => {
+    if (parameters.has('new')) return html`<${NewKey} prefix=${prefix} onSaved=${onCreated} />`;
+    if (key === null) return !isLive && html`<p class="soft empty">Choose a key to see its value.</p>`;
+    return html`<${Value} key=${key} name=${key} canWrite=${canWrite} onChanged=${refresh} onClosed=${onClosed} />`;
+  };
   return html`
     <h1>Keys</h1>
     <${Path} prefix=${prefix} />
     <div class="tools">
-      <label class="search">Prefix <input type="search" value=${prefix} placeholder="all keys" spellcheck=${false} autocapitalize="off"
+      <label class="search">Prefix <input type="search" value=${prefix} placeholder="all keys"
+        spellcheck=${false} autocapitalize="off"
         onInput=${event => location.replace(link({ prefix: event.target.value }))} /></label>
-      <label class="switch"><input type="checkbox" checked=${isLive} onChange=${event => setLive(event.target.checked)} /> Live changes</label>
+      <label class="switch"><input type="checkbox" checked=${isLive}
+        onChange=${event => setLive(event.target.checked)} /> Live changes</label>
       ${canWrite && html`<a class="button" href=${link({ prefix, new: '' })}>New key</a>`}
     </div>
-    <div class="row browser ${key !== null || parameters.has('new') ? 'open' : ''}">
+    <div class="row browser ${isOpen ? 'open' : ''}">
       <section class="card" aria-label="Keys">
         <${Failure} error=${list.error} />
-        ${list.rows?.length === 0 && !list.error && html`<p class="soft">${prefix ? `No key begins with ${prefix}` : 'There are no keys yet.'}</p>`}
+        ${isEmpty && html`<p class="soft">${prefix ? `No key begins with ${prefix}` : 'There are no keys yet.'}</p>`}
         <ul class="keys">
-          ${list.rows?.map(
-            row => html`
-            <li key=${row.folder ?? row.key}>
-              ${
-                row.folder !== undefined
-                  ? html`<a class="folder" href=${link({ prefix: row.folder })}>${nameOf(row.folder, prefix)}</a>`
-                  : html`
-                  <a aria-current=${row.key === key ? 'true' : null} href=${link({ key: row.key, prefix })}>${nameOf(row.key, prefix)}</a>
-                  <small>${bytes(row.size)}</small>`
-              }
-            </li>`,
-          )}
+          ${list.rows?.map(row => listItem(row, prefix, key))}
         </ul>
         ${list.next && html`<button onClick=${more}>Show more</button>`}
       </section>
       <div class="column">
+        ${details()}
         ${
-          parameters.has('new')
-            ? html`<${NewKey} prefix=${prefix} onSaved=${created => {
-                refresh();
-                location.hash = link({ key: created, prefix });
-              }} />`
-            : key !== null
-              ? html`<${Value} key=${key} name=${key} canWrite=${canWrite} onChanged=${refresh} onClosed=${() => {
-                  location.hash = link({ prefix });
-                }} />`
-              : !isLive && html`<p class="soft empty">Choose a key to see its value.</p>`
+          isLive &&
+          list.id &&
+          html`<${LiveChanges} key=${prefix} prefix=${prefix} since=${list.id} onChange=${refreshSoon} />`
         }
-        ${isLive && list.id && html`<${LiveChanges} key=${prefix} prefix=${prefix} since=${list.id} onChange=${refreshSoon} />`}
       </div>
     </div>`;
+}
+
+function listItem(row, prefix, openKey) {
+  if (row.folder !== undefined) {
+    return html`
+      <li key=${row.folder}>
+        <a class="folder" href=${link({ prefix: row.folder })}>${nameOf(row.folder, prefix)}</a>
+      </li>`;
+  }
+  return html`
+    <li key=${row.key}>
+      <a aria-current=${row.key === openKey ? 'true' : null} href=${link({ key: row.key, prefix })}>
+        ${nameOf(row.key, prefix)}
+      </a>
+      <small>${bytes(row.size)}</small>
+    </li>`;
 }
 
 // The folders above the prefix, as links.
 function Path({ prefix }) {
   const folders = prefix.split('/').slice(0, -1);
+  const linkTo = index => link({ prefix: `${folders.slice(0, index + 1).join('/')}/` });
   return html`
     <nav class="path" aria-label="Folder">
       <a href="#/keys">All keys</a>
-      ${folders.map((folder, index) => html` / <a href=${link({ prefix: `${folders.slice(0, index + 1).join('/')}/` })}>${folder || '(empty name)'}</a>`)}
+      ${folders.map((folder, index) => html` / <a href=${linkTo(index)}>${folder || '(empty name)'}</a>`)}
     </nav>`;
 }
 
 const nameOf = (text, prefix) => text.slice(prefix.lastIndexOf('/') + 1) || '(empty name)';
 
+// Returns the rows below a prefix, a function that reads them again, and a function that reads more.
 function useList(prefix) {
   const [list, setList] = useState({});
   const wanted = useRef(prefix);
@@ -85,8 +103,12 @@ function useList(prefix) {
   const read = async (rows, after) => {
     const next = await readFolder(prefix, rows, after).catch(error => ({ error }));
 
-    // While somebody types, answers for earlier prefixes still arrive. After a failure, the former rows stay.
-    if (wanted.current === prefix) setList(former => (next.error && former.prefix === prefix ? { ...former, ...next } : { ...next, prefix }));
+    // While the user types, answers for earlier prefixes still arrive.
+    if (wanted.current !== prefix) return;
+    setList(former => {
+      const keepsFormerRows = next.error && former.prefix === prefix;
+      return keepsFormerRows ? { ...former, ...next } : { ...next, prefix };
+    });
   };
   useEffect(() => {
     read([], null);
@@ -100,7 +122,9 @@ async function readFolder(prefix, rows, after) {
   const end = rows.length + pageRows;
   let id = null;
   do {
-    const page = await getJson(`/v1/kv?${new URLSearchParams({ prefix, limit: pageRows, ...(after !== null && { after }) })}`);
+    const query = new URLSearchParams({ prefix, limit: pageRows });
+    if (after !== null) query.set('after', after);
+    const page = await getJson(`/v1/kv?${query}`);
     id ??= page.id;
     for (const entry of page.keys) {
       const slash = entry.key.indexOf('/', prefix.length);
@@ -110,7 +134,8 @@ async function readFolder(prefix, rows, after) {
 
     const folder = rows.at(-1)?.folder;
     after = page.next;
-    if (after && folder !== undefined && after.startsWith(folder) && !after.startsWith(folder + lastInFolder)) after = folder + lastInFolder;
+    const endsInFolder = after && folder !== undefined && after.startsWith(folder);
+    if (endsInFolder && !after.startsWith(folder + lastInFolder)) after = folder + lastInFolder;
   } while (after && rows.length < end);
   return { rows, next: after, id };
 }

@@ -8,68 +8,86 @@ const masterRadius = 30;
 const labelRoom = 74; // pixels on the ring that a node with its name needs
 
 /** One circle for each node, also for those that are missing or down. */
-export function ClusterMap({ cluster, activity }) {
+export function ClusterMap({ cluster, stats }) {
   const [box, width] = useWidth();
   const { masters } = cluster;
-  const processes = processesOf(activity);
+  const processes = processesOf(stats);
   const middle = masters ? [masters.primary, masters.secondary ?? masters.missing[0]?.name].filter(Boolean) : [];
   const ring = [
     ...[...cluster.nodes, ...cluster.down].map(node => node.name).filter(name => !middle.includes(name)),
     ...[...processes.keys()].filter(name => processes.get(name).kind === 'gateway'),
   ];
-  const isNarrow = width < 560; // then the masters stand one above the other
-  const height = isNarrow ? 440 : ring.length <= 2 ? 170 : 330; // two nodes stand left and right of the masters
-  const places = new Map([...placeMasters(middle, width, height, isNarrow), ...placeRing(ring, width, height, isNarrow)]);
-  const loudest = Math.max(1, ...ring.map(name => processes.get(name)?.hitsPerSecond ?? 0));
-  const isCrowded = places.get(ring[0])?.room < labelRoom;
+  const isNarrow = width < 560; // then the masters are drawn one above the other
+  const height = heightOf(ring.length, isNarrow);
+  const positions = new Map([
+    ...placeMasters(middle, width, height, isNarrow),
+    ...placeRing(ring, width, height, isNarrow),
+  ]);
+  const hitsOf = name => processes.get(name)?.hitsPerSecond ?? 0;
+  const mostHits = Math.max(1, ...ring.map(hitsOf));
+  const isCrowded = positions.get(ring[0])?.room < labelRoom;
 
-  const dots = [...places].map(([name, place]) => {
-    const load = Math.sqrt((processes.get(name)?.hitsPerSecond ?? 0) / loudest);
-    const largest = Math.min(23, place.room * 0.4);
-    const radius = middle.includes(name) ? masterRadius : Math.max(3, largest * (0.45 + 0.55 * load));
-    const node = { name: processes.get(name)?.name ?? name, ...describe(name, cluster, processes.get(name)) };
-    const isNamed = middle.includes(name) || !isCrowded;
-    return html`<${Dot} key=${name} name=${node.name} place=${place} radius=${radius} node=${node} isNamed=${isNamed} />`;
+  const dots = [...positions].map(([name, position]) => {
+    const isMaster = middle.includes(name);
+    const load = Math.sqrt(hitsOf(name) / mostHits);
+    const largest = Math.min(23, position.room * 0.4);
+    const radius = isMaster ? masterRadius : Math.max(3, largest * (0.45 + 0.55 * load));
+    const process = processes.get(name);
+    const node = { name: process?.name ?? name, ...describe(name, cluster, process) };
+    return html`
+      <${Dot} key=${name} name=${node.name} position=${position} radius=${radius} node=${node}
+        isNamed=${isMaster || !isCrowded} />`;
   });
-  const from = places.get(middle[0]);
-  const to = places.get(middle[1]);
+  const first = positions.get(middle[0]);
+  const second = positions.get(middle[1]);
+  const linkToMaster = name => {
+    const position = positions.get(name);
+    return html`<path key=${name} class="link" d=${curve(position, nearest(position, [first, second]))} />`;
+  };
   return html`
     <div ref=${box}>
       ${
         width > 0 &&
         html`
         <svg width=${width} height=${height} role="img" aria-label=${summary(cluster)}>
-          ${ring.map(name => html`<path key=${name} class="link" d=${curve(places.get(name), nearest(places.get(name), [from, to]))} />`)}
-          ${
-            masters?.inSync.length > 1 &&
-            html`
-            <path class="pair" d=${
-              isNarrow
-                ? `M${from.x} ${from.y + masterRadius + 40}V${to.y - masterRadius - 4}`
-                : `M${from.x + masterRadius + 4} ${from.y}H${to.x - masterRadius - 4}`
-            } />
-            ${!isNarrow && html`<text class="soft" x=${(from.x + to.x) / 2} y=${from.y - 9}>in sync</text>`}`
-          }
+          ${ring.map(linkToMaster)}
+          ${masters?.inSync.length > 1 && lineBetweenMasters(first, second, isNarrow)}
           ${dots}
         </svg>`
       }
     </div>`;
 }
 
-function Dot({ name, place, radius, node, isNamed }) {
-  const around = 2 * Math.PI * (radius + 6);
+function heightOf(nodesOnRing, isNarrow) {
+  if (isNarrow) return 440;
+  return nodesOnRing <= 2 ? 170 : 330; // two nodes fit to the left and right of the masters
+}
+
+function lineBetweenMasters(from, to, isNarrow) {
+  if (isNarrow) {
+    return html`<path class="pair" d=${`M${from.x} ${from.y + masterRadius + 40}V${to.y - masterRadius - 4}`} />`;
+  }
   return html`
-    <g style=${{ transform: `translate(${place.x}px, ${place.y}px)` }}>
+    <path class="pair" d=${`M${from.x + masterRadius + 4} ${from.y}H${to.x - masterRadius - 4}`} />
+    <text class="soft" x=${(from.x + to.x) / 2} y=${from.y - 9}>in sync</text>`;
+}
+
+function Dot({ name, position, radius, node, isNamed }) {
+  const circumference = 2 * Math.PI * (radius + 6);
+  const side = 2 * radius;
+  return html`
+    <g style=${{ transform: `translate(${position.x}px, ${position.y}px)` }}>
       <title>${name}: ${node.text}</title>
       ${
         node.kind === 'gateway'
-          ? html`<rect class="dot gateway" x=${-radius} y=${-radius} width=${2 * radius} height=${2 * radius} rx="5" />`
+          ? html`<rect class="dot gateway" x=${-radius} y=${-radius} width=${side} height=${side} rx="5" />`
           : html`<circle class="dot ${node.kind}" r=${radius} />`
       }
       ${
         node.done != null &&
         html`
-        <circle class="progress" r=${radius + 6} stroke-dasharray="${around * node.done} ${around}" transform="rotate(-90)" />`
+        <circle class="progress" r=${radius + 6} stroke-dasharray="${circumference * node.done} ${circumference}"
+          transform="rotate(-90)" />`
       }
       ${isNamed && html`<text y=${radius + 17}>${shorten(name)}</text>`}
       ${isNamed && node.label && html`<text class="soft" y=${radius + 32}>${node.label}</text>`}
@@ -103,25 +121,30 @@ function summary({ masters, nodes }) {
     ? `${masters.primary} is the primary, ${masters.secondary} the secondary`
     : `${masters.primary} is the only master in sync`;
   const missing = masters.missing.map(node => node.name);
-  return `${roles}. ${nodes.length} ${nodes.length === 1 ? 'node' : 'nodes'} in all${missing.length ? `; ${names(missing)} missing` : ''}.`;
+  const nodeCount = `${nodes.length} ${nodes.length === 1 ? 'node' : 'nodes'}`;
+  const missingText = missing.length > 0 ? `; ${names(missing)} missing` : '';
+  return `${roles}. ${nodeCount} in all${missingText}.`;
 }
 
 function placeMasters(masters, width, height, isNarrow) {
-  const apart = masters.length === 1 ? 0 : isNarrow ? 62 : 82;
+  const distanceOfPair = isNarrow ? 62 : 82; // from the centre
+  const apart = masters.length === 1 ? 0 : distanceOfPair;
   return masters.map((name, index) => {
     const offset = index === 0 ? -apart : apart;
-    return [name, { x: width / 2 + (isNarrow ? 0 : offset), y: height / 2 - 8 + (isNarrow ? offset - 12 : 0), room: 2 * masterRadius }];
+    const x = width / 2 + (isNarrow ? 0 : offset);
+    const y = height / 2 - 8 + (isNarrow ? offset - 12 : 0);
+    return [name, { x, y, room: 2 * masterRadius }];
   });
 }
 
-// Equal angles of an ellipse would crowd its ends, so equal distances are walked along it.
+// Places the nodes at equal distances along an ellipse. At equal angles they would crowd its ends.
 function placeRing(ring, width, height, isNarrow) {
-  const a = width / 2 - 46;
-  const b = height / 2 - 38;
+  const radiusX = width / 2 - 46;
+  const radiusY = height / 2 - 38;
   const steps = 720;
   const points = Array.from({ length: steps }, (_, step) => {
     const angle = (2 * Math.PI * step) / steps + (isNarrow ? -Math.PI / 2 : Math.PI);
-    return { x: width / 2 + a * Math.cos(angle), y: height / 2 - 8 + b * Math.sin(angle) };
+    return { x: width / 2 + radiusX * Math.cos(angle), y: height / 2 - 8 + radiusY * Math.sin(angle) };
   });
   const lengths = points.map((point, index) => distance(point, points.at(index - 1)));
   const total = lengths.reduce((sum, length) => sum + length, 0);
@@ -129,12 +152,19 @@ function placeRing(ring, width, height, isNarrow) {
   let walked = 0;
   let step = 0;
   return ring.map((name, index) => {
-    for (; walked < index * room; step++) walked += lengths[step];
+    while (walked < index * room) {
+      walked += lengths[step];
+      step++;
+    }
     return [name, { ...points[step % steps], room }];
   });
 }
 
-const nearest = (place, masters) => masters.filter(Boolean).sort((one, other) => distance(one, place) - distance(other, place))[0] ?? place;
+// Returns the position of the nearest master, or the position itself if there are no masters.
+function nearest(position, masters) {
+  const byDistance = (one, other) => distance(one, position) - distance(other, position);
+  return masters.filter(Boolean).sort(byDistance)[0] ?? position;
+}
 
 const distance = (one, other) => Math.hypot(one.x - other.x, one.y - other.y);
 

@@ -1,4 +1,4 @@
-// The numbers that matter, each with its line of the last five minutes.
+// The cluster's main statistics, each with a chart of the last five minutes.
 
 import { html, Plot, useEffect, useRef, useState } from './vendor.js';
 import { samples } from './feeds.js';
@@ -11,7 +11,7 @@ const measures = [
   { of: 'writes', text: 'writes a second', format: rate },
 ];
 
-/** Four lines that share the time under the pointer. */
+/** Four charts. If the pointer is over one of them, all show their values at that time. */
 export function Numbers() {
   const [pointed, setPointed] = useState(null);
   const shown = samples[pointed] ?? samples.at(-1);
@@ -33,6 +33,8 @@ function Line({ of, highest, onPoint }) {
   const plot = useRef();
   useEffect(() => {
     const color = name => getComputedStyle(document.documentElement).getPropertyValue(name);
+    const range = (_, low, high) => [0, highest ?? Math.max(high ?? 0, 1e-3) * 1.1];
+    const line = { stroke: () => color('--accent'), fill: () => color('--shade'), width: 1.5, points: { show: false } };
     plot.current = new Plot(
       {
         width: box.current.clientWidth,
@@ -41,15 +43,17 @@ function Line({ of, highest, onPoint }) {
         legend: { show: false },
         axes: [{ show: false }, { show: false }],
         cursor: { y: false, points: { size: 6 }, drag: { x: false }, sync: { key: 'numbers' } },
-        scales: { x: { time: true }, y: { range: (_, low, high) => [0, highest ?? Math.max(high ?? 0, 1e-3) * 1.1] } },
-        series: [{}, { stroke: () => color('--accent'), fill: () => color('--shade'), width: 1.5, points: { show: false } }],
+        scales: { x: { time: true }, y: { range } },
+        series: [{}, line], // the first series is the time
         hooks: { setCursor: [({ cursor }) => onPoint(cursor.idx ?? null)] },
       },
       [[], []],
       box.current,
     );
-    // The element is removed before this effect ends, and the observer reports that too.
-    const observer = new ResizeObserver(([{ target }]) => plot.current.setSize({ width: target.clientWidth, height: target.clientHeight }));
+    // Uses `target`, because the observer also reports the element's removal, when `box` is already empty.
+    const observer = new ResizeObserver(([{ target }]) =>
+      plot.current.setSize({ width: target.clientWidth, height: target.clientHeight }),
+    );
     observer.observe(box.current);
     return () => {
       observer.disconnect();

@@ -1,4 +1,4 @@
-// What administrators do, each with its consequences said first.
+// The tasks of administrators. Each explains its consequences before it runs.
 
 import { html, useState } from './vendor.js';
 import { ApiError, getJson, send } from './api.js';
@@ -7,14 +7,17 @@ import { refreshFeeds } from './feeds.js';
 import { duration } from './format.js';
 
 const maintenanceMinutes = [5, 10, 30, 60];
-const patienceMs = 30_000; // a step-down answers after the other master has taken the role
+const taskTimeoutMs = 30_000; // a step-down answers after the other master has taken the role
 
 /** Backup, maintenance and step-down. */
 export function OperatePage({ cluster, isAdmin }) {
   const { masters } = cluster;
+  const lead = isAdmin
+    ? 'Each step says first what it does to the cluster.'
+    : 'These need a token with the role admin.';
   return html`
     <h1>Operate</h1>
-    <p class="lead">${isAdmin ? 'Each step says first what it does to the cluster.' : 'These need a token with the role admin.'}</p>
+    <p class="lead">${lead}</p>
     ${
       !masters
         ? html`<section class="card"><p class="soft">There are no masters yet.</p></section>`
@@ -38,22 +41,23 @@ function Task({ title, text, state, children }) {
     </section>`;
 }
 
-// Runs a task and keeps how it ended.
+// Returns the state of a task, and a function that runs the task after an optional confirmation.
 function useTask() {
   const [state, setState] = useState({});
-  return [
-    state,
-    async (question, work) => {
-      if (question && !(await ask(question))) return;
-      setState({ isRunning: true });
-      try {
-        setState({ done: await work() });
-      } catch (error) {
-        setState({ error });
-      }
-      refreshFeeds();
-    },
-  ];
+  const run = async (question, work) => {
+    if (question) {
+      const isConfirmed = await ask(question);
+      if (!isConfirmed) return;
+    }
+    setState({ isRunning: true });
+    try {
+      setState({ done: await work() });
+    } catch (error) {
+      setState({ error });
+    }
+    refreshFeeds();
+  };
+  return [state, run];
 }
 
 function Backup({ masters, isAdmin }) {
@@ -61,7 +65,7 @@ function Backup({ masters, isAdmin }) {
   const source = masters.secondary ?? masters.primary;
   const download = () =>
     run(null, async () => {
-      const response = await send('/v1/cluster/backup', { method: 'POST', timeout: patienceMs });
+      const response = await send('/v1/cluster/backup', { method: 'POST', timeout: taskTimeoutMs });
       const link = document.createElement('a');
       link.href = URL.createObjectURL(await response.blob());
       link.download = `diststore-${new Date().toISOString().slice(0, 19).replaceAll(':', '')}.backup`;
@@ -69,11 +73,15 @@ function Backup({ masters, isAdmin }) {
       setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
       return 'The backup was downloaded.';
     });
+  const text =
+    `Downloads all keys as they are at one moment, from ${source}. Writes go on. ` +
+    'The command diststore backup does the same and verifies the file.';
   return html`
-    <${Task} title="Back up" state=${state}
-      text="Downloads all keys as they are at one moment, from ${source}. Writes go on. The command diststore backup does the same and verifies the file.">
+    <${Task} title="Back up" state=${state} text=${text}>
       <p class="buttons">
-        <button class="main" disabled=${!isAdmin || state.isRunning} onClick=${download}>${state.isRunning ? 'Reading …' : 'Download a backup'}</button>
+        <button class="main" disabled=${!isAdmin || state.isRunning} onClick=${download}>
+          ${state.isRunning ? 'Reading …' : 'Download a backup'}
+        </button>
       </p>
     <//>`;
 }
@@ -98,14 +106,16 @@ function Maintenance({ masters, isAdmin }) {
       async () => {
         await send(`/v1/cluster/maintenance?${new URLSearchParams({ node, for: minutes * 60 })}`, {
           method: 'POST',
-          timeout: patienceMs,
+          timeout: taskTimeoutMs,
         });
         return `The place of ${node} is kept for ${time}. Stop it now.`;
       },
     );
+  const text =
+    'Keeps the place of a master that stops for a while, so that it copies only what it missed. ' +
+    'Otherwise another node becomes a master and copies all.';
   return html`
-    <${Task} title="Restart a master" state=${state}
-      text="Keeps the place of a master that stops for a while, so that it copies only what it missed. Otherwise another node becomes a master and copies all.">
+    <${Task} title="Restart a master" state=${state} text=${text}>
       <div class="fields">
         <label>Node <select value=${node} onChange=${event => setChosen(event.target.value)}>
           ${choices.map(name => html`<option key=${name}>${name}</option>`)}
@@ -128,12 +138,13 @@ function StepDown({ masters: { primary, secondary }, isAdmin }) {
         action: 'Change the primary',
       },
       async () => {
-        // The question may have been open for long.
+        // The masters may have changed while the dialog was open.
         const now = (await getJson('/v1/cluster')).masters;
         if (now?.primary !== primary || now.secondary !== secondary) {
           throw new ApiError(409, 'conflict', 'the masters have changed meanwhile, so nothing was done');
         }
-        await send(`/v1/cluster/step-down?${new URLSearchParams({ node: primary })}`, { method: 'POST', timeout: patienceMs });
+        const query = new URLSearchParams({ node: primary });
+        await send(`/v1/cluster/step-down?${query}`, { method: 'POST', timeout: taskTimeoutMs });
         return `${secondary} is the primary now.`;
       },
     );
@@ -144,6 +155,8 @@ function StepDown({ masters: { primary, secondary }, isAdmin }) {
           ? `Makes ${secondary} the primary and ${primary} the secondary, for example before ${primary} is removed.`
           : 'This needs a secondary that is in sync.'
       }>
-      <p class="buttons"><button disabled=${!isAdmin || !secondary || state.isRunning} onClick=${start}>Change the primary</button></p>
+      <p class="buttons">
+        <button disabled=${!isAdmin || !secondary || state.isRunning} onClick=${start}>Change the primary</button>
+      </p>
     <//>`;
 }

@@ -1,4 +1,4 @@
-// The first page: how things stand, the cluster and its events, hot keys, and the numbers that matter.
+// The first view: the cluster's status, its map and events, the hot keys, and the main statistics.
 
 import { html } from './vendor.js';
 import { processesOf, useFeed } from './feeds.js';
@@ -9,20 +9,23 @@ import { Numbers } from './numbers.js';
 import { bytes, count, milliseconds, rate } from './format.js';
 import { isSlow, situationOf } from './situation.js';
 
-export function Overview({ cluster, activity }) {
+export function Overview({ cluster, stats }) {
   const events = useFeed('/v1/events?limit=20', 3_000);
-  const { level, title, why } = situationOf(cluster, activity, events.value?.events);
+  const { level, title, why } = situationOf(cluster, stats, events.value?.events);
   return html`
     <div aria-live="polite">
       <h1><i class="state ${level}"></i>${title}</h1>
       <p class="lead">${why}</p>
     </div>
-    ${cluster.warnings.length > 0 && html`<ul class="warnings">${cluster.warnings.map(warning => html`<li key=${warning}>${warning}</li>`)}</ul>`}
+    ${
+      cluster.warnings.length > 0 &&
+      html`<ul class="warnings">${cluster.warnings.map(warning => html`<li key=${warning}>${warning}</li>`)}</ul>`
+    }
     <div class="row">
       <section class="card">
         <h2>Cluster</h2>
         <p class="hint">The size of a node shows how many reads it answers itself.</p>
-        <${ClusterMap} cluster=${cluster} activity=${activity} />
+        <${ClusterMap} cluster=${cluster} stats=${stats} />
       </section>
       <section class="card">
         <h2><a href="#/events">Events</a></h2>
@@ -38,35 +41,37 @@ export function Overview({ cluster, activity }) {
       </section>
       <${Numbers} />
     </div>
-    <${Nodes} cluster=${cluster} activity=${activity} />`;
+    <${Nodes} cluster=${cluster} stats=${stats} />`;
 }
 
-// A token that is typed into a page without TLS can be read on the way.
+// A dashboard with TLS links to no dashboard without it. A token that the user types there could be intercepted.
 const isSafe = url => location.protocol === 'http:' || url.startsWith('https:');
 
-function Nodes({ cluster, activity }) {
-  const processes = processesOf(activity);
+function Nodes({ cluster, stats }) {
+  const processes = processesOf(stats);
   const gateways = [...processes]
     .filter(([, { kind }]) => kind === 'gateway')
     .map(([id, { name }]) => ({ id, name, role: 'gateway', reachable: true }));
   const order = ['primary', 'secondary', 'learner', 'copies', 'down', 'gateway'];
   const down = cluster.down.map(({ name }) => ({ name, role: 'down' }));
-  const rows = [...cluster.nodes, ...down, ...gateways].sort((one, other) => order.indexOf(one.role) - order.indexOf(other.role));
+  const byRole = (one, other) => order.indexOf(one.role) - order.indexOf(other.role);
+  const rows = [...cluster.nodes, ...down, ...gateways].sort(byRole);
   return html`
     <section class="card wide">
       <h2>Nodes and gateways</h2>
       <table class="nodes">
         <thead><tr>
-          <th>Name</th><th>Role</th><th>Reads/s</th><th>Writes/s</th><th>Read P99</th><th>Traffic/s</th><th>Connections</th>
-          <th>Fsync P99</th><th>Disk free</th><th>Keys</th><th>Version</th>
+          <th>Name</th><th>Role</th><th>Reads/s</th><th>Writes/s</th><th>Read P99</th><th>Traffic/s</th>
+          <th>Connections</th><th>Fsync P99</th><th>Disk free</th><th>Keys</th><th>Version</th>
         </tr></thead>
         <tbody>
           ${rows.map(({ name, id = name, role, reachable, keys, url, version }) => {
             const process = processes.get(id);
+            const unreachableText = role === 'down' ? role : 'no answer';
             return html`
               <tr key=${id}>
                 <td>${url && isSafe(url) ? html`<a href=${`${url.replace(/\/$/, '')}/ui/`}>${name}</a>` : name}</td>
-                <td>${reachable ? role : html`<b class="bad">${role === 'down' ? role : 'no answer'}</b>`}</td>
+                <td>${reachable ? role : html`<b class="bad">${unreachableText}</b>`}</td>
                 <td>${rate(process?.readsPerSecond)}</td>
                 <td>${rate(process?.writesPerSecond)}</td>
                 <td>${milliseconds(process?.readP99Ms)}</td>

@@ -1,20 +1,20 @@
-// How things stand, in one sentence, and why.
+// The cluster's status in one sentence, with its reason.
 
 import { duration, milliseconds, names, percent, secondsSince, sentence, since } from './format.js';
 
-const recentSeconds = 60; // a takeover is news for this long
+const recentSeconds = 60; // the status mentions a takeover for this long
 const slowFsyncMs = 100;
 
-/** Whether writes wait for the disk of a node. */
+/** True if the disk of a node is so slow that it delays writes. */
 export const isSlow = process => process?.disk?.fsyncP99Ms > slowFsyncMs;
 
 /**
  * @param cluster the answer of `/v1/cluster`
- * @param activity the answer of `/v1/activity`, or null
+ * @param stats the answer of `/v1/activity`, or null
  * @param events the newest events, or none
  * @returns {{level: 'good' | 'warning' | 'bad' | 'info', title: string, why: string}}
  */
-export function situationOf(cluster, activity, events = []) {
+export function situationOf(cluster, stats, events = []) {
   const { masters } = cluster;
   if (cluster.writesRefused && masters) {
     return { level: 'bad', title: 'Writes are refused', why: sentence(cluster.writesRefusedBecause) };
@@ -29,19 +29,18 @@ export function situationOf(cluster, activity, events = []) {
   const { primary, secondary, learner } = masters;
   const maintained = masters.missing.find(missing => missing.maintenance);
   const takeover = events.find(event => event.kind === 'took-over' && secondsSince(event.time) < recentSeconds);
-  const alone = `Until then, new writes are on ${primary} alone.`;
-  const news = takeover ? `${takeover.text} ${since(takeover.time)} ago. ` : '';
-  const down = cluster.down.length > 0 && `${names(cluster.down.map(node => node.name))} ${cluster.down.length > 1 ? 'are' : 'is'} down`;
-  const twice = down ? `${down}, and every write is still on two nodes` : 'Every write is on two nodes';
+  const takeoverText = takeover ? `${takeover.text} ${since(takeover.time)} ago. ` : '';
+  const down = cluster.down.map(node => node.name);
+  const twoNodesTitle =
+    down.length > 0 ? `${namesAre(down)} down, and every write is still on two nodes` : 'Every write is on two nodes';
   if (secondary && cluster.failoverPossible) {
-    const others = cluster.nodes.length - 2;
-    const copies = others > 0 ? ` ${others === 1 ? 'One more node keeps' : `${others} more nodes keep`} copies of the keys that clients read.` : '';
-    const slow = activity?.processes.filter(process => isSlow(process) && [primary, secondary].includes(process.name)) ?? [];
-    const disks = slow.map(({ name, disk }) => ` The disk of ${name} is slow: fsyncs take up to ${milliseconds(disk.fsyncP99Ms)}.`).join('');
+    const roles = `${primary} is the primary, ${secondary} is in sync. If one of them is lost, the other goes on.`;
+    const slowDisks = describeSlowDisks(stats, [primary, secondary]);
+    const copies = describeCopies(cluster.nodes.length - 2);
     return {
-      level: disks || down ? 'warning' : 'good',
-      title: twice,
-      why: `${news}${primary} is the primary, ${secondary} is in sync. If one of them is lost, the other goes on.${disks}${copies}`,
+      level: slowDisks !== '' || down.length > 0 ? 'warning' : 'good',
+      title: twoNodesTitle,
+      why: takeoverText + roles + slowDisks + copies,
     };
   }
 
@@ -49,32 +48,66 @@ export function situationOf(cluster, activity, events = []) {
     return {
       level: 'warning',
       title: `${maintained.name} is away for maintenance`,
-      why: `It left ${since(maintained.since)} ago, and its place is kept. Until it is back, new writes are on ${primary} alone.`,
+      why:
+        `It left ${since(maintained.since)} ago, and its place is kept. ` +
+        `Until it is back, new writes are on ${primary} alone.`,
     };
   }
 
   if (masters.inSync.length > 1) {
-    return { level: 'warning', title: twice, why: `${news}But no failover is possible: ${cluster.noFailoverBecause}.` };
+    const why = `${takeoverText}But no failover is possible: ${cluster.noFailoverBecause}.`;
+    return { level: 'warning', title: twoNodesTitle, why };
   }
 
-  const title = takeover ? `${takeover.text}, and writes go on` : null;
-  const lost = takeover?.detail ? `${sentence(takeover.detail)} ` : '';
+  const takeoverTitle = takeover ? `${takeover.text}, and writes go on` : null;
+  const takeoverReason = takeover?.detail ? `${sentence(takeover.detail)} ` : '';
   if (learner) {
-    const sync = activity?.processes.find(process => process.kind === 'node' && process.name === learner)?.sync;
-    const left = sync?.secondsLeft ? `, about ${duration(sync.secondsLeft)} left` : '';
-    const progress = sync ? ` (${percent(Math.floor(sync.done * 100) / 100)}${left})` : '';
     return {
       level: 'warning',
-      title: title ?? `${learner} is syncing`,
-      why: `${lost}${learner} becomes the secondary${progress}. ${alone}`,
+      title: takeoverTitle ?? `${learner} is syncing`,
+      why:
+        `${takeoverReason}${learner} becomes the secondary${describeSync(stats, learner)}. ` +
+        `Until then, new writes are on ${primary} alone.`,
     };
   }
 
   if (cluster.nodes.length === 1 && masters.missing.length === 0) {
-    return { level: 'info', title: 'Writes are on one node', why: 'Start a second node, and it becomes the other master.' };
+    return {
+      level: 'info',
+      title: 'Writes are on one node',
+      why: 'Start a second node, and it becomes the other master.',
+    };
   }
 
   const missing = masters.missing.map(node => node.name);
-  const because = missing.length ? `${names(missing)} ${missing.length > 1 ? 'are' : 'is'} missing` : cluster.noFailoverBecause;
-  return { level: 'warning', title: title ?? 'Writes go on, but no failover is possible', why: lost + sentence(because) };
+  const reason = missing.length > 0 ? `${namesAre(missing)} missing` : cluster.noFailoverBecause;
+  return {
+    level: 'warning',
+    title: takeoverTitle ?? 'Writes go on, but no failover is possible',
+    why: takeoverReason + sentence(reason),
+  };
+}
+
+// Returns "a is" or "a and b are".
+const namesAre = list => `${names(list)} ${list.length > 1 ? 'are' : 'is'}`;
+
+// This function and the next two return text that begins with a space, or no text.
+function describeSlowDisks(stats, masterNames) {
+  const slow = stats?.processes.filter(process => isSlow(process) && masterNames.includes(process.name)) ?? [];
+  return slow
+    .map(({ name, disk }) => ` The disk of ${name} is slow: fsyncs take up to ${milliseconds(disk.fsyncP99Ms)}.`)
+    .join('');
+}
+
+function describeCopies(otherNodes) {
+  if (otherNodes <= 0) return '';
+  const nodesKeep = otherNodes === 1 ? 'One more node keeps' : `${otherNodes} more nodes keep`;
+  return ` ${nodesKeep} copies of the keys that clients read.`;
+}
+
+function describeSync(stats, learner) {
+  const sync = stats?.processes.find(process => process.kind === 'node' && process.name === learner)?.sync;
+  if (!sync) return '';
+  const left = sync.secondsLeft ? `, about ${duration(sync.secondsLeft)} left` : '';
+  return ` (${percent(Math.floor(sync.done * 100) / 100)}${left})`;
 }

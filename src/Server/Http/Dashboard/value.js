@@ -1,4 +1,4 @@
-// One value: shown as text, JSON, image or bytes, and edited so that nobody's change is overwritten.
+// One value: shown as text, JSON, image or bytes, and edited without overwriting another client's change.
 
 import { html, useEffect, useRef, useState } from './vendor.js';
 import { ApiError, send, write } from './api.js';
@@ -14,18 +14,21 @@ const types = ['text/plain; charset=utf-8', 'application/json'];
 
 function pathOf(key) {
   // Browsers remove these from every address, also if they are percent-encoded.
-  if (key === '.' || key === '..') throw new ApiError(400, 'bad-request', 'a browser cannot request this key; use diststore get');
+  if (key === '.' || key === '..') {
+    throw new ApiError(400, 'bad-request', 'a browser cannot request this key; use diststore get');
+  }
   return `/v1/kv/${encodeURIComponent(key)}`;
 }
 
 async function read(key) {
-  const get = headers => send(pathOf(key), { headers: { Accept: 'application/json, */*', ...headers } }); // a hash comes as JSON
+  // Prefers JSON, so that the node sends a Redis hash in that form.
+  const get = headers => send(pathOf(key), { headers: { Accept: 'application/json, */*', ...headers } });
   const range = { Range: `bytes=0-${shownBytes - 1}` };
-  let isOld = false;
+  let isStale = false;
   const response = await get(range).catch(error => {
     if (error.status === 416) return get({}); // an empty value has no byte to ask for
     if (error.status !== 503) throw error;
-    isOld = true;
+    isStale = true;
     return get({ ...range, 'Cache-Control': 'max-stale' });
   });
   const data = new Uint8Array(await response.arrayBuffer());
@@ -36,7 +39,7 @@ async function read(key) {
   return {
     data,
     type,
-    isOld,
+    isStale,
     size,
     text,
     etag: response.headers.get('ETag'),
@@ -44,7 +47,7 @@ async function read(key) {
   };
 }
 
-// The text, or null if the bytes are none.
+// Returns the bytes as text, or null if they are not text.
 function textOf(data, type, isWhole) {
   if (type.startsWith('image/') && !type.startsWith('image/svg')) return null;
   try {
@@ -55,16 +58,26 @@ function textOf(data, type, isWhole) {
   }
 }
 
-// A text field returns only line feeds. A line gets the end that it had, and a changed one the end of the line at its place.
+// Restores the line ends of the original, because a text field returns only line feeds. An unchanged line gets the end
+// that it had. A changed line gets the end of the original line with the same number, or else of the last one.
 function withLineEndsOf(original, edited) {
-  const lines = [...original.matchAll(/([^\r\n]*)(\r\n?|\n|$)/g)].filter(([, , end]) => end);
-  const ends = Map.groupBy(lines.toReversed(), ([, line]) => line);
-  const parts = edited.split(/\r\n?|\n/);
-  const endOf = (line, index) => (ends.get(line)?.pop() ?? lines[index] ?? lines.at(-1))?.[2] ?? '\n';
-  return parts.map((line, index) => (index < parts.length - 1 ? line + endOf(line, index) : line)).join('');
+  const originalLines = [...original.matchAll(/([^\r\n]*)(\r\n?|\n|$)/g)]
+    .map(([, text, end]) => ({ text, end }))
+    .filter(line => line.end !== '');
+  const unusedByText = Map.groupBy(originalLines.toReversed(), line => line.text); // reversed, so pop gives the first
+  const editedLines = edited.split(/\r\n?|\n/);
+  const lastLine = editedLines.pop(); // it has no end
+  let result = '';
+  for (const [index, text] of editedLines.entries()) {
+    const unchanged = unusedByText.get(text)?.pop();
+    const source = unchanged ?? originalLines[index] ?? originalLines.at(-1);
+    result += text + (source?.end ?? '\n');
+  }
+  return result + lastLine;
 }
 
-function problemWith(text, type) {
+// Returns an error if the type is JSON and the text is not valid JSON, otherwise null.
+function jsonErrorOf(text, type) {
   if (!/\bjson\b/.test(type)) return null;
   try {
     JSON.parse(text);
@@ -86,21 +99,22 @@ export function Value({ name, canWrite, onChanged, onClosed }) {
   const [value, setValue] = useState(null);
   const [error, setError] = useState(null);
   const [draft, setDraft] = useState(null);
-  const [newer, setNewer] = useState(null); // what another client wrote while this page was editing
-  const loads = useRef(0);
+  const [newer, setNewer] = useState(null); // the value that another client wrote while the user was editing
+  const latestLoad = useRef(0); // only the latest load may show its result
 
   // Returns the value, { isDeleted: true }, or { failed: STATUS } if it is not known.
   const load = async () => {
-    const load = ++loads.current;
+    latestLoad.current++;
+    const thisLoad = latestLoad.current;
     try {
       const found = await read(name);
-      if (load === loads.current) {
+      if (thisLoad === latestLoad.current) {
         setError(null);
         setValue(found);
       }
       return found;
     } catch (failure) {
-      if (load === loads.current) setError(failure);
+      if (thisLoad === latestLoad.current) setError(failure);
       return failure.status === 404 ? { isDeleted: true } : { failed: failure.status };
     }
   };
@@ -110,103 +124,115 @@ export function Value({ name, canWrite, onChanged, onClosed }) {
     const start = async () => {
       // During a failover there may be only an old copy, or no answer at all.
       let found = await load();
-      while (found?.isOld || [0, 503].includes(found?.failed)) {
+      while (found?.isStale || [0, 503].includes(found?.failed)) {
         await new Promise(resolve => setTimeout(resolve, retryMs));
         if (ended.signal.aborted) return;
         found = await load();
       }
-      if (found.etag) await follow(`key=${encodeURIComponent(name)}`, found.etag.replaceAll('"', ''), loadSoon, ended.signal);
+      if (!found.etag) return;
+      const version = found.etag.replaceAll('"', '');
+      await follow(`key=${encodeURIComponent(name)}`, version, loadSoon, ended.signal);
     };
     start().catch(setError);
     return () => ended.abort();
   }, []);
 
+  // Runs a write. If another client has changed the key meanwhile, loads and shows that change.
   const attempt = async action => {
     try {
       setError(null);
       await action();
       onChanged();
     } catch (failure) {
-      const found = failure.status === 412 && (await load());
-      if (found?.failed !== undefined) return; // its error is shown
-      if (found && draft) setNewer(found);
-      else setError(found ? new ApiError(412, failure.type, 'another client has just changed this key') : failure);
+      if (failure.status !== 412) {
+        setError(failure);
+        return;
+      }
+      const found = await load();
+      if (found.failed !== undefined) return; // load has shown its error
+      if (draft) setNewer(found);
+      else setError(new ApiError(412, failure.type, 'another client has just changed this key'));
     }
+  };
+  const closeDraft = () => {
+    setDraft(null);
+    setNewer(null);
   };
   const store = etag =>
     attempt(async () => {
-      const problem = problemWith(draft.text, draft.type);
+      const problem = jsonErrorOf(draft.text, draft.type);
       if (problem) throw problem;
       const text = withLineEndsOf(value.text ?? '', draft.text);
       await save(name, { ...draft, text }, etag ? { 'If-Match': etag } : { 'If-None-Match': '*' });
-      setDraft(null);
-      setNewer(null);
+      closeDraft();
       await load();
     });
   const remove = async () => {
-    if (
-      await ask({
-        title: `Delete ${name}?`,
-        text: 'The value is deleted on all nodes. This cannot be undone.',
-        action: 'Delete',
-        isDangerous: true,
-      })
-    ) {
-      await attempt(async () => {
-        await write(pathOf(name), { method: 'DELETE', headers: { 'If-Match': value.etag } });
-        onClosed();
-      });
-    }
+    const isConfirmed = await ask({
+      title: `Delete ${name}?`,
+      text: 'The value is deleted on all nodes. This cannot be undone.',
+      action: 'Delete',
+      isDangerous: true,
+    });
+    if (!isConfirmed) return;
+    await attempt(async () => {
+      await write(pathOf(name), { method: 'DELETE', headers: { 'If-Match': value.etag } });
+      onClosed();
+    });
   };
 
   const edit = () => setDraft({ text: value.text, type: value.type, ttl: value.expiresIn ?? '', etag: value.etag });
-  const canEdit = canWrite && value && value.text !== null && value.size <= shownBytes && !value.type.startsWith('application/vnd.diststore.');
+  const cancel = () => {
+    closeDraft();
+    setError(null);
+  };
   const isGone = error?.status === 404;
+  const exists = value && !isGone;
+  const body = () => {
+    if (draft) {
+      return html`
+        <${Editor} draft=${draft} onInput=${setDraft} onSave=${() => store(draft.etag)} onCancel=${cancel} />`;
+    }
+    if (!exists) return null;
+    return html`
+      <${Content} value=${value} />
+      <p class="buttons">
+        ${canWrite && isEditable(value) && html`<button class="main" onClick=${edit}>Edit</button>`}
+        ${canWrite && html` <button onClick=${remove}>Delete</button>`}
+      </p>`;
+  };
   return html`
     <section class="card value" aria-label="Value">
       <h2 class="key">${name}</h2>
-      ${
-        value &&
-        !isGone &&
-        html`<p class="hint">
-        ${value.type || 'no type'}, ${bytes(value.size)}, version ${value.etag?.replaceAll('"', '') ?? 'none'}${
-          value.expiresIn !== null && `, expires in ${duration(value.expiresIn)}`
-        }
-      </p>`
-      }
+      ${exists && html`<p class="hint">${describe(value)}</p>`}
       ${isGone ? html`<p role="alert">This key does not exist.</p>` : html`<${Failure} error=${error} />`}
-      ${value?.isOld && html`<p class="failure" role="status">No master answers. This copy may be old.</p>`}
-      ${
-        newer &&
-        html`<${Conflict} newer=${newer} onTake=${() => {
-          setDraft(null);
-          setNewer(null);
-        }} onKeep=${() => store(newer.etag)} />`
-      }
-      ${
-        draft
-          ? html`<${Editor} draft=${draft} onInput=${setDraft} onSave=${() => store(draft.etag)} onCancel=${() => {
-              setDraft(null);
-              setNewer(null);
-              setError(null);
-            }} />`
-          : value &&
-            !isGone &&
-            html`
-          <${Content} value=${value} />
-          <p class="buttons">
-            ${canEdit && html`<button class="main" onClick=${edit}>Edit</button>`}
-            ${canWrite && html` <button onClick=${remove}>Delete</button>`}
-          </p>`
-      }
+      ${value?.isStale && html`<p class="failure" role="status">No master answers. This copy may be old.</p>`}
+      ${newer && html`<${Conflict} newer=${newer} onTake=${closeDraft} onKeep=${() => store(newer.etag)} />`}
+      ${body()}
     </section>`;
+}
+
+function isEditable({ text, size, type }) {
+  return text !== null && size <= shownBytes && !type.startsWith('application/vnd.diststore.');
+}
+
+function describe({ type, size, etag, expiresIn }) {
+  const version = etag?.replaceAll('"', '') ?? 'none';
+  const expiry = expiresIn === null ? '' : `, expires in ${duration(expiresIn)}`;
+  return `${type || 'no type'}, ${bytes(size)}, version ${version}${expiry}`;
 }
 
 const Conflict = ({ newer, onTake, onKeep }) => html`
   <div class="conflict" role="alert">
-    <p><b>Another client has ${newer.isDeleted ? 'deleted' : 'changed'} this key</b> since you began to edit it. Nothing of yours was saved yet.</p>
+    <p>
+      <b>Another client has ${newer.isDeleted ? 'deleted' : 'changed'} this key</b>
+      ${' '}since you began to edit it. Nothing of yours was saved yet.
+    </p>
     ${!newer.isDeleted && html`<${Content} value=${newer} />`}
-    <p class="buttons"><button onClick=${onTake}>Take theirs</button> <button class="danger" onClick=${onKeep}>Replace it with mine</button></p>
+    <p class="buttons">
+      <button onClick=${onTake}>Take theirs</button>
+      ${' '}<button class="danger" onClick=${onKeep}>Replace it with mine</button>
+    </p>
   </div>`;
 
 function Editor({ draft, onInput, onSave, onCancel }) {
@@ -216,14 +242,18 @@ function Editor({ draft, onInput, onSave, onCancel }) {
       event.preventDefault();
       onSave();
     }}>
-      <label>Value <textarea rows="12" spellcheck=${false} value=${draft.text} onInput=${event => set({ text: event.target.value })}></textarea></label>
+      <label>Value <textarea rows="12" spellcheck=${false} value=${draft.text}
+        onInput=${event => set({ text: event.target.value })}></textarea></label>
       <div class="fields">
-        <label>Type <input list="types" value=${draft.type} onInput=${event => set({ type: event.target.value })} /></label>
+        <label>Type <input list="types" value=${draft.type}
+          onInput=${event => set({ type: event.target.value })} /></label>
         <label>Expires after seconds <input type="number" min="1" value=${draft.ttl} placeholder="never"
           onInput=${event => set({ ttl: event.target.value })} /></label>
         <datalist id="types">${types.map(type => html`<option value=${type} />`)}</datalist>
       </div>
-      <p class="buttons"><button type="button" onClick=${onCancel}>Cancel</button> <button class="main">Save</button></p>
+      <p class="buttons">
+        <button type="button" onClick=${onCancel}>Cancel</button> <button class="main">Save</button>
+      </p>
     </form>`;
 }
 
@@ -234,7 +264,8 @@ export function NewKey({ prefix, onSaved }) {
   const [error, setError] = useState(null);
   const create = async () => {
     try {
-      const problem = key === '' ? new ApiError(400, 'bad-request', 'the key has no name') : problemWith(draft.text, draft.type);
+      if (key === '') throw new ApiError(400, 'bad-request', 'the key has no name');
+      const problem = jsonErrorOf(draft.text, draft.type);
       if (problem) throw problem;
       await save(key, draft, { 'If-None-Match': '*' });
       onSaved(key);
@@ -245,7 +276,8 @@ export function NewKey({ prefix, onSaved }) {
   return html`
     <section class="card value" aria-label="New key">
       <h2>New key</h2>
-      <label>Key <input class="key" value=${key} spellcheck=${false} autocapitalize="off" onInput=${event => setKey(event.target.value)} /></label>
+      <label>Key <input class="key" value=${key} spellcheck=${false} autocapitalize="off"
+        onInput=${event => setKey(event.target.value)} /></label>
       <${Failure} error=${error} />
       <${Editor} draft=${draft} onInput=${setDraft} onSave=${create} onCancel=${() => history.back()} />
     </section>`;
@@ -260,26 +292,39 @@ function Content({ value: { data, text, type, size } }) {
     setImage(url);
     return () => URL.revokeObjectURL(url);
   }, [data]);
-  const rest = size > data.length && html`<p class="soft">The first ${bytes(data.length)} of ${bytes(size)}.</p>`;
+  const noteIfCut = shown => size > shown && html`<p class="soft">The first ${bytes(shown)} of ${bytes(size)}.</p>`;
   if (isImage) return image && html`<img src=${image} alt="The value" />`;
-  if (text === null)
-    return html`<pre class="hex">${hex(data)}</pre>${size > hexBytes && html`<p class="soft">The first ${bytes(hexBytes)} of ${bytes(size)}.</p>`}`;
-  return html`<pre tabindex="0">${size === 0 ? '(empty)' : pretty(text, type)}</pre>${rest}`;
+  if (text === null) return html`<pre class="hex">${hex(data)}</pre>${noteIfCut(hexBytes)}`;
+  return html`<pre tabindex="0">${size === 0 ? '(empty)' : pretty(text, type)}</pre>${noteIfCut(data.length)}`;
 }
 
 // Indents JSON by its tokens. JSON.parse would change long numbers.
 function pretty(text, type) {
-  if (problemWith(text, type) || !/\bjson\b/.test(type)) return text;
+  if (jsonErrorOf(text, type) || !/\bjson\b/.test(type)) return text;
   let depth = 0;
-  const line = () => `\n${'  '.repeat(depth)}`;
-  return text
-    .match(/"(?:[^"\\]|\\.)*"|[{[]\s*[}\]]|[{}[\],:]|[^\s{}[\],:"]+/g)
-    .map(token => {
-      if (token === '{' || token === '[') return (depth++, token + line());
-      if (token === '}' || token === ']') return (depth--, line() + token);
-      return token === ',' ? token + line() : token === ':' ? ': ' : token;
-    })
-    .join('');
+  const newLine = () => `\n${'  '.repeat(depth)}`;
+  const format = token => {
+    switch (token) {
+      case '{':
+      case '[':
+        depth++;
+        return token + newLine();
+      case '}':
+      case ']':
+        depth--;
+        return newLine() + token;
+      case ',':
+        return token + newLine();
+      case ':':
+        return ': ';
+      default:
+        return token;
+    }
+  };
+
+  // A token is a string, an empty object or array, a punctuation mark, or a number or literal.
+  const tokens = text.match(/"(?:[^"\\]|\\.)*"|[{[]\s*[}\]]|[{}[\],:]|[^\s{}[\],:"]+/g);
+  return tokens.map(format).join('');
 }
 
 function hex(data) {
@@ -290,9 +335,9 @@ function hex(data) {
       .map(byte => byte.toString(16).padStart(2, '0'))
       .join(' ')
       .padEnd(47);
-    lines.push(
-      `${at.toString(16).padStart(4, '0')}  ${digits}  ${row.map(byte => (byte > 31 && byte < 127 ? String.fromCharCode(byte) : '·')).join('')}`,
-    );
+    const characters = row.map(byte => (byte > 31 && byte < 127 ? String.fromCharCode(byte) : '·')).join('');
+    const offset = at.toString(16).padStart(4, '0');
+    lines.push(`${offset}  ${digits}  ${characters}`);
   }
   return lines.join('\n');
 }
