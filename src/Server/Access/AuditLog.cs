@@ -5,8 +5,8 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Server.Access;
 
 /// <summary>
-/// Logs refused requests, administrative ones and, with <paramref name="includesWrites"/>, each written
-/// key. A line has neither tokens nor values.
+/// Logs refused requests and administrative requests. If <paramref name="includesWrites"/> is true, also logs each
+/// written key. A line contains neither tokens nor values.
 /// </summary>
 internal sealed partial class AuditLog(bool includesWrites, TimeProvider time, ILoggerFactory loggers)
 {
@@ -21,13 +21,15 @@ internal sealed partial class AuditLog(bool includesWrites, TimeProvider time, I
     private readonly ILogger _logger = loggers.CreateLogger(Category);
     private readonly RefusalLimit _refusals = new(time, RefusalPeriod);
 
-    /// <summary>Whether each written key is logged.</summary>
+    /// <summary>True if each written key is logged.</summary>
     public bool IncludesWrites => includesWrites;
 
-    /// <summary>Returns a key as the audit log has it.</summary>
+    /// <summary>Percent-encodes a key for the audit log. Slashes stay as they are.</summary>
     public static string Encode(string key) => Uri.EscapeDataString(key).Replace("%2F", "/", StringComparison.Ordinal);
 
-    /// <summary>Logs a line for each of the encoded keys. Of refusals, logs one a second for each address.</summary>
+    /// <summary>
+    /// Logs a line for each of the encoded keys. Logs at most one refused request per second for each address.
+    /// </summary>
     public void Record(
         IPAddress address,
         TokenPrincipal? principal,
@@ -52,15 +54,17 @@ internal sealed partial class AuditLog(bool includesWrites, TimeProvider time, I
         }
         else if (suppressed == 0)
         {
+            // This is the first refusal of the period that is not logged.
             _ = LogSuppressedAsync(address);
         }
     }
 
-    // The address may never be refused again.
+    // The next logged refusal would report the count, but the address may never be refused again.
     private async Task LogSuppressedAsync(IPAddress address)
     {
         await Task.Delay(RefusalPeriod, time);
-        if (_refusals.TakeSuppressed(address) is > 0 and var suppressed)
+        int suppressed = _refusals.TakeSuppressed(address);
+        if (suppressed > 0)
         {
             LogSuppressed(address, suppressed);
         }
@@ -83,7 +87,8 @@ internal sealed partial class AuditLog(bool includesWrites, TimeProvider time, I
     [LoggerMessage(
         1031,
         LogLevel.Information,
-        "token={Token} address={Address} method={Method} route={Route} key={Key} outcome={Outcome} suppressed={Suppressed}"
+        "token={Token} address={Address} method={Method} route={Route} key={Key} outcome={Outcome} "
+            + "suppressed={Suppressed}"
     )]
     private partial void LogRefused(
         string token,

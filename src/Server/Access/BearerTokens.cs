@@ -21,35 +21,43 @@ internal sealed class BearerTokens
         foreach (string token in tokens)
         {
             byte[] hash = Hash(token);
-            _owners[DigestOf(hash)] = new TokenPrincipal(hash, TokenRole.Admin, TokenPrincipal.Unnamed);
+            _owners[DigestOf(hash)] = new TokenPrincipal(hash, TokenRole.Admin, TokenPrincipal.NameOfSettingTokens);
         }
     }
 
-    /// <summary>Creates the tokens of a file. Unchanged ones keep their owner from <paramref name="former"/>.</summary>
-    public BearerTokens(IEnumerable<TokenLine> lines, BearerTokens former)
+    /// <summary>
+    /// Creates the tokens of a file. A token whose line has not changed keeps its owner from
+    /// <paramref name="previous"/>, so that it is not revoked.
+    /// </summary>
+    public BearerTokens(IEnumerable<TokenLine> lines, BearerTokens previous)
     {
         foreach (TokenLine line in lines)
         {
             UInt128 digest = DigestOf(line.Hash);
-            TokenPrincipal? principal = former.Find(digest);
-            bool isFormer =
-                principal is not null
-                && (principal.Name, principal.Role, principal.Prefix) == (line.Name, line.Role, line.Prefix);
-            _owners[digest] = isFormer
-                ? principal!
-                : new TokenPrincipal(Encoding.UTF8.GetBytes(line.Name), line.Role, line.Name, line.Prefix);
+            TokenPrincipal? owner = previous.Find(digest);
+            if (owner is null || !Matches(owner, line))
+            {
+                owner = new TokenPrincipal(Encoding.UTF8.GetBytes(line.Name), line.Role, line.Name, line.Prefix);
+            }
+
+            _owners[digest] = owner;
         }
     }
 
     public int Count => _owners.Count;
 
     /// <summary>Returns the digest of a request's token, valid or not; null if the header has no token.</summary>
-    public static UInt128? DigestOf(StringValues authorization) =>
-        authorization.Count == 1
-        && authorization[0] is { } header
-        && header.StartsWith(Scheme, StringComparison.OrdinalIgnoreCase)
-            ? DigestOf(Hash(header[Scheme.Length..].Trim()))
-            : null;
+    public static UInt128? DigestOf(StringValues authorization)
+    {
+        string? header = authorization.Count == 1 ? authorization[0] : null;
+        if (header is null || !header.StartsWith(Scheme, StringComparison.OrdinalIgnoreCase))
+        {
+            return null;
+        }
+
+        string token = header[Scheme.Length..].Trim();
+        return DigestOf(Hash(token));
+    }
 
     /// <summary>Returns the owner of a token by its digest; null if the token is unknown.</summary>
     public TokenPrincipal? Find(UInt128 digest) => _owners.GetValueOrDefault(digest);
@@ -66,9 +74,12 @@ internal sealed class BearerTokens
         }
     }
 
+    private static bool Matches(TokenPrincipal owner, TokenLine line) =>
+        owner.Name == line.Name && owner.Role == line.Role && owner.Prefix == line.Prefix;
+
     private static byte[] Hash(string token) => SHA256.HashData(Encoding.UTF8.GetBytes(token));
 
-    // Half of the HMAC: 128 bits cannot be guessed.
+    // Returns the first half of the HMAC. Its 128 bits are too many to guess.
     private static UInt128 DigestOf(ReadOnlySpan<byte> hash)
     {
         Span<byte> digest = stackalloc byte[HMACSHA256.HashSizeInBytes];

@@ -10,11 +10,11 @@ internal sealed partial class FileWatcher(TimeProvider time, ILogger<FileWatcher
 
     private readonly List<ITimer> _timers = [];
 
-    /// <summary>Watches files from now on. Call it while the host is built.</summary>
+    /// <summary>Starts to watch files. Call it while the host is being built.</summary>
     public void Add(WatchedFiles files)
     {
         string version = files.Version;
-        IReadOnlyList<string> logged = [];
+        IReadOnlyList<string> loggedWarnings = [];
         ITimer timer = null!;
         timer = time.CreateTimer(_ => Check(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
         _timers.Add(timer);
@@ -30,12 +30,12 @@ internal sealed partial class FileWatcher(TimeProvider time, ILogger<FileWatcher
             }
 
             IReadOnlyList<string> warnings = files.Warnings;
-            foreach (string warning in warnings.Except(logged))
+            foreach (string warning in warnings.Except(loggedWarnings))
             {
                 LogWarning(warning);
             }
 
-            logged = warnings;
+            loggedWarnings = warnings;
 
             // Start the timer again only now. Otherwise a hanging disk would block more and more threads.
             timer.Change(Period, Timeout.InfiniteTimeSpan);

@@ -1,22 +1,27 @@
 namespace Diststore.Server.Access;
 
 /// <summary>
-/// Reads small files with settings or secrets. Error messages complete the sentence "SETTING names FILE, ".
+/// Reads small files with settings or secrets. An error message is a clause like "which is empty", which the caller
+/// appends to "SETTING names FILE, ".
 /// </summary>
 public static class SmallFile
 {
-    private const UnixFileMode Others = UnixFileMode.OtherRead | UnixFileMode.OtherWrite | UnixFileMode.GroupWrite;
+    private const UnixFileMode ExposingModes =
+        UnixFileMode.OtherRead | UnixFileMode.OtherWrite | UnixFileMode.GroupWrite;
 
     /// <summary>Reads a file. Returns the error message, or <see langword="null"/>.</summary>
     /// <param name="path">The file.</param>
     /// <param name="maxBytes">The maximum length of the file.</param>
     /// <param name="content">Receives the content; at least one byte longer than <paramref name="maxBytes"/>.</param>
     /// <param name="length">The length of the content.</param>
-    /// <param name="isExposed">Whether all users can read the file, or others than the owner can change it.</param>
+    /// <param name="isExposed">
+    /// True if all users can read the file, or if a user who is not its owner can change it.
+    /// </param>
     public static string? Read(string path, int maxBytes, Span<byte> content, out int length, out bool isExposed)
     {
         ArgumentNullException.ThrowIfNull(path);
-        (length, isExposed) = (0, false);
+        length = 0;
+        isExposed = false;
         try
         {
             using var file = new FileStream(
@@ -26,11 +31,15 @@ public static class SmallFile
                 FileShare.ReadWrite | FileShare.Delete,
                 bufferSize: 0
             );
-            isExposed = !OperatingSystem.IsWindows() && (File.GetUnixFileMode(file.SafeFileHandle) & Others) != 0;
+            isExposed =
+                !OperatingSystem.IsWindows() && (File.GetUnixFileMode(file.SafeFileHandle) & ExposingModes) != 0;
             length = file.ReadAtLeast(content[..(maxBytes + 1)], maxBytes + 1, throwOnEndOfStream: false);
-            return length > maxBytes ? $"which is longer than {maxBytes} bytes"
-                : length == 0 ? "which is empty"
-                : null;
+            if (length > maxBytes)
+            {
+                return $"which is longer than {maxBytes} bytes";
+            }
+
+            return length == 0 ? "which is empty" : null;
         }
         catch (Exception exception) when (exception is FileNotFoundException or DirectoryNotFoundException)
         {

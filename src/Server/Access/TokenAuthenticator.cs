@@ -8,17 +8,24 @@ namespace Diststore.Server.Access;
 internal sealed class TokenAuthenticator(IReadOnlyList<string> adminTokens, TokensFile? file)
 {
     private readonly bool _isOpen = adminTokens.Count == 0 && file is null;
-    private readonly BearerTokens _tokens = new(adminTokens);
+    private readonly BearerTokens _adminTokens = new(adminTokens);
 
-    /// <summary>Whether every request is allowed.</summary>
+    /// <summary>True if no tokens are configured, so every request is allowed.</summary>
     public bool IsOpen => _isOpen;
 
     /// <summary>
     /// Returns whether an <c>Authorization</c> header has the token of an administrator, or none is needed.
     /// </summary>
-    public bool IsAdmin(string? authorization) => _isOpen || Find(authorization) is { Role: TokenRole.Admin };
+    public bool IsAdmin(string? authorization) => _isOpen || Find(authorization)?.Role == TokenRole.Admin;
 
     /// <summary>Returns the owner of the token in an <c>Authorization</c> header; null if it is not valid.</summary>
-    public TokenPrincipal? Find(StringValues authorization) =>
-        BearerTokens.DigestOf(authorization) is { } digest ? _tokens.Find(digest) ?? file?.Tokens.Find(digest) : null;
+    public TokenPrincipal? Find(StringValues authorization)
+    {
+        if (BearerTokens.DigestOf(authorization) is not { } digest)
+        {
+            return null;
+        }
+
+        return _adminTokens.Find(digest) ?? file?.Tokens.Find(digest);
+    }
 }

@@ -17,22 +17,25 @@ internal static class TokenLines
 {
     private const int MaxNameLength = 64;
 
-    // The hash of an unset variable.
-    private static readonly byte[] NoToken = SHA256.HashData([]);
+    // A script that hashes an unset variable by mistake writes this hash.
+    private static readonly byte[] EmptyTokenHash = SHA256.HashData([]);
 
-    /// <summary>Returns the first error, as <see cref="TokensFile.Open"/> reports it, or null.</summary>
+    /// <summary>Parses a file. Returns the first error as a clause that follows the file's name, or null.</summary>
     public static string? Parse(string text, out List<TokenLine> tokens)
     {
         tokens = [];
         string[] lines = text.TrimStart('\uFEFF').Split('\n');
-        if (lines.Length - (lines[^1].Length == 0 ? 1 : 0) > TokensFile.MaxLines)
+        bool endsWithLineBreak = lines[^1].Length == 0;
+        int lineCount = endsWithLineBreak ? lines.Length - 1 : lines.Length;
+        if (lineCount > TokensFile.MaxLines)
         {
             return $"which has more than {TokensFile.MaxLines} lines";
         }
 
-        var numbers = new Dictionary<string, int>(StringComparer.Ordinal);
+        var lineNumberByHash = new Dictionary<string, int>(StringComparer.Ordinal);
         for (int i = 0; i < lines.Length; i++)
         {
+            int lineNumber = i + 1;
             string line = lines[i].Trim();
             if (line.Length == 0 || line[0] == '#')
             {
@@ -41,19 +44,23 @@ internal static class TokenLines
 
             if (ParseLine(line) is not { } token)
             {
-                return $"of which line {i + 1} is not a name of 1 to {MaxNameLength} visible characters, a role (read, write or admin), "
-                    + "the SHA-256 of a token in 64 hex digits and, only for read and write, optionally a percent-encoded prefix of keys";
+                return $"of which line {lineNumber} is not a name of 1 to {MaxNameLength} visible characters, "
+                    + "a role (read, write or admin), the SHA-256 of a token in 64 hex digits and, "
+                    + "only for read and write, optionally a percent-encoded prefix of keys";
             }
 
-            if (token.Hash.AsSpan().SequenceEqual(NoToken))
+            if (token.Hash.AsSpan().SequenceEqual(EmptyTokenHash))
             {
-                return $"of which line {i + 1} has the SHA-256 of an empty token";
+                return $"of which line {lineNumber} has the SHA-256 of an empty token";
             }
 
-            if (!numbers.TryAdd(Convert.ToHexString(token.Hash), i + 1))
+            string hash = Convert.ToHexString(token.Hash);
+            if (lineNumberByHash.TryGetValue(hash, out int firstLineNumber))
             {
-                return $"of which line {i + 1} repeats the token of line {numbers[Convert.ToHexString(token.Hash)]}";
+                return $"of which line {lineNumber} repeats the token of line {firstLineNumber}";
             }
+
+            lineNumberByHash.Add(hash, lineNumber);
 
             tokens.Add(token);
         }
@@ -61,43 +68,60 @@ internal static class TokenLines
         return tokens.Count == 0 ? "which has no token" : null;
     }
 
+    // Returns null if the line is invalid.
     private static TokenLine? ParseLine(string line)
     {
-        if (
-            line.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries)
-            is not [var name, var word, var hex, .. { Length: <= 1 } rest]
-        )
+        // Without separators, Split splits at any white space.
+        string[] fields = line.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries);
+        if (fields.Length is not (3 or 4))
+        {
+            return null;
+        }
+
+        string name = fields[0];
+        TokenRole? role = ParseRole(fields[1]);
+        string hash = fields[2];
+        if (!IsValidName(name) || role is null || !IsValidHash(hash))
         {
             return null;
         }
 
         string? prefix = null;
-        if (
-            rest is [var encoded]
-            && !(
-                HeaderText.IsVisibleAscii(encoded)
-                && PercentDecoder.TryDecode(encoded, plusIsSpace: false, "the prefix", out prefix, out _)
-            )
-        )
+        if (fields.Length == 4)
         {
-            return null;
+            prefix = ParsePrefix(fields[3]);
+            if (prefix is null || role == TokenRole.Admin)
+            {
+                return null;
+            }
         }
 
-        TokenRole? role = word switch
+        return new TokenLine(name, role.Value, Convert.FromHexString(hash), prefix);
+    }
+
+    private static bool IsValidName(string name) => name.Length <= MaxNameLength && HeaderText.IsVisibleAscii(name);
+
+    private static bool IsValidHash(string hex) =>
+        hex.Length == 2 * SHA256.HashSizeInBytes && hex.All(char.IsAsciiHexDigit);
+
+    private static TokenRole? ParseRole(string text) =>
+        text switch
         {
             "read" => TokenRole.Read,
             "write" => TokenRole.Write,
             "admin" => TokenRole.Admin,
             _ => null,
         };
-        return
-            role is not null
-            && !(role == TokenRole.Admin && prefix is not null)
-            && name.Length <= MaxNameLength
-            && HeaderText.IsVisibleAscii(name)
-            && hex.Length == 2 * SHA256.HashSizeInBytes
-            && hex.All(char.IsAsciiHexDigit)
-            ? new TokenLine(name, role.Value, Convert.FromHexString(hex), prefix)
-            : null;
+
+    // Returns null if the prefix is invalid.
+    private static string? ParsePrefix(string encoded)
+    {
+        if (!HeaderText.IsVisibleAscii(encoded))
+        {
+            return null;
+        }
+
+        bool isValid = PercentDecoder.TryDecode(encoded, plusIsSpace: false, "the prefix", out string prefix, out _);
+        return isValid ? prefix : null;
     }
 }

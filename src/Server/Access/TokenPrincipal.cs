@@ -13,7 +13,7 @@ namespace Diststore.Server.Access;
 [SuppressMessage(
     "Reliability",
     "CA1001",
-    Justification = "A source without a timer and without a wait handle has nothing to dispose of."
+    Justification = "A CancellationTokenSource without a timer or a wait handle has nothing to dispose of."
 )]
 internal sealed class TokenPrincipal(byte[] id, TokenRole role, string name, string? prefix = null)
     : ClaimsPrincipal(IdentityWith(role))
@@ -22,7 +22,7 @@ internal sealed class TokenPrincipal(byte[] id, TokenRole role, string name, str
     public const string Scheme = "Bearer";
 
     /// <summary>The name of all tokens of the setting <c>Security:Tokens</c>.</summary>
-    public const string Unnamed = "Security:Tokens";
+    public const string NameOfSettingTokens = "Security:Tokens";
 
     private readonly CancellationTokenSource _revoked = new();
 
@@ -34,7 +34,7 @@ internal sealed class TokenPrincipal(byte[] id, TokenRole role, string name, str
 
     public string? Prefix => prefix;
 
-    /// <summary>Is cancelled when the token is no longer valid.</summary>
+    /// <summary>A cancellation token that is cancelled when the bearer token is no longer valid.</summary>
     public CancellationToken Revoked => _revoked.Token;
 
     /// <summary>Returns the token of a request; null if it has no valid one, or if no token is required.</summary>

@@ -13,7 +13,7 @@ public sealed class TokensFile : WatchedFiles
     private volatile BearerTokens _tokens = new([]);
 
     private TokensFile(SettingFile file)
-        : base([file], file, MaxBytes)
+        : base([file], secret: file, MaxBytes)
     {
         _file = file;
         LoadFirst();
@@ -40,8 +40,8 @@ public sealed class TokensFile : WatchedFiles
             throw Invalid(_file, problem);
         }
 
-        BearerTokens former = _tokens;
-        _tokens = new BearerTokens(lines, former);
-        former.RevokeAllBut(_tokens);
+        BearerTokens previous = _tokens;
+        _tokens = new BearerTokens(lines, previous);
+        previous.RevokeAllBut(_tokens);
     }
 }

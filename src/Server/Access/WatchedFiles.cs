@@ -13,16 +13,16 @@ public sealed record SettingFile(string Setting, string Path);
 /// Thread-safe.
 /// </summary>
 /// <param name="files">The files, which change together.</param>
-/// <param name="secret">The one of them that other users must not read.</param>
-/// <param name="maxBytes">The maximum length of each.</param>
+/// <param name="secret">The file among them that other users must not read.</param>
+/// <param name="maxBytes">The maximum length of each file.</param>
 public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int maxBytes)
 {
-    // A change counts when it is at least this old, because a file could still be written.
+    // A change is loaded only when it is this old, because another program could still be writing the file.
     private static readonly TimeSpan SettlingTime = TimeSpan.FromMilliseconds(500);
 
     private readonly Lock _gate = new();
-    private string _seen = ""; // hash or error of the last check; guarded by _gate
-    private long _seenSince; // timestamp; guarded by _gate
+    private string _seen = ""; // the hash or the error of the last check; guarded by _gate
+    private long _seenSince; // the timestamp at which _seen changed; guarded by _gate
     private volatile string _loaded = ""; // hash; written under _gate
     private volatile string? _problem;
     private volatile bool _isExposed;
@@ -30,15 +30,28 @@ public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int 
     /// <summary>The setting of the first file. It identifies these files in logs and metrics.</summary>
     public string Setting => files[0].Setting;
 
-    /// <summary>Whether the files have changed but are invalid, so that the previous content is in use.</summary>
+    /// <summary>True if the files have changed but are invalid, so that the previous content is in use.</summary>
     public bool IsOutdated => _problem is not null;
 
     /// <summary>The problems that an operator should act on, as sentences without final periods.</summary>
-    public virtual IReadOnlyList<string> Warnings =>
-        [
-            .. _problem is { } problem ? [$"{problem}; the previous content stays in use"] : Array.Empty<string>(),
-            .. _isExposed ? [SmallFile.Warning(secret.Setting, secret.Path).TrimEnd('.')] : Array.Empty<string>(),
-        ];
+    public virtual IReadOnlyList<string> Warnings
+    {
+        get
+        {
+            List<string> warnings = [];
+            if (_problem is { } problem)
+            {
+                warnings.Add($"{problem}; the previous content stays in use");
+            }
+
+            if (_isExposed)
+            {
+                warnings.Add(SmallFile.Warning(secret.Setting, secret.Path).TrimEnd('.'));
+            }
+
+            return warnings;
+        }
+    }
 
     /// <summary>Identifies the content that is in use.</summary>
     internal string Version => _loaded;
@@ -53,24 +66,25 @@ public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int 
     {
         lock (_gate)
         {
-            (string state, string[]? texts) = Read();
-            if (state != _seen)
+            (string hashOrError, string[]? texts) = Read();
+            if (hashOrError != _seen)
             {
-                (_seen, _seenSince) = (state, time.GetTimestamp());
+                _seen = hashOrError;
+                _seenSince = time.GetTimestamp();
             }
-            else if (state == _loaded)
+            else if (hashOrError == _loaded)
             {
                 _problem = null;
             }
             else if (time.GetElapsedTime(_seenSince) >= SettlingTime)
             {
-                // Tries again at each check: a certificate that is not valid yet will be.
-                _problem = texts is null ? state : TryLoad(texts, state);
+                // Each check tries again, because a certificate that is not valid yet can become valid.
+                _problem = texts is null ? hashOrError : TryLoad(texts, hashOrError);
             }
         }
     }
 
-    /// <summary>Returns the error of a file. The problem completes "SETTING names FILE, ".</summary>
+    /// <summary>Returns the exception for an invalid file. The problem is a clause like "which is empty".</summary>
     private protected static InvalidDataException Invalid(SettingFile file, string problem) =>
         new($"{file.Setting} names {file.Path}, {problem}");
 
@@ -80,15 +94,22 @@ public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int 
     /// </exception>
     private protected void LoadFirst()
     {
-        (string state, string[]? texts) = Read();
-        Load(texts ?? throw new InvalidDataException(state));
-        _loaded = _seen = state;
+        (string hashOrError, string[]? texts) = Read();
+        if (texts is null)
+        {
+            throw new InvalidDataException(hashOrError);
+        }
+
+        Load(texts);
+        _seen = hashOrError;
+        _loaded = hashOrError;
     }
 
     /// <summary>Puts the texts of the files into use.</summary>
-    /// <exception cref="InvalidDataException">One is invalid, and nothing has changed.</exception>
+    /// <exception cref="InvalidDataException">A file is invalid, and nothing has changed.</exception>
     private protected abstract void Load(string[] texts);
 
+    // Returns the error message, or null if the texts are now in use.
     private string? TryLoad(string[] texts, string hash)
     {
         try
@@ -103,31 +124,36 @@ public abstract class WatchedFiles(SettingFile[] files, SettingFile secret, int 
         }
     }
 
-    // Returns the hash and the texts, or only the error.
-    private (string State, string[]? Texts) Read()
+    // Returns the hash and the texts of the files. If a file cannot be read, returns the error message and no texts.
+    private (string HashOrError, string[]? Texts) Read()
     {
         byte[] buffer = ArrayPool<byte>.Shared.Rent(maxBytes + 1);
         try
         {
-            (string hash, string[] texts) = ("", []);
+            string hash = "";
+            List<string> texts = [];
             foreach (SettingFile file in files)
             {
                 string? problem = SmallFile.Read(file.Path, maxBytes, buffer, out int length, out bool isExposed);
-                _isExposed = file == secret ? isExposed : _isExposed;
+                if (file == secret)
+                {
+                    _isExposed = isExposed;
+                }
+
                 if (problem is not null)
                 {
                     return (Invalid(file, problem).Message, null);
                 }
 
                 hash += Convert.ToHexString(SHA256.HashData(buffer.AsSpan(0, length)));
-                texts = [.. texts, Encoding.UTF8.GetString(buffer, 0, length)];
+                texts.Add(Encoding.UTF8.GetString(buffer, 0, length));
             }
 
-            return (hash, texts);
+            return (hash, texts.ToArray());
         }
         finally
         {
-            // It may contain a key.
+            // The buffer may contain a private key.
             ArrayPool<byte>.Shared.Return(buffer, clearArray: true);
         }
     }

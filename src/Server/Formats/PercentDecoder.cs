@@ -7,6 +7,9 @@ namespace Diststore.Server.Formats;
 /// <summary>Decodes percent-encoded text once (RFC 3986, section 2.1). Malformed text is an error.</summary>
 internal static class PercentDecoder
 {
+    // A byte takes at most three characters, as in %2F.
+    private const int MaxEncodedLength = 3 * KeyRules.MaxBytes;
+
     /// <summary>Decodes in place. Returns the decoded length, or -1 if a <c>%</c> lacks its two hex digits.</summary>
     public static int DecodeInPlace(Span<byte> text, bool plusIsSpace)
     {
@@ -25,7 +28,7 @@ internal static class PercentDecoder
                     return -1;
                 }
 
-                value = (byte)((Digit(text[read + 1]) << 4) | Digit(text[read + 2]));
+                value = (byte)((HexValue(text[read + 1]) << 4) | HexValue(text[read + 2]));
                 read += 2;
             }
             else if (value == '+' && plusIsSpace)
@@ -40,50 +43,91 @@ internal static class PercentDecoder
     }
 
     /// <summary>
-    /// Decodes a key or a parameter: up to <see cref="KeyRules.MaxBytes"/> bytes of UTF-8 without NUL, possibly none.
+    /// Decodes a key or a parameter. The result must be UTF-8 without NUL, and have at most
+    /// <see cref="KeyRules.MaxBytes"/> bytes. It can be empty.
     /// </summary>
     /// <param name="text">A part of the request target.</param>
-    /// <param name="plusIsSpace">Whether <c>+</c> stands for a space, as in queries.</param>
-    /// <param name="what">The name of the part in error messages, like "the key".</param>
+    /// <param name="plusIsSpace">True if <c>+</c> stands for a space, as in queries.</param>
+    /// <param name="partName">The name of the part in error messages, like "the key".</param>
     /// <param name="value">The decoded text.</param>
     /// <param name="problem">The error message, or null.</param>
     public static bool TryDecode(
         ReadOnlySpan<char> text,
         bool plusIsSpace,
-        string what,
+        string partName,
         out string value,
         out string? problem
     )
     {
         value = "";
-        if (text.Length > 3 * KeyRules.MaxBytes)
+        if (text.Length > MaxEncodedLength)
         {
-            problem = TooLong(what);
+            problem = TooLong(partName);
             return false;
         }
 
-        if (Ascii.IsValid(text) && !text.ContainsAny('%', '\0') && !(plusIsSpace && text.Contains('+')))
+        if (IsLiteral(text, plusIsSpace))
         {
-            problem = text.Length > KeyRules.MaxBytes ? TooLong(what) : null;
-            value = problem is null ? new string(text) : "";
-            return problem is null;
+            if (text.Length > KeyRules.MaxBytes)
+            {
+                problem = TooLong(partName);
+                return false;
+            }
+
+            value = new string(text);
+            problem = null;
+            return true;
         }
 
         // A UTF-16 unit has at most three bytes of UTF-8. Kestrel passes ASCII only, so no surrogate is unpaired.
-        Span<byte> bytes = stackalloc byte[9 * KeyRules.MaxBytes];
-        bytes = bytes[..Encoding.UTF8.GetBytes(text, bytes)];
-        int length = DecodeInPlace(bytes, plusIsSpace);
-        problem =
-            length < 0 ? $"{what} has an invalid percent-encoding: each % must be followed by two hexadecimal digits"
-            : length > KeyRules.MaxBytes ? TooLong(what)
-            : bytes[..length].Contains((byte)0) ? $"{what} contains NUL"
-            : !Utf8.IsValid(bytes[..length]) ? $"{what} is not valid UTF-8"
-            : null;
-        value = problem is null ? Encoding.UTF8.GetString(bytes[..length]) : "";
-        return problem is null;
+        Span<byte> bytes = stackalloc byte[3 * MaxEncodedLength];
+        int encodedLength = Encoding.UTF8.GetBytes(text, bytes);
+        int length = DecodeInPlace(bytes[..encodedLength], plusIsSpace);
+        if (length < 0)
+        {
+            problem = $"{partName} has an invalid percent-encoding: each % must be followed by two hexadecimal digits";
+            return false;
+        }
+
+        problem = FindProblem(bytes[..length], partName);
+        if (problem is not null)
+        {
+            return false;
+        }
+
+        value = Encoding.UTF8.GetString(bytes[..length]);
+        return true;
     }
 
-    private static string TooLong(string what) => $"{what} is longer than {KeyRules.MaxBytes} bytes of UTF-8";
+    // Returns true if the text needs no decoding, and only its length can make it invalid.
+    private static bool IsLiteral(ReadOnlySpan<char> text, bool plusIsSpace)
+    {
+        bool hasEncodedSpace = plusIsSpace && text.Contains('+');
+        return !hasEncodedSpace && Ascii.IsValid(text) && !text.ContainsAny('%', '\0');
+    }
 
-    private static int Digit(byte hex) => hex <= '9' ? hex - '0' : (hex | 0x20) - 'a' + 10;
+    private static string? FindProblem(ReadOnlySpan<byte> decoded, string partName)
+    {
+        if (decoded.Length > KeyRules.MaxBytes)
+        {
+            return TooLong(partName);
+        }
+
+        if (decoded.Contains((byte)0))
+        {
+            return $"{partName} contains NUL";
+        }
+
+        return Utf8.IsValid(decoded) ? null : $"{partName} is not valid UTF-8";
+    }
+
+    private static string TooLong(string partName) => $"{partName} is longer than {KeyRules.MaxBytes} bytes of UTF-8";
+
+    private static int HexValue(byte digit) =>
+        digit switch
+        {
+            >= (byte)'a' => digit - 'a' + 10,
+            >= (byte)'A' => digit - 'A' + 10,
+            _ => digit - '0',
+        };
 }

@@ -37,9 +37,9 @@ public static class DiststoreHttp
     private const int Http2RequestWindowBytes = 128 * 1024;
     private const int Http2ConnectionWindowBytes = 256 * 1024;
 
-    // Connections that the system queues until they are accepted. Beyond it, clients try again after a second or more.
-    // Linux lowers it to net.core.somaxconn, which is 4,096 by default.
-    private const int AcceptQueue = 4096;
+    // The number of connections that the system queues until they are accepted. If the queue is full, a client tries
+    // again only after a second or more. Linux lowers the number to net.core.somaxconn, which is 4,096 by default.
+    private const int AcceptQueueLength = 4096;
 
     /// <summary>Adds the services of the API: its options, Kestrel's limits and the metrics.</summary>
     /// <param name="services">The services of a host that serves nothing else.</param>
@@ -53,14 +53,12 @@ public static class DiststoreHttp
         var options = new ServerOptions();
         configure?.Invoke(options);
         services.AddSingleton(options);
-        services.Configure<KestrelServerOptions>(kestrel => Limit(kestrel, options));
+        services.Configure<KestrelServerOptions>(kestrel => SetLimits(kestrel, options));
         services.Configure<SocketTransportOptions>(static sockets =>
         {
-            (sockets.MaxReadBufferSize, sockets.MaxWriteBufferSize) = (
-                RequestBufferBytes,
-                ClientPorts.ResponseBufferBytes
-            );
-            sockets.Backlog = AcceptQueue;
+            sockets.MaxReadBufferSize = RequestBufferBytes;
+            sockets.MaxWriteBufferSize = ClientPorts.ResponseBufferBytes;
+            sockets.Backlog = AcceptQueueLength;
             sockets.CreateBoundListenSocket = ClientSockets.CreateListenSocket;
 
             // Saves a switch of threads for each request and response. It is unsafe only for code that blocks.
@@ -99,7 +97,7 @@ public static class DiststoreHttp
         }
         else
         {
-            // Every request is allowed. Checks that cannot fail would cost a third of a hit.
+            // Every request is allowed. The middleware for authorization would only make a hit about a third slower.
             services.Configure<RouteOptions>(static routes => routes.SuppressCheckForUnhandledSecurityMetadata = true);
         }
 
@@ -126,32 +124,21 @@ public static class DiststoreHttp
     )
     {
         ArgumentNullException.ThrowIfNull(builder);
-        builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(address, port, listen =>
-            {
-                listen.Protocols = HttpProtocols.Http1;
-                IServiceProvider services = listen.ApplicationServices;
-                listen.UseLimits();
-
-                // Within the limit, which counts handshakes too, and on the scheduler, because a handshake takes long.
-                if (certificates is not null)
-                {
-                    ServerOptions options = Options(services);
-
-                    // So all HTTP/2 requests together are at most as many as with HTTP/1.1: one for each connection.
-                    int maxHttp2 = Math.Max(1, options.MaxConnections / Http2Requests.MaxAtOnce);
-                    services.GetRequiredService<FileWatcher>().Add(certificates);
-                    certificates.Observe(services.GetRequiredService<IMeterFactory>(), options.Name);
-                    var refusals = services.GetRequiredService<TlsRefusals>();
-                    new HttpsConnections(
-                        certificates,
-                        maxHttp2,
-                        services.GetRequiredService<HttpScheduler>(),
-                        Time(services),
-                        refusals
-                    ).AddTo(listen, options.TlsHandshakeTimeout);
-                }
-            }));
+        builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(address, port, ConfigureListener));
         return builder;
+
+        void ConfigureListener(ListenOptions listen)
+        {
+            listen.Protocols = HttpProtocols.Http1;
+            listen.UseLimits();
+
+            // TLS comes after the limits. So a connection counts during its handshake, and the slow handshake runs on
+            // the HTTP scheduler.
+            if (certificates is not null)
+            {
+                UseTls(listen, certificates);
+            }
+        }
     }
 
     /// <summary>Returns whether an <c>Authorization</c> header allows administrative requests to this host.</summary>
@@ -211,10 +198,25 @@ public static class DiststoreHttp
                 type,
                 reason(),
                 Node: node,
-                Closes: true
+                ClosesConnection: true
             );
             return Problems.WriteAsync(context, problem);
         }
+    }
+
+    private static void UseTls(ListenOptions listen, CertificateFiles certificates)
+    {
+        IServiceProvider services = listen.ApplicationServices;
+        ServerOptions options = Options(services);
+        services.GetRequiredService<FileWatcher>().Add(certificates);
+        certificates.Observe(services.GetRequiredService<IMeterFactory>(), options.Name);
+
+        // With this limit, HTTP/2 allows no more concurrent requests than HTTP/1.1, which has one for each connection.
+        int maxHttp2 = Math.Max(1, options.MaxConnections / Http2Requests.MaxAtOnce);
+        var refusals = services.GetRequiredService<TlsRefusals>();
+        var scheduler = services.GetRequiredService<HttpScheduler>();
+        var https = new HttpsConnections(certificates, maxHttp2, scheduler, Time(services), refusals);
+        https.AddTo(listen, options.TlsHandshakeTimeout);
     }
 
     private static void UseTokens(WebApplication app)
@@ -226,7 +228,7 @@ public static class DiststoreHttp
         }
     }
 
-    // Kestrel decodes the path and removes "..". Routing would then lead a key to the route of another path.
+    // Kestrel decodes the path and removes "..". Routing could then send the request for a key to another route.
     private static Task RestoreRawPath(HttpContext context, RequestDelegate next)
     {
         ReadOnlySpan<char> raw = RequestTarget.Of(context).Path;
@@ -242,7 +244,7 @@ public static class DiststoreHttp
 
     private static TimeProvider Time(IServiceProvider services) => services.GetRequiredService<TimeProvider>();
 
-    private static void Limit(KestrelServerOptions kestrel, ServerOptions http)
+    private static void SetLimits(KestrelServerOptions kestrel, ServerOptions http)
     {
         kestrel.AddServerHeader = false;
         kestrel.Limits.MaxRequestBodySize = Math.Max(http.MaxFormBytes, JsonBody.MaxBytes);
@@ -252,17 +254,15 @@ public static class DiststoreHttp
         kestrel.Limits.MaxRequestBufferSize = RequestBufferBytes;
         kestrel.Limits.MaxResponseBufferSize = ClientPorts.ResponseBufferBytes;
 
-        // ClientProgress disconnects clients that do not read. Kestrel's rate would allow them hours.
+        // ClientProgress disconnects clients that do not read. Kestrel's minimum rate would keep them for hours.
         kestrel.Limits.MinResponseDataRate = null;
 
         Http2Limits http2 = kestrel.Limits.Http2;
         http2.MaxStreamsPerConnection = Http2Requests.MaxAtOnce;
-        (http2.InitialStreamWindowSize, http2.InitialConnectionWindowSize) = (
-            Http2RequestWindowBytes,
-            Http2ConnectionWindowBytes
-        );
+        http2.InitialStreamWindowSize = Http2RequestWindowBytes;
+        http2.InitialConnectionWindowSize = Http2ConnectionWindowBytes;
 
-        // Finds clients that are gone while one of their responses waits for them.
+        // The pings detect a client that has vanished while a response waits for it.
         http2.KeepAlivePingDelay = ClientProgress.ReadTimeout;
     }
 }

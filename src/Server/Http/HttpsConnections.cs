@@ -21,52 +21,49 @@ internal sealed class HttpsConnections(
     TlsRefusals refusals
 )
 {
-    private int _http2; // connections that use HTTP/2 or were offered it; interlocked
+    private int _usedHttp2Slots; // connections that use HTTP/2 or were offered it; interlocked
 
     /// <summary>Adds TLS to the connections of an endpoint.</summary>
     public void AddTo(ListenOptions listen, TimeSpan handshakeTimeout)
     {
         listen.Protocols = HttpProtocols.Http1AndHttp2;
-        listen.Use(next =>
-            async connection =>
-            {
-                try
-                {
-                    await next(connection);
-                }
-                finally
-                {
-                    EndHttp2(connection);
-                }
-            }
-        );
+        listen.Use(next => connection => ServeAndReleaseSlotAsync(connection, next));
         listen.UseHttps(
             new TlsHandshakeCallbackOptions
             {
                 HandshakeTimeout = handshakeTimeout,
-                OnConnection = context => new(OptionsFor(context.Connection)),
+                OnConnection = context => ValueTask.FromResult(OptionsFor(context.Connection)),
             }
         );
         listen.UseCloseNotify();
-        listen.Use(next =>
-            connection =>
-            {
-                if (
-                    connection
-                        .Features.Get<ITlsApplicationProtocolFeature>()!
-                        .ApplicationProtocol.Span.SequenceEqual("h2"u8)
-                )
-                {
-                    connection.Features.Get<TrackedConnection>()!.Http2 = new Http2Requests(scheduler, time);
-                }
-                else
-                {
-                    EndHttp2(connection);
-                }
+        listen.Use(next => connection => ServeAfterHandshakeAsync(connection, next));
+    }
 
-                return next(connection);
-            }
-        );
+    private async Task ServeAndReleaseSlotAsync(ConnectionContext connection, ConnectionDelegate next)
+    {
+        try
+        {
+            await next(connection);
+        }
+        finally
+        {
+            ReleaseHttp2Slot(connection);
+        }
+    }
+
+    private Task ServeAfterHandshakeAsync(ConnectionContext connection, ConnectionDelegate next)
+    {
+        ReadOnlyMemory<byte> protocol = connection.Features.Get<ITlsApplicationProtocolFeature>()!.ApplicationProtocol;
+        if (protocol.Span.SequenceEqual("h2"u8))
+        {
+            connection.Features.Get<TrackedConnection>()!.Http2 = new Http2Requests(scheduler, time);
+        }
+        else
+        {
+            ReleaseHttp2Slot(connection);
+        }
+
+        return next(connection);
     }
 
     private SslServerAuthenticationOptions OptionsFor(ConnectionContext connection)
@@ -75,33 +72,33 @@ internal sealed class HttpsConnections(
             refusals.Log(connection.RemoteEndPoint, problem)
         );
         options.AllowRenegotiation = false; // RFC 9113, section 9.2.1
-        options.ApplicationProtocols = TryBeginHttp2(connection)
+        options.ApplicationProtocols = TryTakeHttp2Slot(connection)
             ? [SslApplicationProtocol.Http2, SslApplicationProtocol.Http11]
             : [SslApplicationProtocol.Http11];
         return options;
     }
 
-    private bool TryBeginHttp2(ConnectionContext connection)
+    private bool TryTakeHttp2Slot(ConnectionContext connection)
     {
-        connection.Features.Set(new Http2Offer());
-        if (Interlocked.Increment(ref _http2) <= maxHttp2)
+        connection.Features.Set(new Http2Slot());
+        if (Interlocked.Increment(ref _usedHttp2Slots) <= maxHttp2)
         {
             return true;
         }
 
-        EndHttp2(connection);
+        ReleaseHttp2Slot(connection);
         return false;
     }
 
-    private void EndHttp2(ConnectionContext connection)
+    private void ReleaseHttp2Slot(ConnectionContext connection)
     {
-        if (connection.Features.Get<Http2Offer>() is not null)
+        if (connection.Features.Get<Http2Slot>() is not null)
         {
-            connection.Features.Set<Http2Offer>(null);
-            Interlocked.Decrement(ref _http2);
+            connection.Features.Set<Http2Slot>(null);
+            Interlocked.Decrement(ref _usedHttp2Slots);
         }
     }
 
-    // A feature of the connections that _http2 counts.
-    private sealed class Http2Offer;
+    // A feature that marks a connection as counted in _usedHttp2Slots.
+    private sealed class Http2Slot;
 }

@@ -17,16 +17,16 @@ namespace Diststore.Server.Http;
 public static class Telemetry
 {
     /// <summary>
-    /// Traces per second that begin at this process, unless <c>OTEL_TRACES_SAMPLER</c> says otherwise.
+    /// The maximum number of traces that this process starts per second, unless <c>OTEL_TRACES_SAMPLER</c> is set.
     /// </summary>
     internal const int MaxTracesPerSecond = 10;
 
-    private const string Endpoint = "OTEL_EXPORTER_OTLP_ENDPOINT";
-    private const string Sampler = "OTEL_TRACES_SAMPLER";
+    private const string EndpointVariable = "OTEL_EXPORTER_OTLP_ENDPOINT";
+    private const string SamplerVariable = "OTEL_TRACES_SAMPLER";
     private const string RequestActivityName = "Microsoft.AspNetCore.Hosting.HttpRequestIn";
 
-    /// <summary>Whether a receiver of traces is configured.</summary>
-    public static bool IsExported => !string.IsNullOrEmpty(Environment.GetEnvironmentVariable(Endpoint));
+    /// <summary>True if a receiver of traces is configured.</summary>
+    public static bool IsExported => !string.IsNullOrEmpty(Environment.GetEnvironmentVariable(EndpointVariable));
 
     /// <summary>Adds the metrics and the exporters.</summary>
     /// <param name="services">The services of the host.</param>
@@ -60,7 +60,7 @@ public static class Telemetry
                 traces
                     .AddSource(RequestTrace.SourceName, "Microsoft.Orleans.Application")
                     .AddAspNetCoreInstrumentation(static requests => requests.Filter = IsTraced);
-                if (string.IsNullOrEmpty(Environment.GetEnvironmentVariable(Sampler)))
+                if (string.IsNullOrEmpty(Environment.GetEnvironmentVariable(SamplerVariable)))
                 {
                     traces.SetSampler(new ParentBasedSampler(new RequestSampler()));
                 }
@@ -68,19 +68,26 @@ public static class Telemetry
             .UseOtlpExporter();
     }
 
-    /// <summary>Sends the logs of a factory outside of the host, if a receiver is configured.</summary>
+    /// <summary>
+    /// Exports the logs of a logger factory that does not belong to the host, if a receiver is configured.
+    /// </summary>
     /// <param name="logging">The logging of the factory.</param>
     /// <param name="process">The name of the node or gateway.</param>
-    public static ILoggingBuilder AddExporter(this ILoggingBuilder logging, string process) =>
-        !IsExported
-            ? logging
-            : logging.AddOpenTelemetry(logs =>
-            {
-                var resource = ResourceBuilder.CreateDefault();
-                Describe(resource, process);
-                logs.SetResourceBuilder(resource).AddOtlpExporter();
-                logs.IncludeFormattedMessage = true;
-            });
+    public static ILoggingBuilder AddExporter(this ILoggingBuilder logging, string process)
+    {
+        if (!IsExported)
+        {
+            return logging;
+        }
+
+        return logging.AddOpenTelemetry(logs =>
+        {
+            var resource = ResourceBuilder.CreateDefault();
+            Describe(resource, process);
+            logs.SetResourceBuilder(resource).AddOtlpExporter();
+            logs.IncludeFormattedMessage = true;
+        });
+    }
 
     // OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES come last, so that they override these names.
     internal static ResourceBuilder Describe(ResourceBuilder resource, string process) =>
@@ -96,25 +103,29 @@ public static class Telemetry
     /// </summary>
     private sealed class RequestSampler : Sampler
     {
-        private long _second;
-        private int _taken; // within that second
+        private long _currentSecond;
+        private int _requestsInSecond;
 
-        public override SamplingResult ShouldSample(in SamplingParameters samplingParameters) =>
-            new(
-                samplingParameters.Name == RequestActivityName && TryTake()
-                    ? SamplingDecision.RecordAndSample
-                    : SamplingDecision.Drop
-            );
-
-        private bool TryTake()
+        public override SamplingResult ShouldSample(in SamplingParameters samplingParameters)
         {
-            long second = Environment.TickCount64 / 1000;
-            if (Interlocked.Exchange(ref _second, second) != second)
+            if (samplingParameters.Name == RequestActivityName && TryTakeSample())
             {
-                Volatile.Write(ref _taken, 0);
+                return new SamplingResult(SamplingDecision.RecordAndSample);
             }
 
-            return Interlocked.Increment(ref _taken) <= MaxTracesPerSecond;
+            return new SamplingResult(SamplingDecision.Drop);
+        }
+
+        private bool TryTakeSample()
+        {
+            long second = Environment.TickCount64 / 1000;
+            long previousSecond = Interlocked.Exchange(ref _currentSecond, second);
+            if (previousSecond != second)
+            {
+                Volatile.Write(ref _requestsInSecond, 0);
+            }
+
+            return Interlocked.Increment(ref _requestsInSecond) <= MaxTracesPerSecond;
         }
     }
 }

@@ -4,13 +4,13 @@ namespace Diststore.Server.Limits;
 /// Memory that a request or a stream has reserved in the <see cref="MemoryLimiter"/>. Disposing releases all of it.
 /// Not thread-safe.
 /// </summary>
-internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long opened) : IDisposable
+internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long openedAt) : IDisposable
 {
     private CancellationTokenSource? _tooSlow;
     private bool _isDisposed;
     private long _transferred; // bytes; the holder writes, the limiter reads
-    private long _windowStart = opened; // guarded by the limiter's lock
-    private long _windowTransferred; // guarded by the limiter's lock
+    private long _windowStart = openedAt; // guarded by the limiter's lock
+    private long _transferredBeforeWindow; // guarded by the limiter's lock
 
     /// <summary>The purpose of the memory. Guarded by the limiter's lock.</summary>
     internal MemoryUse Use { get; set; } = use;
@@ -18,7 +18,7 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
     /// <summary>The reserved bytes. Guarded by the limiter's lock.</summary>
     internal long Held { get; set; }
 
-    /// <summary>Whether the client was too slow.</summary>
+    /// <summary>True if the limiter has cancelled the transfer, because the client was too slow.</summary>
     public bool HasEnded => _tooSlow?.IsCancellationRequested == true;
 
     /// <summary>Reserves more bytes. Returns false if they do not fit.</summary>
@@ -48,7 +48,7 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
     }
 
     /// <summary>Releases some of the bytes.</summary>
-    public void Release(long bytes) => memory.Release(this, bytes, ends: false);
+    public void Release(long bytes) => memory.Release(this, bytes, endsLease: false);
 
     /// <summary>
     /// Requires a minimum transfer rate until <see cref="StopEnforcingRate"/>. The returned token is cancelled if the
@@ -79,7 +79,7 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
     }
 
     /// <summary>
-    /// Requires the minimum rate again after <see cref="StopEnforcingRate"/>. The measurement begins anew.
+    /// Requires the minimum rate again after <see cref="StopEnforcingRate"/>. The measurement starts again.
     /// </summary>
     public void ResumeEnforcingRate()
     {
@@ -95,14 +95,21 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
         if (!_isDisposed)
         {
             _isDisposed = true;
-            memory.Release(this, 0, ends: true);
+            memory.Release(this, bytes: 0, endsLease: true);
         }
     }
 
     /// <summary>Starts to measure the rate. Called under the limiter's lock.</summary>
-    internal void BeginWindow(long now) => (_windowStart, _windowTransferred) = (now, Volatile.Read(ref _transferred));
+    internal void BeginWindow(long now)
+    {
+        _windowStart = now;
+        _transferredBeforeWindow = Volatile.Read(ref _transferred);
+    }
 
-    /// <summary>Checks the rate since the last successful check. Called under the limiter's lock.</summary>
+    /// <summary>
+    /// Returns true if the rate in the current window is below the minimum. If a full window has met the minimum,
+    /// starts the next one. Called under the limiter's lock.
+    /// </summary>
     internal bool IsSlow(TimeProvider time, long now)
     {
         TimeSpan window = time.GetElapsedTime(_windowStart, now);
@@ -112,9 +119,15 @@ internal sealed class MemoryLease(MemoryLimiter memory, MemoryUse use, long open
         }
 
         long transferred = Volatile.Read(ref _transferred);
-        bool isSlow = transferred - _windowTransferred < window.TotalSeconds * MemoryLimiter.MinBytesPerSecond;
-        (_windowStart, _windowTransferred) = isSlow ? (_windowStart, _windowTransferred) : (now, transferred);
-        return isSlow;
+        double requiredBytes = window.TotalSeconds * MemoryLimiter.MinBytesPerSecond;
+        if (transferred - _transferredBeforeWindow < requiredBytes)
+        {
+            return true;
+        }
+
+        _windowStart = now;
+        _transferredBeforeWindow = transferred;
+        return false;
     }
 
     /// <summary>Cancels the transfer. Called without the limiter's lock, because callbacks run at once.</summary>

@@ -19,11 +19,12 @@ internal enum MemoryUse
 /// Limits the memory that this process holds for its clients (<c>Limits:MaxBytesInFlight</c>). Requests reserve memory
 /// for bodies and responses with <see cref="Open"/> and <see cref="MemoryLease.TryAcquire"/>.
 /// <list type="bullet">
-/// <item>Bodies can use three quarters, large bodies and responses half each, and both together three quarters. So a
-/// quarter stays free for small bodies, and one for responses.</item>
+/// <item>Large request bodies can use half of the limit, and so can responses. Together they can use three quarters,
+/// so a quarter stays free for small bodies.</item>
+/// <item>All request bodies together can use three quarters, so a quarter stays free for responses.</item>
 /// <item>If nothing is reserved, any size fits. So a value that exceeds its share can pass alone.</item>
-/// <item>A lease that holds memory never waits for more, so there are no deadlocks. A request without memory returns
-/// <c>ApiProblem.Busy</c>. Reads (<c>MemoryWait</c>) and streams without memory can wait.</item>
+/// <item>A lease that holds memory never waits for more, so there are no deadlocks. A request that gets no memory fails
+/// with <c>ApiProblem.Busy</c>. Only reads (<c>MemoryWait</c>) and streams that hold no memory can wait.</item>
 /// <item>Memory is scarce if more than half is reserved, and for <see cref="ScarcityPeriod"/> after a rejection. Then
 /// clients slower than <see cref="MinBytesPerSecond"/> are disconnected after <see cref="Grace"/>.</item>
 /// </list>
@@ -40,12 +41,13 @@ internal sealed class MemoryLimiter : IDisposable
     /// <summary>The minimum transfer rate while memory is scarce.</summary>
     public const int MinBytesPerSecond = 16 * 1024;
 
+    /// <summary>The maximum number of leases that wait for memory.</summary>
     public const int MaxWaiting = 100_000;
 
     /// <summary>The period over which the transfer rate is measured.</summary>
     public static readonly TimeSpan Grace = TimeSpan.FromSeconds(10);
 
-    /// <summary>How long memory counts as scarce after a rejection.</summary>
+    /// <summary>The time after a rejection during which memory counts as scarce.</summary>
     public static readonly TimeSpan ScarcityPeriod = TimeSpan.FromSeconds(5);
 
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(1);
@@ -53,7 +55,7 @@ internal sealed class MemoryLimiter : IDisposable
     private readonly Lock _lock = new();
     private readonly long[] _reserved = new long[3]; // bytes by MemoryUse; guarded by _lock
     private readonly HashSet<MemoryLease> _rateEnforced = []; // guarded by _lock
-    private readonly LinkedList<Waiting> _waiting = new(); // FIFO; guarded by _lock
+    private readonly LinkedList<Waiter> _waiting = new(); // FIFO; guarded by _lock
     private readonly ITimer _timer;
     private long? _rejectedAt; // timestamp of the last rejection; guarded by _lock
     private bool _isTimerRunning; // guarded by _lock
@@ -88,7 +90,11 @@ internal sealed class MemoryLimiter : IDisposable
         }
     }
 
-    private long Total => _reserved[0] + _reserved[1] + _reserved[2];
+    private long Total => Reserved(MemoryUse.SmallBody) + Reserved(MemoryUse.LargeBody) + Reserved(MemoryUse.Response);
+
+    private long HalfOfLimit => MaxBytes / 2;
+
+    private long ThreeQuartersOfLimit => MaxBytes - (MaxBytes / 4);
 
     /// <summary>Creates an empty lease.</summary>
     public MemoryLease Open(MemoryUse use) => new(this, use, Time.GetTimestamp());
@@ -105,16 +111,20 @@ internal sealed class MemoryLimiter : IDisposable
     {
         lock (_lock)
         {
-            bool isReserved = TryReserve(lease, bytes);
-            _rejectedAt = isReserved ? _rejectedAt : Time.GetTimestamp();
-            return isReserved;
+            if (TryReserve(lease, bytes))
+            {
+                return true;
+            }
+
+            _rejectedAt = Time.GetTimestamp();
+            return false;
         }
     }
 
     /// <summary>Implements <see cref="MemoryLease.AcquireAsync"/>.</summary>
     internal ValueTask<bool> AcquireAsync(MemoryLease lease, long bytes, CancellationToken cancellationToken)
     {
-        Waiting waiting;
+        Waiter waiter;
         lock (_lock)
         {
             if (lease.Held > 0)
@@ -133,36 +143,40 @@ internal sealed class MemoryLimiter : IDisposable
                 return ValueTask.FromResult(false);
             }
 
-            waiting = new Waiting(lease, bytes);
-            _waiting.AddLast(waiting);
+            waiter = new Waiter(lease, bytes);
+            _waiting.AddLast(waiter);
         }
 
-        return AwaitAsync(waiting, cancellationToken);
+        return WaitInQueueAsync(waiter, cancellationToken);
     }
 
-    /// <summary>Releases some bytes, or all of them if the lease <paramref name="ends"/>.</summary>
-    internal void Release(MemoryLease lease, long bytes, bool ends)
+    /// <summary>
+    /// Releases some bytes. If <paramref name="endsLease"/> is true, releases all bytes of the lease.
+    /// </summary>
+    internal void Release(MemoryLease lease, long bytes, bool endsLease)
     {
-        List<Waiting>? served = null;
+        List<Waiter>? served = null;
         lock (_lock)
         {
-            bytes = ends ? lease.Held : bytes;
-            Debug.Assert(bytes <= lease.Held, "A lease releases more than it holds.");
-            lease.Held -= bytes;
-            _reserved[(int)lease.Use] -= bytes;
-            if (ends)
+            if (endsLease)
             {
+                bytes = lease.Held;
                 _rateEnforced.Remove(lease);
             }
 
-            while (_waiting.First is { Value: var first } && TryReserve(first.Lease, first.Bytes))
+            Debug.Assert(bytes <= lease.Held, "A lease releases more than it holds.");
+            lease.Held -= bytes;
+            _reserved[(int)lease.Use] -= bytes;
+
+            while (_waiting.First?.Value is { } first && TryReserve(first.Lease, first.Bytes))
             {
                 _waiting.RemoveFirst();
-                (served ??= []).Add(first);
+                served ??= [];
+                served.Add(first);
             }
         }
 
-        served?.ForEach(static waiting => waiting.Served.SetResult());
+        served?.ForEach(static waiter => waiter.Served.SetResult());
     }
 
     /// <summary>Starts or stops the enforcement of the minimum rate.</summary>
@@ -170,25 +184,34 @@ internal sealed class MemoryLimiter : IDisposable
     {
         lock (_lock)
         {
-            // Earlier delays were not the client's.
+            // The window starts now, because the client did not cause earlier delays.
             lease.BeginWindow(Time.GetTimestamp());
-            _ = isEnforced ? _rateEnforced.Add(lease) : _rateEnforced.Remove(lease);
-            StartTimer(isEnforced && !_isTimerRunning);
+            if (!isEnforced)
+            {
+                _rateEnforced.Remove(lease);
+                return;
+            }
+
+            _rateEnforced.Add(lease);
+            if (!_isTimerRunning)
+            {
+                StartTimer();
+            }
         }
     }
 
-    private async ValueTask<bool> AwaitAsync(Waiting waiting, CancellationToken cancellationToken)
+    private async ValueTask<bool> WaitInQueueAsync(Waiter waiter, CancellationToken cancellationToken)
     {
         try
         {
-            await waiting.Served.Task.WaitAsync(cancellationToken);
+            await waiter.Served.Task.WaitAsync(cancellationToken);
             return true;
         }
         catch (OperationCanceledException)
         {
             lock (_lock)
             {
-                _waiting.Remove(waiting);
+                _waiting.Remove(waiter);
             }
 
             // Memory that was reserved just now is released with the lease.
@@ -199,11 +222,13 @@ internal sealed class MemoryLimiter : IDisposable
     private bool TryReserve(MemoryLease lease, long bytes)
     {
         // A body of unknown length counts as small until it is too long.
-        MemoryUse use =
-            lease.Use == MemoryUse.SmallBody && lease.Held + bytes > SmallBodyBytes ? MemoryUse.LargeBody : lease.Use;
+        bool becomesLarge = lease.Use == MemoryUse.SmallBody && lease.Held + bytes > SmallBodyBytes;
+        MemoryUse use = becomesLarge ? MemoryUse.LargeBody : lease.Use;
         bool isAlone = Total == 0;
+
+        // Take the lease out of the totals and check it as a whole, because its use may change.
         _reserved[(int)lease.Use] -= lease.Held;
-        bool fits = Fits(use, lease.Held + bytes, isAlone);
+        bool fits = isAlone || Fits(use, lease.Held + bytes);
         if (fits)
         {
             lease.Use = use;
@@ -214,32 +239,49 @@ internal sealed class MemoryLimiter : IDisposable
         return fits;
     }
 
-    private bool Fits(MemoryUse use, long bytes, bool isAlone)
+    private long Reserved(MemoryUse use) => _reserved[(int)use];
+
+    private bool Fits(MemoryUse use, long bytes)
     {
-        if (isAlone)
+        if (Total + bytes > MaxBytes)
+        {
+            return false;
+        }
+
+        long small = Reserved(MemoryUse.SmallBody);
+        long large = Reserved(MemoryUse.LargeBody);
+        long responses = Reserved(MemoryUse.Response);
+        bool leavesRoomForResponses = small + large + bytes <= ThreeQuartersOfLimit;
+        bool leavesRoomForSmallBodies = large + responses + bytes <= ThreeQuartersOfLimit;
+        bool fitsIntoHalf = Reserved(use) + bytes <= HalfOfLimit;
+        return use switch
+        {
+            MemoryUse.SmallBody => leavesRoomForResponses,
+            MemoryUse.LargeBody => fitsIntoHalf && leavesRoomForResponses && leavesRoomForSmallBodies,
+            _ => fitsIntoHalf && leavesRoomForSmallBodies,
+        };
+    }
+
+    private bool CouldEverFit(MemoryUse use, long bytes)
+    {
+        long share = use == MemoryUse.SmallBody ? ThreeQuartersOfLimit : HalfOfLimit;
+        return bytes <= share;
+    }
+
+    private bool IsScarce()
+    {
+        if (Total > HalfOfLimit)
         {
             return true;
         }
 
-        long maxShare = MaxBytes - (MaxBytes / 4);
-        (long small, long large, long responses) = (_reserved[0], _reserved[1], _reserved[2]);
-        bool exceedsShare =
-            Total + bytes > MaxBytes
-            || (use != MemoryUse.Response && small + large + bytes > maxShare)
-            || (use != MemoryUse.SmallBody && large + responses + bytes > maxShare);
-        return !exceedsShare && (use == MemoryUse.SmallBody || _reserved[(int)use] + bytes <= MaxBytes / 2);
+        return _rejectedAt is { } rejectedAt && Time.GetElapsedTime(rejectedAt) < ScarcityPeriod;
     }
 
-    private bool CouldEverFit(MemoryUse use, long bytes) =>
-        bytes <= (use == MemoryUse.SmallBody ? MaxBytes - (MaxBytes / 4) : MaxBytes / 2);
-
-    private void StartTimer(bool isNeeded)
+    private void StartTimer()
     {
-        if (isNeeded)
-        {
-            _isTimerRunning = true;
-            _timer.Change(CheckInterval, Timeout.InfiniteTimeSpan);
-        }
+        _isTimerRunning = true;
+        _timer.Change(CheckInterval, Timeout.InfiniteTimeSpan);
     }
 
     private void DisconnectSlow()
@@ -247,21 +289,32 @@ internal sealed class MemoryLimiter : IDisposable
         List<MemoryLease>? slow = null;
         lock (_lock)
         {
-            if (Total > MaxBytes / 2 || (_rejectedAt is { } at && Time.GetElapsedTime(at) < ScarcityPeriod))
+            if (IsScarce())
             {
                 long now = Time.GetTimestamp();
-                slow = [.. _rateEnforced.Where(lease => lease.IsSlow(Time, now))];
-                slow.ForEach(lease => _rateEnforced.Remove(lease));
+                slow = [];
+                foreach (MemoryLease lease in _rateEnforced)
+                {
+                    if (lease.IsSlow(Time, now))
+                    {
+                        slow.Add(lease);
+                    }
+                }
+
+                _rateEnforced.ExceptWith(slow);
             }
 
             _isTimerRunning = false;
-            StartTimer(_rateEnforced.Count > 0);
+            if (_rateEnforced.Count > 0)
+            {
+                StartTimer();
+            }
         }
 
         slow?.ForEach(static lease => lease.Cancel());
     }
 
-    private sealed record Waiting(MemoryLease Lease, long Bytes)
+    private sealed record Waiter(MemoryLease Lease, long Bytes)
     {
         public TaskCompletionSource Served { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
     }

@@ -2,18 +2,23 @@ using System.Net;
 
 namespace Diststore.Server.Limits;
 
-/// <summary>Admits one refusal a period for each address to a log, and counts the others. Thread-safe.</summary>
+/// <summary>
+/// Limits a log to one refusal per period for each address, and counts the refusals that are not logged. Thread-safe.
+/// </summary>
 internal sealed class RefusalLimit(TimeProvider time, TimeSpan period)
 {
     /// <summary>The maximum number of addresses in a period. Further ones are treated as one address.</summary>
     public const int MaxAddresses = 1024;
 
+    // Stands for all addresses beyond the maximum.
+    private static readonly IPAddress OverflowAddress = IPAddress.None;
+
     private readonly Lock _lock = new();
-    private readonly Dictionary<IPAddress, (long AdmittedAt, int Suppressed)> _addresses = []; // guarded by _lock
+    private readonly Dictionary<IPAddress, AddressState> _addresses = []; // guarded by _lock
 
     /// <summary>
-    /// Returns whether to log a refusal. <paramref name="suppressed"/> counts the earlier ones since the last logged
-    /// one.
+    /// Returns true if the caller should log this refusal. <paramref name="suppressed"/> is the number of earlier
+    /// refusals that were not logged, since the last logged one.
     /// </summary>
     public bool TryAdmit(IPAddress address, out int suppressed)
     {
@@ -22,19 +27,22 @@ internal sealed class RefusalLimit(TimeProvider time, TimeSpan period)
             if (_addresses.Count >= MaxAddresses && !_addresses.ContainsKey(address))
             {
                 RemoveOld();
-                address = _addresses.Count < MaxAddresses ? address : IPAddress.None;
+                if (_addresses.Count >= MaxAddresses)
+                {
+                    address = OverflowAddress;
+                }
             }
 
-            bool isKnown = _addresses.TryGetValue(address, out (long AdmittedAt, int Suppressed) last);
-            suppressed = last.Suppressed;
-            bool isAdmitted = !isKnown || time.GetElapsedTime(last.AdmittedAt) >= period;
-            _addresses[address] = isAdmitted
-                ? (time.GetTimestamp(), 0)
-                : last with
-                {
-                    Suppressed = last.Suppressed + 1,
-                };
-            return isAdmitted;
+            bool isKnown = _addresses.TryGetValue(address, out AddressState state);
+            suppressed = state.Suppressed;
+            if (isKnown && time.GetElapsedTime(state.AdmittedAt) < period)
+            {
+                _addresses[address] = state with { Suppressed = state.Suppressed + 1 };
+                return false;
+            }
+
+            _addresses[address] = new AddressState(time.GetTimestamp(), Suppressed: 0);
+            return true;
         }
     }
 
@@ -43,25 +51,31 @@ internal sealed class RefusalLimit(TimeProvider time, TimeSpan period)
     {
         lock (_lock)
         {
-            address = _addresses.ContainsKey(address) ? address : IPAddress.None;
-            if (!_addresses.TryGetValue(address, out (long AdmittedAt, int Suppressed) last))
+            if (!_addresses.ContainsKey(address))
+            {
+                address = OverflowAddress;
+            }
+
+            if (!_addresses.TryGetValue(address, out AddressState state))
             {
                 return 0;
             }
 
-            _addresses[address] = last with { Suppressed = 0 };
-            return last.Suppressed;
+            _addresses[address] = state with { Suppressed = 0 };
+            return state.Suppressed;
         }
     }
 
     private void RemoveOld()
     {
-        foreach ((IPAddress address, (long admittedAt, _)) in _addresses)
+        foreach ((IPAddress address, AddressState state) in _addresses)
         {
-            if (time.GetElapsedTime(admittedAt) >= period)
+            if (time.GetElapsedTime(state.AdmittedAt) >= period)
             {
                 _addresses.Remove(address);
             }
         }
     }
+
+    private readonly record struct AddressState(long AdmittedAt, int Suppressed);
 }

@@ -8,9 +8,9 @@ using Microsoft.Extensions.Primitives;
 namespace Diststore.Server.Http.Authorization;
 
 /// <summary>
-/// Protects the API from pages of other origins. The check of the host prevents DNS rebinding. The check of the origin
-/// prevents cross-site request forgery. It also applies to reads: although a page cannot see their responses, it could
-/// tell from success or duration which keys exist.
+/// Protects the API from web pages of other origins. The check of the host prevents DNS rebinding. The check of the
+/// origin prevents cross-site request forgery. It also applies to reads: although a web page cannot see their
+/// responses, it could tell from their success or duration which keys exist.
 /// </summary>
 internal sealed class HostCheck
 {
@@ -20,10 +20,10 @@ internal sealed class HostCheck
         "requests from pages of another origin are refused, except for links"
     );
 
-    private readonly HashSet<string>? _names; // null: any
+    private readonly HashSet<string>? _names; // null if every host is allowed
     private readonly HashSet<IPAddress> _addresses = [];
     private readonly bool _allowsLoopback;
-    private string? _lastAllowed; // skips the look-up for repeated hosts; any thread
+    private string? _lastAllowed; // saves the look-up if a host repeats; any thread can write it
 
     public HostCheck(IReadOnlyList<string> allowed)
     {
@@ -35,10 +35,10 @@ internal sealed class HostCheck
         _names = new HashSet<string>(StringComparer.OrdinalIgnoreCase);
         foreach (string host in allowed)
         {
-            ReadOnlySpan<char> name = Name(host);
+            ReadOnlySpan<char> name = BareName(host);
             if (IPAddress.TryParse(name, out IPAddress? address))
             {
-                _addresses.Add(Plain(address));
+                _addresses.Add(UnmapIPv4(address));
             }
             else
             {
@@ -69,7 +69,12 @@ internal sealed class HostCheck
             );
         }
 
-        return IsSameOrigin(request.Headers, host) || IsLink(request) ? null : OtherOrigin;
+        if (IsSameOrigin(request.Headers, host) || IsLink(request))
+        {
+            return null;
+        }
+
+        return OtherOrigin;
     }
 
     // A link opens the response in a tab of its own, where the page with the link cannot see it.
@@ -80,40 +85,58 @@ internal sealed class HostCheck
 
     private static bool IsSameOrigin(IHeaderDictionary headers, string host)
     {
-        if (
-            headers.TryGetValue("Sec-Fetch-Site", out StringValues site)
-            && !(site.Count == 1 && (site[0] ?? "").ToLowerInvariant() is "same-origin" or "none")
-        )
+        if (headers.TryGetValue("Sec-Fetch-Site", out StringValues site) && !IsAllowedFetchSite(site))
         {
             return false;
         }
 
         StringValues origin = headers.Origin;
-        return origin.Count == 0 || (origin.Count == 1 && IsOrigin(origin[0] ?? "", host));
+        if (origin.Count == 0)
+        {
+            return true;
+        }
+
+        return origin.Count == 1 && OriginMatchesHost(origin[0] ?? "", host);
+    }
+
+    // A browser sends "none" if the user has started the request, for example from the address bar.
+    private static bool IsAllowedFetchSite(StringValues site)
+    {
+        if (site.Count != 1)
+        {
+            return false;
+        }
+
+        string? value = site[0]?.ToLowerInvariant();
+        return value is "same-origin" or "none";
     }
 
     // Ignores the scheme, because a proxy can terminate TLS.
-    private static bool IsOrigin(string origin, string host)
+    private static bool OriginMatchesHost(string origin, string host)
     {
-        int scheme = origin.IndexOf("://", StringComparison.Ordinal);
-        if (scheme < 0)
+        int schemeEnd = origin.IndexOf("://", StringComparison.Ordinal);
+        if (schemeEnd < 0)
         {
             return false;
         }
 
         string defaultPort = origin.StartsWith("https:", StringComparison.OrdinalIgnoreCase) ? ":443" : ":80";
-        return WithPort(origin[(scheme + 3)..], defaultPort)
-            .Equals(WithPort(host, defaultPort), StringComparison.OrdinalIgnoreCase);
+        string originHost = WithPort(origin[(schemeEnd + "://".Length)..], defaultPort);
+        string requestHost = WithPort(host, defaultPort);
+        return originHost.Equals(requestHost, StringComparison.OrdinalIgnoreCase);
     }
 
+    // Returns "name:port". The default port includes its colon.
     private static string WithPort(string host, string defaultPort)
     {
-        string name = new(Name(host));
-        string port =
-            host[(host.LastIndexOf(']') + 1)..] is var rest && rest.LastIndexOf(':') is >= 0 and int colon
-                ? rest[colon..]
-                : "";
-        return name + (port.Length > 1 ? port : defaultPort);
+        string name = new(BareName(host));
+
+        // The colons within the brackets of an IPv6 address do not start a port.
+        string afterBrackets = host[(host.LastIndexOf(']') + 1)..];
+        int colon = afterBrackets.LastIndexOf(':');
+        bool hasPort = colon >= 0 && colon < afterBrackets.Length - 1;
+        string port = hasPort ? afterBrackets[colon..] : defaultPort;
+        return name + port;
     }
 
     private bool IsAllowed(string host)
@@ -123,16 +146,33 @@ internal sealed class HostCheck
             return true;
         }
 
-        ReadOnlySpan<char> name = Name(host);
-        bool isAllowed = IPAddress.TryParse(name, out IPAddress? address)
-            ? _addresses.Contains(Plain(address)) || (_allowsLoopback && IPAddress.IsLoopback(Plain(address)))
-            : _names!.Contains(new string(name));
-        _lastAllowed = isAllowed ? host : _lastAllowed;
-        return isAllowed;
+        if (!IsListed(BareName(host)))
+        {
+            return false;
+        }
+
+        _lastAllowed = host;
+        return true;
+    }
+
+    private bool IsListed(ReadOnlySpan<char> name)
+    {
+        if (!IPAddress.TryParse(name, out IPAddress? parsed))
+        {
+            return _names!.Contains(new string(name));
+        }
+
+        IPAddress address = UnmapIPv4(parsed);
+        if (_addresses.Contains(address))
+        {
+            return true;
+        }
+
+        return _allowsLoopback && IPAddress.IsLoopback(address);
     }
 
     // Removes the port, the brackets of an IPv6 address and the final dot of a fully qualified name.
-    private static ReadOnlySpan<char> Name(ReadOnlySpan<char> host)
+    private static ReadOnlySpan<char> BareName(ReadOnlySpan<char> host)
     {
         if (host.StartsWith('['))
         {
@@ -143,8 +183,9 @@ internal sealed class HostCheck
         int colon = host.IndexOf(':');
         bool hasPort = colon >= 0 && host.LastIndexOf(':') == colon;
         ReadOnlySpan<char> name = hasPort ? host[..colon] : host;
-        return name.Length > 1 && name[^1] == '.' ? name[..^1] : name;
+        bool hasFinalDot = name.Length > 1 && name[^1] == '.';
+        return hasFinalDot ? name[..^1] : name;
     }
 
-    private static IPAddress Plain(IPAddress address) => address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address;
+    private static IPAddress UnmapIPv4(IPAddress address) => address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : address;
 }

@@ -6,13 +6,14 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.Server.Http.Authorization;
 
 /// <summary>
-/// The keys that a request can use, and those that it names. Every check of a token's prefix is here. A feature of the
-/// requests that are audited or whose token has a prefix; all others can use all keys.
+/// Checks the keys of a request against the prefix of its token, and records them for the audit log. Every check of a
+/// prefix is here. A request has this feature only if it is audited or if its token has a prefix. All other requests
+/// can use all keys.
 /// </summary>
 /// <param name="prefix">The prefix of the request's token; null if there is none.</param>
 internal sealed class RequestAccess(string? prefix)
 {
-    private static readonly ApiProblem NotForPrefixes = ApiProblem.Forbidden(
+    private static readonly ApiProblem RouteRefusesPrefixTokens = ApiProblem.Forbidden(
         "a token with a prefix cannot use this route"
     );
 
@@ -50,38 +51,39 @@ internal sealed class RequestAccess(string? prefix)
         Of(context)?.Check(keys, isRecorded: true);
 
     /// <summary>
-    /// Returns the error for a request that deletes keys by a prefix, or null. Deletions are not narrowed: their
-    /// response would claim that no key is left.
+    /// Returns the error for a request that deletes keys by a prefix, or null. Unlike a listing, a deletion is not
+    /// narrowed to the token's prefix. Otherwise its response would wrongly claim that no key is left.
     /// </summary>
-    public static ApiProblem? ProblemWithDeletion(HttpContext context, string deleted)
+    public static ApiProblem? ProblemWithDeletion(HttpContext context, string deletedPrefix)
     {
         if (Of(context) is not { } access)
         {
             return null;
         }
 
-        access.Keys = [AuditLog.Encode(deleted) + "*"];
-        return access.Includes(deleted) ? null : access.Outside();
+        access.Keys = [AuditLog.Encode(deletedPrefix) + "*"];
+        return access.Includes(deletedPrefix) ? null : access.OutsidePrefixProblem();
     }
 
     /// <summary>
     /// Narrows the prefix of a listing or a watch to the one of the request's token. Returns the error if no key can
     /// have both, or null.
     /// </summary>
-    public static ApiProblem? Narrow(HttpContext context, ref string listed)
+    public static ApiProblem? Narrow(HttpContext context, ref string requestedPrefix)
     {
-        if (Of(context) is not { Prefix: { } own } access || access.Includes(listed))
+        RequestAccess? access = Of(context);
+        if (access?.Prefix is not { } tokenPrefix || access.Includes(requestedPrefix))
         {
             return null;
         }
 
-        if (!own.StartsWith(listed, StringComparison.Ordinal))
+        if (!tokenPrefix.StartsWith(requestedPrefix, StringComparison.Ordinal))
         {
-            access.Keys = [AuditLog.Encode(listed) + "*"];
-            return access.Outside();
+            access.Keys = [AuditLog.Encode(requestedPrefix) + "*"];
+            return access.OutsidePrefixProblem();
         }
 
-        listed = own;
+        requestedPrefix = tokenPrefix;
         return null;
     }
 
@@ -95,26 +97,30 @@ internal sealed class RequestAccess(string? prefix)
             return Check([key], isRecorded: true);
         }
 
-        bool isUnstated = context.GetEndpoint()!.GetKeySource() == KeySource.Unstated;
-        return isUnstated && prefix is not null ? NotForPrefixes : null;
+        bool hasUnknownKeys = context.GetEndpoint()!.GetKeySource() == KeySource.Unstated;
+        return hasUnknownKeys && prefix is not null ? RouteRefusesPrefixTokens : null;
     }
 
     private string? Prefix => prefix;
 
     private ApiProblem? Check(IEnumerable<string> keys, bool isRecorded)
     {
-        if (keys.FirstOrDefault(key => !Includes(key)) is { } foreign)
+        if (keys.FirstOrDefault(key => !Includes(key)) is { } keyOutside)
         {
-            Keys = [AuditLog.Encode(foreign)];
-            return Outside();
+            Keys = [AuditLog.Encode(keyOutside)];
+            return OutsidePrefixProblem();
         }
 
-        Keys = isRecorded ? [.. keys.Select(AuditLog.Encode)] : Keys;
+        if (isRecorded)
+        {
+            Keys = [.. keys.Select(AuditLog.Encode)];
+        }
+
         return null;
     }
 
     private bool Includes(string key) => prefix is null || key.StartsWith(prefix, StringComparison.Ordinal);
 
-    private ApiProblem Outside() =>
+    private ApiProblem OutsidePrefixProblem() =>
         ApiProblem.Forbidden($"the request's token is only for keys that begin with {AuditLog.Encode(prefix!)}");
 }

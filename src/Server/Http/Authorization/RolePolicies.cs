@@ -24,8 +24,8 @@ internal static class RolePolicies
     /// <summary>Returns the policy of a route; null if it has none.</summary>
     public static string? Of(Endpoint? route) => route?.Metadata.GetMetadata<IAuthorizeData>()?.Policy;
 
-    /// <summary>Returns whether the audit log has the successful requests of a route too.</summary>
-    public static bool Includes(this AuditLog audit, Endpoint route) =>
+    /// <summary>Returns true if the audit log records all requests of a route, and not only the refused ones.</summary>
+    public static bool RecordsAllRequestsOf(this AuditLog audit, Endpoint route) =>
         Of(route) switch
         {
             RoleNames.Admin => true,

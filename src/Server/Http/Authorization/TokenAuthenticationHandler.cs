@@ -12,7 +12,7 @@ namespace Diststore.Server.Http.Authorization;
 /// </summary>
 internal sealed class TokenAuthenticationHandler(TokenAuthenticator tokens) : IAuthenticationHandler
 {
-    private static readonly Task<AuthenticateResult> Stranger = Task.FromResult(AuthenticateResult.NoResult());
+    private static readonly Task<AuthenticateResult> NoValidToken = Task.FromResult(AuthenticateResult.NoResult());
 
     private HttpContext _context = null!; // ASP.NET creates and initializes a handler for each request
 
@@ -25,7 +25,7 @@ internal sealed class TokenAuthenticationHandler(TokenAuthenticator tokens) : IA
 
     /// <inheritdoc/>
     public Task<AuthenticateResult> AuthenticateAsync() =>
-        tokens.Find(_context.Request.Headers.Authorization) is { } token ? Succeed(token) : Stranger;
+        tokens.Find(_context.Request.Headers.Authorization) is { } token ? Succeed(token) : NoValidToken;
 
     /// <inheritdoc/>
     public Task ChallengeAsync(AuthenticationProperties? properties) =>
@@ -42,10 +42,10 @@ internal sealed class TokenAuthenticationHandler(TokenAuthenticator tokens) : IA
     public Task ForbidAsync(AuthenticationProperties? properties)
     {
         string detail = "this route has no policy, so it refuses every request";
-        if (RolePolicies.Of(_context.GetEndpoint()) is { } needed && _context.User is TokenPrincipal token)
+        if (RolePolicies.Of(_context.GetEndpoint()) is { } requiredRole && _context.User is TokenPrincipal token)
         {
             string role = RoleNames.All[(int)token.Role];
-            detail = $"this needs a token with the role {needed}, but the request's token has the role {role}";
+            detail = $"this needs a token with the role {requiredRole}, but the request's token has the role {role}";
         }
 
         return Problems.WriteAsync(_context, ApiProblem.Forbidden(detail));

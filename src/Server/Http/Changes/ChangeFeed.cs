@@ -17,14 +17,14 @@ internal sealed class ChangeFeed(
 {
     private static readonly ChangesResult Busy = new(
         ChangesOutcome.Busy,
-        [],
-        "",
+        Entries: [],
+        Node: "",
         "slow clients hold all memory that this process has for changes; try again later"
     );
 
     private readonly ChangePageCache _pageCache = new(options, time, stopping);
     private readonly Lock _gate = new(); // acquired before the cache's lock
-    private readonly Dictionary<(FeedPoint From, bool IsLongPoll), SharedRead> _reads = []; // guarded by _gate
+    private readonly Dictionary<ReadKey, SharedRead> _reads = []; // guarded by _gate
 
     /// <summary>The memory of all pages, in bytes.</summary>
     public long Bytes => _pageCache.Bytes;
@@ -43,22 +43,23 @@ internal sealed class ChangeFeed(
     )
     {
         bool isLongPoll = wait > TimeSpan.Zero;
-        var from = new FeedPoint(since, watcher.Filter);
+        var key = new ReadKey(new FeedPoint(since, watcher.Filter), isLongPoll);
         for (bool isRetry = false; ; isRetry = true)
         {
             SharedRead? read;
             bool isNew = false;
             lock (_gate)
             {
-                if (_pageCache.TryHold(watcher, since) is { } kept)
+                if (_pageCache.TryHold(watcher, since) is { } cached)
                 {
-                    return kept;
+                    return cached;
                 }
 
-                if (!_reads.TryGetValue((from, isLongPoll), out read))
+                if (!_reads.TryGetValue(key, out read))
                 {
                     isNew = true;
-                    _reads[(from, isLongPoll)] = read = new SharedRead();
+                    read = new SharedRead();
+                    _reads[key] = read;
                 }
 
                 read.Watchers.Add(watcher);
@@ -66,13 +67,17 @@ internal sealed class ChangeFeed(
 
             if (isNew)
             {
-                _ = RunAsync(read, from, isLongPoll ? wait : TimeSpan.Zero, watcher.HasSeenAll);
+                _ = RunAsync(read, key, isLongPoll ? wait : TimeSpan.Zero, watcher.HasSeenAll);
             }
 
             FeedPage? page = await JoinAsync(read, watcher, timeout, cancellationToken);
 
-            // The shared read may have started before this call. If it found nothing, read again.
-            if (isNew || isLongPoll || isRetry || page is not { Result.IsEmptyPage: true })
+            // A read that another stream started before this call can have missed a change. If it found nothing, read
+            // once more.
+            bool isEmpty = page is not null && page.Result.IsEmptyPage;
+            bool mayBeOutdated = !isNew && !isLongPoll && !isRetry;
+            bool mustReadAgain = isEmpty && mayBeOutdated;
+            if (!mustReadAgain)
             {
                 return page;
             }
@@ -120,67 +125,69 @@ internal sealed class ChangeFeed(
         Release(watcher);
     }
 
-    private async Task RunAsync(SharedRead read, FeedPoint from, TimeSpan wait, bool hasSeenAll)
+    private async Task RunAsync(SharedRead read, ReadKey key, TimeSpan wait, bool hasSeenAll)
     {
-        bool isLongPoll = wait > TimeSpan.Zero;
+        FeedPoint from = key.From;
+        bool isLongPoll = key.IsLongPoll;
         long reserved = 0;
         try
         {
-            // A long poll at the end of the log usually returns nothing, so it reserves no memory in advance. A newer
-            // position of other watchers says nothing about a watcher of some keys that has seen all changes.
-            bool isBehind = from.Since.Position < _pageCache.Head && !(hasSeenAll && from.Filter.Text is not null);
-            long need = !isLongPoll || isBehind ? ChangePageCache.ReadBytes : 0;
+            // A long poll at the end of the log usually returns nothing, so it reserves no memory in advance. If a
+            // filtered watcher has seen all changes, it is at the end, even if other watchers have read newer changes.
+            bool isFilteredAndCurrent = hasSeenAll && from.Filter.Text is not null;
+            bool isBehind = from.Since.Position < _pageCache.Head && !isFilteredAndCurrent;
+            bool expectsChanges = !isLongPoll || isBehind;
+            long neededBytes = expectsChanges ? ChangePageCache.ReadBytes : 0;
             while (true)
             {
-                if (need > 0 && !await _pageCache.AcquireAsync(need))
+                if (neededBytes > 0 && !await _pageCache.AcquireAsync(neededBytes))
                 {
-                    TryComplete(read, (from, isLongPoll), new FeedPage(from, Busy, time.GetTimestamp()), 0);
+                    TryComplete(read, key, new FeedPage(from, Busy, time.GetTimestamp()), reserved: 0);
                     return;
                 }
 
-                reserved = need;
-                if (!HasWatchers(read, (from, isLongPoll), reserved))
+                reserved = neededBytes;
+                if (EndIfAbandoned(read, key, reserved))
                 {
                     reserved = 0;
                     return;
                 }
 
+                // A read must not wait for changes while it holds memory.
+                var query = new ChangesQuery(from.Since, neededBytes > 0 ? TimeSpan.Zero : wait, from.Filter);
                 long readAt = time.GetTimestamp();
-                ChangesResult result = await diststore.ReadChangesAsync(
-                    new ChangesQuery(from.Since, need > 0 ? TimeSpan.Zero : wait, from.Filter),
-                    stopping
-                );
+                ChangesResult result = await diststore.ReadChangesAsync(query, stopping);
                 var page = new FeedPage(from, result, readAt);
 
-                // No change follows, so wait for one without reserved memory. If the long poll returned at once, all
-                // streams at this position would read in a busy loop.
-                bool mustWait = isLongPoll && need > 0 && result.IsEmptyPage && !page.AdvancesPosition;
-                if (!mustWait && TryComplete(read, (from, isLongPoll), page, reserved))
+                // If there is no change yet, a long poll reads again and waits, without reserved memory. If it returned
+                // now, all streams at this position would read in a busy loop.
+                bool mustWait = isLongPoll && neededBytes > 0 && result.IsEmptyPage && !page.AdvancesPosition;
+                if (!mustWait && TryComplete(read, key, page, reserved))
                 {
                     reserved = 0;
                     return;
                 }
 
-                // Otherwise the page needs more memory. Read it again when that is available.
+                // The read has to wait for a change, or its page needs more memory. In both cases it is repeated.
                 _pageCache.Release(reserved);
                 reserved = 0;
-                need = mustWait ? 0 : Math.Max(ChangePageCache.ReadBytes, page.Bytes);
+                neededBytes = mustWait ? 0 : Math.Max(ChangePageCache.ReadBytes, page.Bytes);
             }
         }
         catch (Exception exception)
         {
-            Fail(read, (from, isLongPoll), exception, reserved);
+            Fail(read, key, exception, reserved);
         }
     }
 
-    // Returns false if no watcher is left. Then the read has ended and its memory is released.
-    private bool HasWatchers(SharedRead read, (FeedPoint, bool) key, long reserved)
+    // If no watcher is left, ends the read, releases its memory and returns true.
+    private bool EndIfAbandoned(SharedRead read, ReadKey key, long reserved)
     {
         lock (_gate)
         {
             if (read.Watchers.Count > 0)
             {
-                return true;
+                return false;
             }
 
             _reads.Remove(key);
@@ -188,11 +195,11 @@ internal sealed class ChangeFeed(
 
         _pageCache.Release(reserved);
         read.Done.SetCanceled(CancellationToken.None);
-        return false;
+        return true;
     }
 
     // Returns false if the page does not fit. Ends the read under the same lock, so that every watcher gets the page.
-    private bool TryComplete(SharedRead read, (FeedPoint, bool) key, FeedPage page, long reserved)
+    private bool TryComplete(SharedRead read, ReadKey key, FeedPage page, long reserved)
     {
         lock (_gate)
         {
@@ -208,7 +215,7 @@ internal sealed class ChangeFeed(
         return true;
     }
 
-    private void Fail(SharedRead read, (FeedPoint, bool) key, Exception exception, long reserved)
+    private void Fail(SharedRead read, ReadKey key, Exception exception, long reserved)
     {
         lock (_gate)
         {
@@ -221,6 +228,9 @@ internal sealed class ChangeFeed(
         // Marks the exception as observed, because no watcher may be left.
         _ = read.Done.Task.Exception;
     }
+
+    /// <summary>Identifies the reads that streams can share.</summary>
+    private readonly record struct ReadKey(FeedPoint From, bool IsLongPoll);
 
     private sealed class SharedRead
     {

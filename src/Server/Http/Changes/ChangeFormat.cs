@@ -14,29 +14,37 @@ namespace Diststore.Server.Http.Changes;
 internal sealed class ChangeFormat
 {
     // A multiple of three, so that pieces of Base64 can be concatenated.
-    private const int ValuePieceBytes = Chunks.MaxChunkBytes / 4 * 3;
+    private const int ValuePieceBytes = ChunkedBuffer.MaxChunkBytes / 4 * 3;
 
     private static readonly ReadOnlyMemory<byte> ValueBegins = ",\"value\":\""u8.ToArray();
     private static readonly ReadOnlyMemory<byte> ValueEnds = "\"}"u8.ToArray();
 
-    private readonly bool _events;
-    private readonly ReadOnlyMemory<byte> _end;
+    private readonly bool _isEvents;
+    private readonly ReadOnlyMemory<byte> _terminator;
 
-    private ChangeFormat(bool events)
+    private ChangeFormat(bool isEvents)
     {
-        _events = events;
-        Gone = (events ? "event: gone\ndata: {\"gone\":true}\n\n"u8 : "{\"gone\":true}\n"u8).ToArray();
-        _end = (events ? "\n\n"u8 : "\n"u8).ToArray();
+        _isEvents = isEvents;
+        if (isEvents)
+        {
+            Gone = "event: gone\ndata: {\"gone\":true}\n\n"u8.ToArray();
+            _terminator = "\n\n"u8.ToArray();
+        }
+        else
+        {
+            Gone = "{\"gone\":true}\n"u8.ToArray();
+            _terminator = "\n"u8.ToArray();
+        }
     }
 
     /// <summary>Server-sent events.</summary>
-    public static ChangeFormat Events { get; } = new(events: true);
+    public static ChangeFormat Events { get; } = new(isEvents: true);
 
     /// <summary>One JSON object per line.</summary>
-    public static ChangeFormat Lines { get; } = new(events: false);
+    public static ChangeFormat Lines { get; } = new(isEvents: false);
 
     /// <summary>The media type.</summary>
-    public string ContentType => _events ? "text/event-stream" : "application/x-ndjson";
+    public string ContentType => _isEvents ? "text/event-stream" : "application/x-ndjson";
 
     /// <summary>The message that ends a stream whose position is no longer available.</summary>
     public ReadOnlyMemory<byte> Gone { get; }
@@ -44,57 +52,72 @@ internal sealed class ChangeFormat
     /// <summary>Returns the format for a request: events if it accepts them and does not prefer lines.</summary>
     public static ChangeFormat Of(HttpRequest request)
     {
-        double events = 0,
-            lines = 0;
+        double eventsQuality = 0;
+        double linesQuality = 0;
         if (MediaTypeHeaderValue.TryParseList(request.Headers.Accept, out IList<MediaTypeHeaderValue>? accepted))
         {
             foreach (MediaTypeHeaderValue type in accepted)
             {
                 double quality = type.Quality ?? 1;
-                events = type.MediaType.Equals(Events.ContentType, StringComparison.OrdinalIgnoreCase)
-                    ? quality
-                    : events;
-                lines = type.MediaType.Equals(Lines.ContentType, StringComparison.OrdinalIgnoreCase) ? quality : lines;
+                if (type.MediaType.Equals(Events.ContentType, StringComparison.OrdinalIgnoreCase))
+                {
+                    eventsQuality = quality;
+                }
+                else if (type.MediaType.Equals(Lines.ContentType, StringComparison.OrdinalIgnoreCase))
+                {
+                    linesQuality = quality;
+                }
             }
         }
 
-        return events > 0 && events >= lines ? Events : Lines;
+        return eventsQuality > 0 && eventsQuality >= linesQuality ? Events : Lines;
     }
 
     /// <summary>
     /// Returns a heartbeat with the scanned position, from which the client can resume. Browsers store the id of an
-    /// event without data, but do not dispatch it. At the start the heartbeat is a comment or an empty line.
+    /// event without data, but do not dispatch it. At the start of the log, which has no id, the heartbeat is a comment
+    /// or an empty line.
     /// </summary>
-    public byte[] Heartbeat(ResumeToken scanned) =>
-        Encoding.ASCII.GetBytes(
-            _events ? (scanned.IsStart ? ": \n\n" : $"id: {scanned}\n\n")
-            : scanned.IsStart ? "\n"
-            : $"{{\"id\":\"{scanned}\"}}\n"
-        );
+    public byte[] Heartbeat(ResumeToken scanned)
+    {
+        string text;
+        if (_isEvents)
+        {
+            text = scanned.IsStart ? ": \n\n" : $"id: {scanned}\n\n";
+        }
+        else
+        {
+            text = scanned.IsStart ? "\n" : $"{{\"id\":\"{scanned}\"}}\n";
+        }
+
+        return Encoding.ASCII.GetBytes(text);
+    }
 
     /// <summary>Writes a change. <paramref name="value"/> is optional.</summary>
     public void Write(IBufferWriter<byte> writer, EntryHead entry, byte[]? value, ResumeToken changeId)
     {
         string id = changeId.ToString();
-        if (_events)
+        if (_isEvents)
         {
-            writer.Write(Encoding.ASCII.GetBytes($"id: {id}\nevent: {(entry.IsTombstone ? "delete" : "put")}\ndata: "));
+            string eventType = entry.IsTombstone ? "delete" : "put";
+            writer.Write(Encoding.ASCII.GetBytes($"id: {id}\nevent: {eventType}\ndata: "));
         }
 
-        byte[] head = Head(entry, id);
+        byte[] json = JsonWithoutValue(entry, id);
         if (value is null)
         {
-            writer.Write(head);
+            writer.Write(json);
         }
         else
         {
-            writer.Write(head.AsSpan(0, head.Length - 1));
+            // Leave out the closing brace, so that the value becomes the last member of the object.
+            writer.Write(json.AsSpan(0, json.Length - 1));
             writer.Write(ValueBegins.Span);
             WriteBase64(writer, value);
             writer.Write(ValueEnds.Span);
         }
 
-        writer.Write(_end.Span);
+        writer.Write(_terminator.Span);
     }
 
     private static void WriteBase64(IBufferWriter<byte> writer, byte[] value)
@@ -102,18 +125,13 @@ internal sealed class ChangeFormat
         for (int at = 0; at < value.Length; at += ValuePieceBytes)
         {
             ReadOnlySpan<byte> piece = value.AsSpan(at, Math.Min(ValuePieceBytes, value.Length - at));
-            Base64.EncodeToUtf8(
-                piece,
-                writer.GetSpan(Base64.GetMaxEncodedToUtf8Length(piece.Length)),
-                out _,
-                out int written
-            );
+            Span<byte> destination = writer.GetSpan(Base64.GetMaxEncodedToUtf8Length(piece.Length));
+            Base64.EncodeToUtf8(piece, destination, out _, out int written);
             writer.Advance(written);
         }
     }
 
-    // Returns a JSON object without the value.
-    private static byte[] Head(EntryHead entry, string id)
+    private static byte[] JsonWithoutValue(EntryHead entry, string id)
     {
         var buffer = new ArrayBufferWriter<byte>();
         using (var json = new Utf8JsonWriter(buffer, JsonText.Readable))

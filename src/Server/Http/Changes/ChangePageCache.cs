@@ -4,8 +4,8 @@ using Diststore.Server.Settings;
 namespace Diststore.Server.Http.Changes;
 
 /// <summary>
-/// Shares pages of changes between streams and limits their memory. A read without memory waits in a queue.
-/// Meanwhile the streams that have held a page longest are ended.
+/// Shares pages of changes between streams and limits their memory. If no memory is left, a read waits in a queue.
+/// Meanwhile the cache ends the streams that have held a page for the longest time.
 /// </summary>
 internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, CancellationToken stopping)
 {
@@ -22,7 +22,7 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
     private readonly Dictionary<FeedPoint, FeedPage> _pages = []; // newest page for each position
     private readonly LinkedList<FeedPage> _retained = new(); // released pages, oldest first
     private readonly LinkedList<ChangeWatcher> _holders = new(); // streams that hold a page, longest first
-    private readonly LinkedList<(long Bytes, TaskCompletionSource Granted)> _queue = new(); // reads without memory
+    private readonly LinkedList<WaitingRead> _queue = new(); // reads that wait for memory
     private LogPosition _head;
     private long _bytes;
 
@@ -49,6 +49,8 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
             }
         }
     }
+
+    private TimeSpan EvictionInterval => options.ChangeHoldGrace / 2;
 
     /// <summary>Returns the cached page for a position and holds it for the watcher; null if there is none.</summary>
     public FeedPage? TryHold(ChangeWatcher watcher, ResumeToken since)
@@ -77,14 +79,17 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
     {
         lock (_gate)
         {
-            if (page.Bytes > reserved && !TryReserve(page.Bytes, reserved))
+            if (page.Bytes <= reserved)
+            {
+                _bytes -= reserved - page.Bytes;
+            }
+            else if (!TryReserve(page.Bytes, replaced: reserved))
             {
                 return false;
             }
 
-            _bytes -= page.Bytes > reserved ? 0 : reserved - page.Bytes;
-            LogPosition known = page.Result.Last > page.Result.ReadAt ? page.Result.Last : page.Result.ReadAt;
-            _head = known > _head ? known : _head;
+            AdvanceHead(page.Result.Last);
+            AdvanceHead(page.Result.ReadAt);
             if (page.Bytes > 0)
             {
                 Store(page, watchers);
@@ -117,8 +122,13 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
 
             watcher.Page = null;
             _holders.Remove(watcher.Node);
-            page.ActiveHolders -= watcher.IsEvicted ? 0 : 1;
-            if (--page.Holders == 0)
+            if (!watcher.IsEvicted)
+            {
+                page.ActiveHolders--;
+            }
+
+            page.Holders--;
+            if (page.Holders == 0)
             {
                 Retain(page);
                 ServeQueue();
@@ -129,7 +139,7 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
     /// <summary>Reserves memory. Returns false after a timeout.</summary>
     public async Task<bool> AcquireAsync(long bytes)
     {
-        LinkedListNode<(long Bytes, TaskCompletionSource Granted)> waiting;
+        LinkedListNode<WaitingRead> waiting;
         lock (_gate)
         {
             if (_queue.Count == 0 && TryReserve(bytes))
@@ -137,9 +147,8 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
                 return true;
             }
 
-            waiting = _queue.AddLast(
-                (bytes, new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously))
-            );
+            var granted = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            waiting = _queue.AddLast(new WaitingRead(bytes, granted));
         }
 
         long started = time.GetTimestamp();
@@ -147,13 +156,15 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
         {
             try
             {
-                await waiting.Value.Granted.Task.WaitAsync(EvictSlowest(), time, stopping);
+                EvictSlowest();
+                await waiting.Value.Granted.Task.WaitAsync(EvictionInterval, time, stopping);
                 return true;
             }
             catch (Exception exception) when (exception is TimeoutException or OperationCanceledException)
             {
                 lock (_gate)
                 {
+                    // The read leaves the queue when it gets its memory, which may have happened just now.
                     if (waiting.List is null)
                     {
                         return true;
@@ -166,6 +177,14 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
                     }
                 }
             }
+        }
+    }
+
+    private void AdvanceHead(LogPosition position)
+    {
+        if (position > _head)
+        {
+            _head = position;
         }
     }
 
@@ -189,17 +208,20 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
 
     private void Hold(ChangeWatcher watcher, FeedPage page)
     {
-        if (page.Holders++ == 0 && page.Node.List is not null)
+        bool isRetained = page.Holders == 0 && page.Node.List is not null;
+        if (isRetained)
         {
             _retained.Remove(page.Node);
         }
 
+        page.Holders++;
         page.ActiveHolders++;
         watcher.Page = page;
         watcher.HeldSince = time.GetTimestamp();
         _holders.AddLast(watcher.Node);
     }
 
+    // Keeps a page without holders for a short time if other streams can find it. Otherwise frees its memory.
     private void Retain(FeedPage page)
     {
         page.ReleasedAt = time.GetTimestamp();
@@ -218,7 +240,8 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
         }
     }
 
-    // Needed if no stream is left that would drop expired pages.
+    // Streams drop expired pages when they read. Without this loop, the pages would stay after the last stream has
+    // ended.
     private async Task DropExpiredLaterAsync()
     {
         bool hasPages = true;
@@ -260,7 +283,8 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
             Drop(oldest);
         }
 
-        if (_bytes > replaced && _bytes + bytes - replaced > options.MaxWatchedBytes)
+        bool isAlone = _bytes <= replaced;
+        if (!isAlone && _bytes + bytes - replaced > options.MaxWatchedBytes)
         {
             return false;
         }
@@ -279,8 +303,7 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
     }
 
     // Ends streams that have held a page too long, slowest first, until the first read in the queue will fit.
-    // Returns when to check again.
-    private TimeSpan EvictSlowest()
+    private void EvictSlowest()
     {
         lock (_gate)
         {
@@ -310,7 +333,7 @@ internal sealed class ChangePageCache(ServerOptions options, TimeProvider time, 
                 }
             }
         }
-
-        return options.ChangeHoldGrace / 2;
     }
+
+    private readonly record struct WaitingRead(long Bytes, TaskCompletionSource Granted);
 }

@@ -20,9 +20,13 @@ internal sealed class ChangeSource(
     /// <summary>Advances the position to a change. Returns false if the change is not newer.</summary>
     public bool TryAdvance(ResumeToken change)
     {
-        bool isNewer = change.Position > Position.Position;
-        Position = isNewer ? change : Position;
-        return isNewer;
+        if (change.Position <= Position.Position)
+        {
+            return false;
+        }
+
+        Position = change;
+        return true;
     }
 
     /// <summary>
@@ -35,17 +39,17 @@ internal sealed class ChangeSource(
         try
         {
             FeedPage? page = await feed.ReadAsync(watcher, Position, wait, timeout, cancellationToken);
-            watcher.HasSeenAll = page is null
-                ? watcher.HasSeenAll
-                : page.Result is { Outcome: ChangesOutcome.Page } read
-                    && read.ReadAt != LogPosition.Zero
-                    && read.Through >= read.ReadAt;
+            if (page is not null)
+            {
+                watcher.HasSeenAll = ReachesEndOfLog(page.Result);
+            }
+
             return page;
         }
         catch (OperationCanceledException)
         {
-            var stopped = new ChangesResult(ChangesOutcome.Unavailable, [], "", "the stream has ended");
-            return new FeedPage(new FeedPoint(Position, watcher.Filter), stopped, 0);
+            var stopped = new ChangesResult(ChangesOutcome.Unavailable, Entries: [], Node: "", "the stream has ended");
+            return new FeedPage(new FeedPoint(Position, watcher.Filter), stopped, readAt: 0);
         }
     }
 
@@ -55,11 +59,18 @@ internal sealed class ChangeSource(
     /// <summary>Returns the end of the primary's log, or the maximum position if no primary responds.</summary>
     public async ValueTask<LogPosition> GetEndAsync()
     {
-        ListResult keys = await diststore.ListAsync(new ListQuery("", null, 1), cancellationToken);
+        // Every listing has the position of the log, so the shortest one is enough.
+        ListResult keys = await diststore.ListAsync(
+            new ListQuery(Prefix: "", After: null, Limit: 1),
+            cancellationToken
+        );
         return keys.IsAvailable ? keys.Position : new LogPosition(long.MaxValue, long.MaxValue);
     }
 
     /// <summary>Waits before a retry, or until the stream ends.</summary>
     public async Task PauseAsync(TimeProvider time) =>
         await Task.Delay(RetryPause, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+    private static bool ReachesEndOfLog(ChangesResult result) =>
+        result.Outcome == ChangesOutcome.Page && result.ReadAt != LogPosition.Zero && result.Through >= result.ReadAt;
 }

@@ -31,30 +31,39 @@ internal sealed partial class ChangeStream(
         TimeSpan wait = TimeSpan.Zero;
         while (true)
         {
-            TimeSpan timeout = isLive ? UntilHeartbeat : Timeout.InfiniteTimeSpan;
+            // A live stream must not wait beyond its next heartbeat.
+            TimeSpan timeout = isLive ? TimeUntilHeartbeat() : Timeout.InfiniteTimeSpan;
+            bool isHeartbeatSooner = isLive && timeout < wait;
+            TimeSpan pollWait = isHeartbeatSooner ? timeout : wait;
             long startedAt = time.GetTimestamp();
-            FeedPage? page = await source.ReadAsync(wait < timeout || !isLive ? wait : timeout, timeout);
-            bool isHasty =
-                wait > MinWait
-                && timeout > MinWait
-                && page?.Result.Count == 0
-                && time.GetElapsedTime(startedAt) < MinWait;
+            FeedPage? page = await source.ReadAsync(pollWait, timeout);
+            bool isEmpty = page?.Result.Count == 0;
+            bool returnedEarly = pollWait > MinWait && isEmpty && time.GetElapsedTime(startedAt) < MinWait;
+
             ResumeToken before = source.Position;
             await SendAsync(page);
             source.Release();
-            bool hasMoved = source.Position != before;
-            bool isResponse =
-                page?.Result is { Outcome: ChangesOutcome.Page } result && (hasMoved || result.Count == 0);
-            if (
-                page?.Result.Outcome == ChangesOutcome.Gone
-                || (isResponse && !isLive && (!hasMoved || source.Position.Position >= until))
-            )
+            if (page?.Result.Outcome == ChangesOutcome.Gone)
             {
                 return true;
             }
 
-            // A slow response counts too. Only the time without any response is limited.
-            respondedAt = isResponse ? time.GetTimestamp() : respondedAt;
+            // A page whose changes were all skipped counts as a failed read.
+            bool hasMoved = source.Position != before;
+            bool isPage = page?.Result.Outcome == ChangesOutcome.Page;
+            bool hasSucceeded = isPage && (hasMoved || isEmpty);
+            if (hasSucceeded)
+            {
+                bool isAtEnd = !hasMoved || source.Position.Position >= until;
+                if (!isLive && isAtEnd)
+                {
+                    return true;
+                }
+
+                // A slow response counts too. Only the time without any response is limited.
+                respondedAt = time.GetTimestamp();
+            }
+
             if (
                 cancellationToken.IsCancellationRequested
                 || time.GetElapsedTime(respondedAt) > options.ChangeSourceTimeout
@@ -63,9 +72,11 @@ internal sealed partial class ChangeStream(
                 return isLive;
             }
 
-            if (page is not null && (!isResponse || (isHasty && !hasMoved)))
+            bool hasFailed = page is not null && !hasSucceeded;
+            bool returnedWithoutProgress = returnedEarly && !hasMoved;
+            if (hasFailed || returnedWithoutProgress)
             {
-                // The read failed, or returned at once without progress. Avoid a busy loop.
+                // Otherwise the stream would read in a busy loop.
                 await source.PauseAsync(time);
             }
 
@@ -73,23 +84,29 @@ internal sealed partial class ChangeStream(
         }
     }
 
-    private TimeSpan UntilHeartbeat =>
-        options.ChangeHeartbeat - sink.Silence is var left && left > MinTimeout ? left : MinTimeout;
+    private TimeSpan TimeUntilHeartbeat()
+    {
+        TimeSpan remaining = options.ChangeHeartbeat - sink.TimeSinceFlush;
+        return remaining > MinTimeout ? remaining : MinTimeout;
+    }
 
     private async ValueTask SendAsync(FeedPage? page)
     {
         int sent = 0;
-        FormattedPage? text = page?.Result.Count > 0 ? await page.FormatAsync(format) : null;
-        for (int i = 0; i < text?.Count; i++)
+        if (page is not null && page.Result.Count > 0)
         {
-            if (source.TryAdvance(text.IdOf(i)))
+            FormattedPage changes = await page.FormatAsync(format);
+            for (int i = 0; i < changes.Count; i++)
             {
-                await text.SendAsync(i, sink);
-                sent++;
-            }
-            else
-            {
-                LogNotAscending(text.IdOf(i), source.Position);
+                if (source.TryAdvance(changes.IdOf(i)))
+                {
+                    await changes.SendAsync(i, sink);
+                    sent++;
+                }
+                else
+                {
+                    LogNotAscending(changes.IdOf(i), source.Position);
+                }
             }
         }
 
@@ -100,13 +117,17 @@ internal sealed partial class ChangeStream(
         }
 
         bool isGone = page?.Result.Outcome == ChangesOutcome.Gone;
-        bool isSilent = sent == 0 && sink.Silence >= options.ChangeHeartbeat;
-        if (isGone || isSilent)
+        bool isHeartbeatDue = sent == 0 && sink.TimeSinceFlush >= options.ChangeHeartbeat;
+        if (isGone)
         {
-            await sink.WriteAsync(isGone ? format.Gone : format.Heartbeat(source.Position));
+            await sink.WriteAsync(format.Gone);
+        }
+        else if (isHeartbeatDue)
+        {
+            await sink.WriteAsync(format.Heartbeat(source.Position));
         }
 
-        if (isGone || isSilent || sent > 0)
+        if (isGone || isHeartbeatDue || sent > 0)
         {
             await sink.FlushAsync();
         }

@@ -18,10 +18,10 @@ internal sealed class ChangeWatcher
     /// <summary>The changes that the stream shows.</summary>
     public ChangeFilter Filter { get; }
 
-    /// <summary>Whether the last read scanned the whole log. Used only by the stream, without the lock.</summary>
+    /// <summary>True if the last read scanned the whole log. Used only by the stream, without the lock.</summary>
     public bool HasSeenAll { get; set; }
 
-    /// <summary>The node in the cache's list of holders.</summary>
+    /// <summary>The entry of this watcher in the cache's linked list of holders.</summary>
     public LinkedListNode<ChangeWatcher> Node { get; }
 
     /// <summary>The page that the stream holds.</summary>
@@ -30,15 +30,15 @@ internal sealed class ChangeWatcher
     /// <summary>The timestamp at which the stream received <see cref="Page"/>.</summary>
     public long HeldSince { get; set; }
 
-    /// <summary>Whether the stream was ended to free memory for others. Any thread can read it.</summary>
+    /// <summary>True if the stream was ended to free memory for others. Any thread can read it.</summary>
     public bool IsEvicted { get; private set; }
 
     public void Evict()
     {
         IsEvicted = true;
 
-        // Asynchronous, so that no callback runs under the lock. The stream releases its page before it disposes the
-        // source, so the source is not disposed here.
+        // Cancels on another thread, so that no callback runs under the lock. The token source cannot be disposed yet,
+        // because the stream releases its page first.
         _ = _ended.CancelAsync();
     }
 }

@@ -7,8 +7,11 @@ namespace Diststore.Server.Http.Changes;
 /// <summary>A result of the store, shared by all streams that read the same changes.</summary>
 internal sealed class FeedPage
 {
-    // A formatted change without its key, media type and value.
+    // The size of a formatted change without its key, media type and value.
     private const int FormatOverheadBytes = 256;
+
+    // Server-sent events and lines of JSON.
+    private const int FormatCount = 2;
 
     private readonly Lock _gate = new();
     private TaskCompletionSource<FormattedPage>? _events; // guarded by _gate
@@ -36,10 +39,10 @@ internal sealed class FeedPage
     /// <summary>The maximum memory of the page, in bytes: the entries and both formats.</summary>
     public long Bytes { get; }
 
-    /// <summary>The node in the cache's list of released pages.</summary>
+    /// <summary>The entry of this page in the cache's linked list of released pages.</summary>
     public LinkedListNode<FeedPage> Node { get; }
 
-    /// <summary>Whether the page moves a stream forward.</summary>
+    /// <summary>True if the page moves a stream forward.</summary>
     public bool AdvancesPosition => Result.Through > From.Since.Position || Result.Last > From.Since.Position;
 
     /// <summary>The number of streams that hold the page. Guarded by the cache's lock.</summary>
@@ -57,17 +60,22 @@ internal sealed class FeedPage
         TaskCompletionSource<FormattedPage> formatted;
         lock (_gate)
         {
-            ref TaskCompletionSource<FormattedPage>? slot = ref (
-                format == ChangeFormat.Events ? ref _events : ref _lines
-            );
-            if (slot is not null)
+            bool isEvents = format == ChangeFormat.Events;
+            TaskCompletionSource<FormattedPage>? earlier = isEvents ? _events : _lines;
+            if (earlier is not null)
             {
-                return slot.Task;
+                return earlier.Task;
             }
 
-            slot = formatted = new TaskCompletionSource<FormattedPage>(
-                TaskCreationOptions.RunContinuationsAsynchronously
-            );
+            formatted = new TaskCompletionSource<FormattedPage>(TaskCreationOptions.RunContinuationsAsynchronously);
+            if (isEvents)
+            {
+                _events = formatted;
+            }
+            else
+            {
+                _lines = formatted;
+            }
         }
 
         try
@@ -87,19 +95,25 @@ internal sealed class FeedPage
         long bytes = 0;
         foreach (Entry entry in result.Entries)
         {
-            bytes += entry.SizeBytes + (2 * FormattedBytes(entry.Key, entry.ContentType, entry.Value?.Length ?? 0));
+            long formattedBytes = FormattedBytes(entry.Key, entry.ContentType, entry.Value?.Length ?? 0);
+            bytes += entry.SizeBytes + (FormatCount * formattedBytes);
         }
 
         foreach (EntryHead head in result.Heads ?? [])
         {
-            bytes += head.SizeBytes + (2 * FormattedBytes(head.Key, head.ContentType, 0));
+            long formattedBytes = FormattedBytes(head.Key, head.ContentType, valueBytes: 0);
+            bytes += head.SizeBytes + (FormatCount * formattedBytes);
         }
 
         return bytes;
     }
 
-    private static long FormattedBytes(string key, string? contentType, int valueBytes) =>
-        FormatOverheadBytes + (3L * key.Length) + (contentType?.Length ?? 0) + (valueBytes * 4L / 3);
+    private static long FormattedBytes(string key, string? contentType, int valueBytes)
+    {
+        long maxKeyBytes = 3L * key.Length; // as UTF-8
+        long base64Bytes = valueBytes * 4L / 3;
+        return FormatOverheadBytes + maxKeyBytes + (contentType?.Length ?? 0) + base64Bytes;
+    }
 }
 
 /// <summary>The position and the filter of a read.</summary>
@@ -108,8 +122,8 @@ internal readonly record struct FeedPoint(ResumeToken Since, ChangeFilter Filter
 /// <summary>The formatted changes of a page.</summary>
 internal sealed class FormattedPage
 {
-    private readonly Chunks _text = new();
-    private readonly (ResumeToken Token, long End)[] _changes;
+    private readonly ChunkedBuffer _text = new();
+    private readonly (ResumeToken Token, long End)[] _changes; // End is the offset in _text after the change
 
     private FormattedPage(int count) => _changes = new (ResumeToken, long)[count];
 
@@ -121,9 +135,11 @@ internal sealed class FormattedPage
         var page = new FormattedPage(result.Count);
         for (int i = 0; i < result.Count; i++)
         {
+            // A result without values has heads instead of entries.
             EntryHead head = result.Heads?[i] ?? EntryHead.Of(result.Entries[i]);
+            byte[]? value = result.Heads is null ? result.Entries[i].Value : null;
             ResumeToken token = result.TokenAt(head.Version);
-            format.Write(page._text, head, result.Heads is null ? result.Entries[i].Value : null, token);
+            format.Write(page._text, head, value, token);
             page._changes[i] = (token, page._text.Length);
         }
 
@@ -138,15 +154,15 @@ internal sealed class FormattedPage
         long at = index == 0 ? 0 : _changes[index - 1].End;
         while (at < _changes[index].End)
         {
-            ReadOnlyMemory<byte> chunk = _text.From(at, _changes[index].End);
+            ReadOnlyMemory<byte> chunk = _text.Slice(at, _changes[index].End);
             await sink.WriteAsync(chunk);
             at += chunk.Length;
         }
     }
 }
 
-/// <summary>A buffer of chunks that are too small for the large object heap.</summary>
-internal sealed class Chunks : IBufferWriter<byte>
+/// <summary>A buffer that grows in chunks, each small enough to stay out of the large object heap.</summary>
+internal sealed class ChunkedBuffer : IBufferWriter<byte>
 {
     /// <summary>The maximum length of a chunk and of a size hint.</summary>
     public const int MaxChunkBytes = 64 * 1024;
@@ -154,40 +170,59 @@ internal sealed class Chunks : IBufferWriter<byte>
     private const int FirstChunkBytes = 1024;
 
     private readonly List<(long Start, byte[] Bytes)> _chunks = [];
-    private int _used; // of the last chunk
+    private int _usedInLast; // bytes
 
-    public long Length => _chunks.Count == 0 ? 0 : _chunks[^1].Start + _used;
+    public long Length => _chunks.Count == 0 ? 0 : _chunks[^1].Start + _usedInLast;
 
-    public void Advance(int count) => _used += count;
+    public void Advance(int count) => _usedInLast += count;
 
     public Span<byte> GetSpan(int sizeHint = 0) => GetMemory(sizeHint).Span;
 
     public Memory<byte> GetMemory(int sizeHint = 0)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan(sizeHint, MaxChunkBytes);
-        if (_chunks.Count == 0 || _chunks[^1].Bytes.Length - _used < Math.Max(sizeHint, 1))
+        int freeBytes = _chunks.Count == 0 ? 0 : _chunks[^1].Bytes.Length - _usedInLast;
+        if (freeBytes < Math.Max(sizeHint, 1))
         {
             long length = Length;
             long size = Math.Clamp(length, Math.Max(sizeHint, FirstChunkBytes), MaxChunkBytes);
             _chunks.Add((length, new byte[size]));
-            _used = 0;
+            _usedInLast = 0;
         }
 
-        return _chunks[^1].Bytes.AsMemory(_used);
+        return _chunks[^1].Bytes.AsMemory(_usedInLast);
     }
 
-    /// <summary>Returns the bytes from <paramref name="at"/> to the end of their chunk, at most to an end.</summary>
-    public ReadOnlyMemory<byte> From(long at, long end)
+    /// <summary>
+    /// Returns the bytes between two offsets. Returns fewer if the chunk of the first byte ends earlier.
+    /// </summary>
+    public ReadOnlyMemory<byte> Slice(long start, long end)
     {
-        int low = 0,
-            high = _chunks.Count - 1;
+        int index = IndexOfChunkAt(start);
+        (long chunkStart, byte[] bytes) = _chunks[index];
+        bool isLast = index == _chunks.Count - 1;
+        long stop = isLast ? end : Math.Min(end, _chunks[index + 1].Start);
+        return bytes.AsMemory((int)(start - chunkStart), (int)(stop - start));
+    }
+
+    // A binary search for the last chunk that starts at or before the offset.
+    private int IndexOfChunkAt(long offset)
+    {
+        int low = 0;
+        int high = _chunks.Count - 1;
         while (low < high)
         {
             int middle = (low + high + 1) / 2;
-            (low, high) = _chunks[middle].Start <= at ? (middle, high) : (low, middle - 1);
+            if (_chunks[middle].Start <= offset)
+            {
+                low = middle;
+            }
+            else
+            {
+                high = middle - 1;
+            }
         }
 
-        long stop = Math.Min(end, low + 1 < _chunks.Count ? _chunks[low + 1].Start : end);
-        return _chunks[low].Bytes.AsMemory((int)(at - _chunks[low].Start), (int)(stop - at));
+        return low;
     }
 }

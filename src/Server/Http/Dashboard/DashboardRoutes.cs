@@ -9,51 +9,57 @@ using Microsoft.Extensions.FileProviders;
 namespace Diststore.Server.Http.Dashboard;
 
 /// <summary>
-/// The page at <c>/ui/</c>. Its files are in this assembly and hold nothing secret, so they need no token.
+/// The dashboard at <c>/ui/</c>. Its files are in this assembly and hold nothing secret, so they need no token.
 /// </summary>
 internal static class DashboardRoutes
 {
     private const string Root = "/ui";
-    private const string Policy =
+    private const string ContentSecurityPolicy =
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob:; "
         + "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-    /// <summary>Returns a handler that sends the files of the page.</summary>
+    /// <summary>Returns a handler that sends the files of the dashboard.</summary>
     public static RequestDelegate CreateFileServer(IEndpointRouteBuilder routes)
     {
         var options = new FileServerOptions
         {
             RequestPath = Root,
-            FileProvider = new EmbeddedFileProvider(typeof(DashboardRoutes).Assembly, baseNamespace: "page"),
+            FileProvider = new EmbeddedFileProvider(typeof(DashboardRoutes).Assembly, baseNamespace: "dashboard"),
         };
         options.StaticFileOptions.OnPrepareResponse = SetHeaders;
 
         IApplicationBuilder files = routes.CreateApplicationBuilder();
-        files.Use(
-            static (context, next) =>
-            {
-                // The links of the page need the final slash. The file server would redirect to an absolute URL, which
-                // is wrong behind a proxy.
-                if (context.Request.Path == Root)
-                {
-                    return RedirectAsync(context);
-                }
-
-                // The file server ignores a request that has an endpoint.
-                context.SetEndpoint(null);
-                return next(context);
-            }
-        );
+        files.Use(PrepareRequestAsync);
         files.UseFileServer(options);
-        files.Run(static context => NotFoundAsync(context, "the page has no such file"));
+        files.Run(static context => NotFoundAsync(context, "the dashboard has no such file"));
         return files.Build();
     }
 
-    /// <summary>Leads a browser from <c>/</c> to the page. Other clients get 404.</summary>
-    public static Task RedirectBrowserAsync(HttpContext context) =>
-        context.Request.Headers.Accept.ToString().Contains(MediaTypeNames.Text.Html, StringComparison.OrdinalIgnoreCase)
-            ? RedirectAsync(context)
-            : NotFoundAsync(context, "the page for browsers is at /ui/; /openapi/v1.json lists all routes");
+    /// <summary>Redirects a browser from <c>/</c> to the dashboard. Other clients get 404.</summary>
+    public static Task RedirectBrowserAsync(HttpContext context)
+    {
+        string accept = context.Request.Headers.Accept.ToString();
+        if (accept.Contains(MediaTypeNames.Text.Html, StringComparison.OrdinalIgnoreCase))
+        {
+            return RedirectAsync(context);
+        }
+
+        return NotFoundAsync(context, "the dashboard for browsers is at /ui/; /openapi/v1.json lists all routes");
+    }
+
+    private static Task PrepareRequestAsync(HttpContext context, RequestDelegate next)
+    {
+        // The links of the dashboard need the final slash. The file server would redirect to an absolute URL, which is
+        // wrong behind a proxy.
+        if (context.Request.Path == Root)
+        {
+            return RedirectAsync(context);
+        }
+
+        // The file server ignores a request that has an endpoint.
+        context.SetEndpoint(null);
+        return next(context);
+    }
 
     private static Task RedirectAsync(HttpContext context)
     {
@@ -68,7 +74,7 @@ internal static class DashboardRoutes
     {
         IHeaderDictionary headers = file.Context.Response.Headers;
         headers.CacheControl = "no-cache";
-        headers.ContentSecurityPolicy = Policy;
+        headers.ContentSecurityPolicy = ContentSecurityPolicy;
         headers.XContentTypeOptions = KnownHeaders.NoSniff;
         headers["Referrer-Policy"] = "no-referrer";
         headers[KnownHeaders.ResourcePolicy] = KnownHeaders.SameOrigin;

@@ -13,33 +13,37 @@ internal sealed class BackupRoutes(INodeAccess nodes, IClusterEvents events)
     // A slower client is disconnected. Otherwise the master would hold its snapshot forever.
     private static readonly TimeSpan ClientTimeout = TimeSpan.FromSeconds(20);
 
-    public Task InvokeAsync(HttpContext context, RequestTarget target) =>
-        target.TryGetNoParameters(out string? problem)
-            ? StreamAsync(context)
-            : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
-
-    private async Task StreamAsync(HttpContext context)
+    public Task InvokeAsync(HttpContext context, RequestTarget target)
     {
-        // Not cancelled with the request: only a caller with the backup's id can end the backup.
+        if (!target.HasNoParameters(out string? problem))
+        {
+            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        }
+
+        return BackUpAsync(context);
+    }
+
+    private async Task BackUpAsync(HttpContext context)
+    {
+        // This call is not cancelled with the request. Otherwise the backup's id, which is needed to end it, could be
+        // lost.
         BackupStart start = await nodes.StartBackupAsync();
         if (start.Outcome != BackupOutcome.Started)
         {
-            (string type, string detail) =
-                start.Outcome == BackupOutcome.Busy
-                    ? (ProblemType.Busy, "too many backups are running; try again later")
-                    : (ProblemType.NotKnown, "no in-sync master responds");
-            var problem = new ApiProblem(StatusCodes.Status503ServiceUnavailable, type, detail, Node: start.Node);
-            await Problems.WriteAsync(context, problem);
+            bool isBusy = start.Outcome == BackupOutcome.Busy;
+            string type = isBusy ? ProblemType.Busy : ProblemType.NotKnown;
+            string detail = isBusy ? "too many backups are running; try again later" : "no in-sync master responds";
+            await ResponseWriter.WriteUnavailableAsync(context, type, detail, start.Node);
             return;
         }
 
         try
         {
-            if (await StreamAsync(context, start))
+            bool isComplete = await StreamAsync(context, start);
+            if (isComplete)
             {
-                await events.ReportAsync(
-                    new OperatorRequest(OperatorAction.Backup, start.Node, TokenPrincipal.NameOf(context))
-                );
+                var request = new OperatorRequest(OperatorAction.Backup, start.Node, TokenPrincipal.NameOf(context));
+                await events.ReportAsync(request);
             }
         }
         finally
@@ -52,14 +56,16 @@ internal sealed class BackupRoutes(INodeAccess nodes, IClusterEvents events)
     private async Task<bool> StreamAsync(HttpContext context, BackupStart start)
     {
         context.Response.ContentType = "application/octet-stream";
-        ResponseWriter.SetValueHeaders(context.Response.Headers);
+        ResponseWriter.SetSandboxHeaders(context.Response.Headers);
         context.Response.Headers.ContentDisposition = "attachment; filename=\"diststore.backup\"";
         NodeHeaders.Set(context.Response.Headers, start.Node);
-        while (await nodes.ReadBackupAsync(start.Node, start.Id, context.RequestAborted) is { Bytes: var bytes })
+        while (await nodes.ReadBackupAsync(start.Node, start.Id, context.RequestAborted) is { } part)
         {
+            byte[]? bytes = part.Bytes;
             if (bytes is null)
             {
-                // The status was sent already. The client sees a broken connection and an incomplete file.
+                // The backup has failed, but the status may have been sent. The client sees a broken connection
+                // instead.
                 context.Abort();
                 return false;
             }
@@ -71,10 +77,8 @@ internal sealed class BackupRoutes(INodeAccess nodes, IClusterEvents events)
 
             try
             {
-                await context
-                    .Response.Body.WriteAsync(bytes, context.RequestAborted)
-                    .AsTask()
-                    .WaitAsync(ClientTimeout, context.RequestAborted);
+                Task write = context.Response.Body.WriteAsync(bytes, context.RequestAborted).AsTask();
+                await write.WaitAsync(ClientTimeout, context.RequestAborted);
             }
             catch (TimeoutException)
             {

@@ -31,38 +31,57 @@ internal sealed partial class ChangeRoutes(
 
     private readonly ChangeFeed _feed = new(diststore, options, time, lifetime.ApplicationStopping);
 
-    private int _open; // running streams; interlocked
+    private int _openStreams; // interlocked
 
     public Task InvokeAsync(HttpContext context, RequestTarget target)
     {
-        HttpRequest request = context.Request;
-        Span<string?> values = [null, null, null, null, null];
+        Span<string?> parameters = [null, null, null, null, null];
+        if (!target.TryGetParameters(["since", "live", "prefix", "key", "values"], parameters, out string? problem))
+        {
+            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        }
+
+        string? sinceText = parameters[0];
+        string? live = parameters[1];
+        string? prefix = parameters[2];
+        string? key = parameters[3];
+        string? values = parameters[4];
         if (
-            !target.TryGetParameters(["since", "live", "prefix", "key", "values"], values, out string? problem)
-            || !TryGetSince(request, values[0], out ResumeToken since, out problem)
-            || !TryGetFilter(values[2], values[3], values[4], out ChangeFilter filter, out problem)
+            !TryGetSince(context.Request, sinceText, out ResumeToken since, out problem)
+            || !TryGetFilter(prefix, key, values, out ChangeFilter filter, out problem)
         )
         {
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
 
-        if (values[1] is not (null or "true" or "false"))
+        if (live is not (null or "true" or "false"))
         {
             return Problems.WriteAsync(context, ApiProblem.BadRequest("the parameter live takes true or false"));
         }
 
-        return Narrow(context, ref filter) is { } denied
-            ? Problems.WriteAsync(context, denied)
-            : InvokeAsync(context, since, filter, isLive: values[1] != "false");
+        if (NarrowToTokenPrefix(context, ref filter) is { } denied)
+        {
+            return Problems.WriteAsync(context, denied);
+        }
+
+        return ServeWithinLimitsAsync(context, since, filter, isLive: live != "false");
     }
 
-    private static ApiProblem? Narrow(HttpContext context, ref ChangeFilter filter)
+    // Returns the error if the request's token cannot read any key of the filter, or null.
+    private static ApiProblem? NarrowToTokenPrefix(HttpContext context, ref ChangeFilter filter)
     {
-        string text = filter.Text ?? "";
-        ApiProblem? denied = filter.IsKey
-            ? RequestAccess.ProblemWithReads(context, [text])
-            : RequestAccess.Narrow(context, ref text);
-        filter = text.Length > 0 ? filter with { Text = text } : filter;
+        if (filter.IsKey)
+        {
+            return RequestAccess.ProblemWithReads(context, [filter.Text ?? ""]);
+        }
+
+        string prefix = filter.Text ?? "";
+        ApiProblem? denied = RequestAccess.Narrow(context, ref prefix);
+        if (prefix.Length > 0)
+        {
+            filter = filter with { Text = prefix };
+        }
+
         return denied;
     }
 
@@ -74,15 +93,22 @@ internal sealed partial class ChangeRoutes(
         [NotNullWhen(false)] out string? problem
     )
     {
-        filter = (key is null ? ChangeFilter.OfPrefix(prefix ?? "") : ChangeFilter.OfKey(key)) with
+        filter = key is null ? ChangeFilter.OfPrefix(prefix ?? "") : ChangeFilter.OfKey(key);
+        filter = filter with { OmitsValues = values == "false" };
+        problem = null;
+        if (prefix is not null && key is not null)
         {
-            OmitsValues = values == "false",
-        };
-        problem =
-            prefix is not null && key is not null ? "the parameters prefix and key do not go together"
-            : key is "" ? "the parameter key is empty; omit it to watch all keys"
-            : values is not (null or "true" or "false") ? "the parameter values takes true or false"
-            : null;
+            problem = "the parameters prefix and key do not go together";
+        }
+        else if (key is "")
+        {
+            problem = "the parameter key is empty; omit it to watch all keys";
+        }
+        else if (values is not (null or "true" or "false"))
+        {
+            problem = "the parameter values takes true or false";
+        }
+
         return problem is null;
     }
 
@@ -94,24 +120,32 @@ internal sealed partial class ChangeRoutes(
         [NotNullWhen(false)] out string? problem
     )
     {
-        string? resumed =
-            request.Headers.TryGetValue(LastEventId, out var header) && header.ToString() is { Length: > 0 } id
-                ? id
-                : null;
-        since = ResumeToken.Start;
-        problem =
-            (resumed ?? parameter) is null or "" or "0" || ResumeToken.TryParse((resumed ?? parameter)!, out since)
-                ? null
-                : $"{(resumed is null ? "the parameter since" : LastEventId)} takes the id of a change, like 3-141";
-        return problem is null;
+        string header = request.Headers[LastEventId].ToString();
+        bool hasHeader = header.Length > 0;
+        string? text = hasHeader ? header : parameter;
+        problem = null;
+        if (text is null or "" or "0")
+        {
+            since = ResumeToken.Start;
+            return true;
+        }
+
+        if (ResumeToken.TryParse(text, out since))
+        {
+            return true;
+        }
+
+        string name = hasHeader ? LastEventId : "the parameter since";
+        problem = $"{name} takes the id of a change, like 3-141";
+        return false;
     }
 
-    private async Task InvokeAsync(HttpContext context, ResumeToken since, ChangeFilter filter, bool isLive)
+    private async Task ServeWithinLimitsAsync(HttpContext context, ResumeToken since, ChangeFilter filter, bool isLive)
     {
-        if (Interlocked.Increment(ref _open) > options.MaxChangeStreams)
+        if (Interlocked.Increment(ref _openStreams) > options.MaxChangeStreams)
         {
-            Interlocked.Decrement(ref _open);
-            await ResponseWriter.WriteUnavailable(
+            Interlocked.Decrement(ref _openStreams);
+            await ResponseWriter.WriteUnavailableAsync(
                 context,
                 ProblemType.Busy,
                 $"this process already serves {options.MaxChangeStreams} streams of changes"
@@ -121,29 +155,29 @@ internal sealed partial class ChangeRoutes(
 
         if (!connections.TryAddSubscriber())
         {
-            Interlocked.Decrement(ref _open);
-            string why = $"this process already serves {connections.MaxSubscribers} watchers and subscribers";
-            await ResponseWriter.WriteUnavailable(context, ProblemType.Busy, why);
+            Interlocked.Decrement(ref _openStreams);
+            string detail = $"this process already serves {connections.MaxSubscribers} watchers and subscribers";
+            await ResponseWriter.WriteUnavailableAsync(context, ProblemType.Busy, detail);
             return;
         }
 
         try
         {
-            await ServeAsync(context, since, filter, isLive);
+            await WatchAsync(context, since, filter, isLive);
         }
         catch (OperationCanceledException)
         {
-            // The client disconnected, or this process is stopping. A response that has started is aborted.
-            await ResponseWriter.WriteUnavailable(context, ProblemType.NotKnown, "this process is stopping");
+            // The client disconnected, or this process is stopping. If the response has started, this call aborts it.
+            await ResponseWriter.WriteUnavailableAsync(context, ProblemType.NotKnown, "this process is stopping");
         }
         finally
         {
             connections.RemoveSubscriber();
-            Interlocked.Decrement(ref _open);
+            Interlocked.Decrement(ref _openStreams);
         }
     }
 
-    private async Task ServeAsync(HttpContext context, ResumeToken since, ChangeFilter filter, bool isLive)
+    private async Task WatchAsync(HttpContext context, ResumeToken since, ChangeFilter filter, bool isLive)
     {
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(
             context.RequestAborted,
@@ -152,12 +186,8 @@ internal sealed partial class ChangeRoutes(
         var watcher = new ChangeWatcher(ended, filter);
         try
         {
-            await ServeAsync(
-                context,
-                new ChangeSource(diststore, _feed, watcher, since, ended.Token),
-                isLive,
-                ended.Token
-            );
+            var source = new ChangeSource(diststore, _feed, watcher, since, ended.Token);
+            await RespondAsync(context, source, isLive, ended.Token);
         }
         finally
         {
@@ -174,7 +204,7 @@ internal sealed partial class ChangeRoutes(
         }
     }
 
-    private async Task ServeAsync(
+    private async Task RespondAsync(
         HttpContext context,
         ChangeSource source,
         bool isLive,
@@ -182,36 +212,40 @@ internal sealed partial class ChangeRoutes(
     )
     {
         // The first page decides the status. The stream reads it again from the cache.
-        ChangesResult first = (await source.ReadAsync(TimeSpan.Zero, Timeout.InfiniteTimeSpan))!.Result;
+        FeedPage? firstPage = await source.ReadAsync(wait: TimeSpan.Zero, Timeout.InfiniteTimeSpan);
+        ChangesResult first = firstPage!.Result;
         source.Release();
-        await (
-            first.Outcome switch
-            {
-                ChangesOutcome.Gone => Problems.WriteAsync(
-                    context,
-                    new ApiProblem(
-                        StatusCodes.Status410Gone,
-                        ProblemType.Gone,
-                        first.Detail ?? "the position is too old or belongs to another history; list the keys again",
-                        Node: first.Node
-                    )
-                ),
-                ChangesOutcome.Unavailable => ResponseWriter.WriteUnavailable(
-                    context,
-                    ProblemType.NotKnown,
-                    first.Detail ?? "no primary responds",
-                    first.Node
-                ),
-                ChangesOutcome.Busy => ResponseWriter.WriteUnavailable(
-                    context,
-                    ProblemType.Busy,
-                    first.Detail ?? "too many reads of changes are running",
-                    first.Node
-                ),
-                _ => StreamAsync(context, source, first.Node, isLive, cancellationToken),
-            }
-        );
+        if (ToProblem(first) is { } problem)
+        {
+            await Problems.WriteAsync(context, problem);
+            return;
+        }
+
+        await StreamAsync(context, source, first.Node, isLive, cancellationToken);
     }
+
+    // Returns null if the read has succeeded.
+    private static ApiProblem? ToProblem(ChangesResult result) =>
+        result.Outcome switch
+        {
+            ChangesOutcome.Gone => new ApiProblem(
+                StatusCodes.Status410Gone,
+                ProblemType.Gone,
+                result.Detail ?? "the position is too old or belongs to another history; list the keys again",
+                Node: result.Node
+            ),
+            ChangesOutcome.Unavailable => ApiProblem.Unavailable(
+                ProblemType.NotKnown,
+                result.Detail ?? "no primary responds",
+                result.Node
+            ),
+            ChangesOutcome.Busy => ApiProblem.Unavailable(
+                ProblemType.Busy,
+                result.Detail ?? "too many reads of changes are running",
+                result.Node
+            ),
+            _ => null,
+        };
 
     private async Task StreamAsync(
         HttpContext context,
@@ -235,7 +269,9 @@ internal sealed partial class ChangeRoutes(
             // Send the headers now, even if no change follows.
             await sink.FlushAsync();
             LogPosition? until = isLive ? null : await source.GetEndAsync();
-            if (!await new ChangeStream(source, format, sink, options, time, logger).RunAsync(until, cancellationToken))
+            var stream = new ChangeStream(source, format, sink, options, time, logger);
+            bool isComplete = await stream.RunAsync(until, cancellationToken);
+            if (!isComplete)
             {
                 // A clean end would mean that the client has all changes.
                 context.Abort();
@@ -258,7 +294,8 @@ internal sealed partial class ChangeRoutes(
     [LoggerMessage(
         1001,
         LogLevel.Warning,
-        "Disconnected the watcher {Address}:{Port}: it read nothing for {Seconds} s. It started after {Since} and reached about {Position}."
+        "Disconnected the watcher {Address}:{Port}: it read nothing for {Seconds} s. "
+            + "It started after {Since} and reached about {Position}."
     )]
     private partial void LogTooSlow(
         IPAddress? address,
@@ -271,7 +308,8 @@ internal sealed partial class ChangeRoutes(
     [LoggerMessage(
         1003,
         LogLevel.Warning,
-        "Disconnected the watcher {Address}:{Port}: it held a page for over {Seconds} s while others waited for memory. It started after {Since}."
+        "Disconnected the watcher {Address}:{Port}: it held a page for over {Seconds} s "
+            + "while others waited for memory. It started after {Since}."
     )]
     private partial void LogEvicted(IPAddress? address, int port, double seconds, ResumeToken since);
 }

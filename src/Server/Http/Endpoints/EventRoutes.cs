@@ -14,21 +14,32 @@ internal sealed class EventRoutes(IClusterEvents events)
     public Task InvokeAsync(HttpContext context, RequestTarget target)
     {
         Span<string?> parameters = [null];
-        int limit = DefaultLimit;
-        return
-            target.TryGetParameters(["limit"], parameters, out string? problem)
-            && (problem = LimitParameter.Apply(parameters[0], IClusterEvents.MaxEvents, ref limit)) is null
-            ? ShowAsync(context, limit)
-            : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        if (
+            !target.TryGetParameters(["limit"], parameters, out string? problem)
+            || !LimitParameter.TryParse(
+                parameters[0],
+                DefaultLimit,
+                IClusterEvents.MaxEvents,
+                out int limit,
+                out problem
+            )
+        )
+        {
+            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        }
+
+        return ShowAsync(context, limit);
     }
 
     private async Task ShowAsync(HttpContext context, int limit)
     {
         EventList latest = await events.GetEventsAsync(limit, context.RequestAborted);
-        await (
-            latest.Node.Length == 0
-                ? ResponseWriter.WriteUnavailable(context, ProblemType.NotKnown, "no node responds")
-                : ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, JsonText.Of(latest), latest.Node)
-        );
+        if (latest.Node.Length == 0)
+        {
+            await ResponseWriter.WriteUnavailableAsync(context, ProblemType.NotKnown, "no node responds");
+            return;
+        }
+
+        await ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, JsonText.Serialize(latest), latest.Node);
     }
 }

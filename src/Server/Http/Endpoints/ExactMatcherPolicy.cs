@@ -22,18 +22,10 @@ internal sealed class ExactMatcherPolicy(EndpointDataSource source) : MatcherPol
     public override int Order => 0;
 
     // All routes but the fallback, which has no methods.
-    private RouteEndpoint[] Routes =>
-        field ??= [.. source.Endpoints.OfType<RouteEndpoint>().Where(static route => MethodsOf(route).Count > 0)];
+    private RouteEndpoint[] Routes => field ??= FindRoutes();
 
-    private HashSet<string> FirstSegments =>
-        field ??= new HashSet<string>(
-            Routes
-                .Select(PatternOf)
-                .Where(static pattern => pattern != RootKeyPattern)
-                .Select(static pattern => pattern.Split('/')[1])
-                .Concat(ReservedForLaterRoutes),
-            StringComparer.OrdinalIgnoreCase
-        );
+    // The first segments of paths that cannot be keys of POST /{key}.
+    private HashSet<string> ReservedSegments => field ??= FindReservedSegments();
 
     /// <inheritdoc/>
     public bool AppliesToEndpoints(IReadOnlyList<Endpoint> endpoints) => true;
@@ -43,7 +35,7 @@ internal sealed class ExactMatcherPolicy(EndpointDataSource source) : MatcherPol
     {
         HttpRequest request = httpContext.Request;
 
-        // The best candidate comes first.
+        // The candidates are sorted, the best first. Reject them until one matches exactly.
         for (int index = 0; index < candidates.Count; index++)
         {
             if (candidates.IsValidCandidate(index) && Serves((RouteEndpoint)candidates[index].Endpoint, request))
@@ -61,15 +53,16 @@ internal sealed class ExactMatcherPolicy(EndpointDataSource source) : MatcherPol
     public Task RefuseAsync(HttpContext context)
     {
         HttpRequest request = context.Request;
-        string[] allowed =
-        [
-            .. Routes
-                .Where(route => HasPath(route, request.Path.Value!))
-                .Where(route => !request.IsRead() || PatternOf(route) != RootKeyPattern) // an unknown path is not found
-                .SelectMany(MethodsOf)
-                .Distinct(),
-        ];
-        return Problems.WriteAsync(context, allowed.Length == 0 ? ApiProblem.NoRoute : ApiProblem.Method(allowed));
+        IEnumerable<RouteEndpoint> routes = Routes.Where(route => HasPath(route, request.Path.Value!));
+        if (request.IsRead())
+        {
+            // POST /{key} matches nearly every path, but a read of an unknown path must return 404 and not 405.
+            routes = routes.Where(static route => PatternOf(route) != RootKeyPattern);
+        }
+
+        string[] allowed = [.. routes.SelectMany(MethodsOf).Distinct()];
+        ApiProblem problem = allowed.Length == 0 ? ApiProblem.NoRoute : ApiProblem.MethodNotAllowed(allowed);
+        return Problems.WriteAsync(context, problem);
     }
 
     private static string PatternOf(RouteEndpoint route) => route.RoutePattern.RawText!;
@@ -77,11 +70,34 @@ internal sealed class ExactMatcherPolicy(EndpointDataSource source) : MatcherPol
     private static IReadOnlyList<string> MethodsOf(RouteEndpoint route) =>
         route.Metadata.GetMetadata<IHttpMethodMetadata>()?.HttpMethods ?? [];
 
+    private RouteEndpoint[] FindRoutes() =>
+        [.. source.Endpoints.OfType<RouteEndpoint>().Where(static route => MethodsOf(route).Count > 0)];
+
+    private HashSet<string> FindReservedSegments()
+    {
+        var segments = new HashSet<string>(ReservedForLaterRoutes, StringComparer.OrdinalIgnoreCase);
+        foreach (string pattern in Routes.Select(PatternOf))
+        {
+            if (pattern != RootKeyPattern)
+            {
+                // A pattern starts with a slash, so its first segment has the index 1.
+                segments.Add(pattern.Split('/')[1]);
+            }
+        }
+
+        return segments;
+    }
+
     private bool Serves(RouteEndpoint route, HttpRequest request)
     {
         IReadOnlyList<string> methods = MethodsOf(route);
         bool isFallback = methods.Count == 0;
-        return isFallback || (methods.Contains(request.Method) && HasPath(route, request.Path.Value!));
+        if (isFallback)
+        {
+            return true;
+        }
+
+        return methods.Contains(request.Method) && HasPath(route, request.Path.Value!);
     }
 
     private bool HasPath(RouteEndpoint route, string path)
@@ -104,7 +120,8 @@ internal sealed class ExactMatcherPolicy(EndpointDataSource source) : MatcherPol
         }
 
         // "/get" is "/get/" with an empty key, but "/v1/kv" is a route of its own.
-        return path == pattern[..(keyStart - 1)] && !Routes.Select(PatternOf).Contains(path);
+        string patternBeforeSlash = pattern[..(keyStart - 1)];
+        return path == patternBeforeSlash && !Routes.Select(PatternOf).Contains(path);
     }
 
     // Compares the first segment as a lenient server would read it: decoded, in any case, after "//", "." and "..".
@@ -113,7 +130,7 @@ internal sealed class ExactMatcherPolicy(EndpointDataSource source) : MatcherPol
     {
         if (!PercentDecoder.TryDecode(path.AsSpan(1), plusIsSpace: false, "the key", out string key, out _))
         {
-            // If the first segment is free, the route's handler says what is wrong with the key.
+            // Check the raw path instead. If it is not reserved, the route's handler reports the invalid key.
             key = path;
         }
 
@@ -126,7 +143,7 @@ internal sealed class ExactMatcherPolicy(EndpointDataSource source) : MatcherPol
             }
             else if (segment is not ("" or "."))
             {
-                if (depth == 0 && FirstSegments.Contains(segment))
+                if (depth == 0 && ReservedSegments.Contains(segment))
                 {
                     return true;
                 }

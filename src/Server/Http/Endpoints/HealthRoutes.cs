@@ -24,9 +24,9 @@ internal sealed class HealthRoutes(INodeAccess nodes) : IHealthCheck
         }
 
         // A cluster without writes still serves reads, so load balancers must keep the node.
-        if (nodes.Availability.Reason is { } noWrites)
+        if (nodes.Availability.Reason is { } notWritableReason)
         {
-            return Task.FromResult(HealthCheckResult.Degraded($"ok, but not writable: {noWrites}"));
+            return Task.FromResult(HealthCheckResult.Degraded($"ok, but not writable: {notWritableReason}"));
         }
 
         return Task.FromResult(HealthCheckResult.Healthy());
@@ -37,10 +37,10 @@ internal sealed class HealthRoutes(INodeAccess nodes) : IHealthCheck
         string text = report.Entries.Values.FirstOrDefault().Description ?? "ok";
         if (report.Status == HealthStatus.Unhealthy)
         {
-            return ResponseWriter.WriteUnavailable(context, ProblemType.NotKnown, text);
+            return ResponseWriter.WriteUnavailableAsync(context, ProblemType.NotKnown, text);
         }
 
         byte[] body = Encoding.UTF8.GetBytes(text + "\n");
-        return ResponseWriter.WriteBodyAsync(context, KnownHeaders.PlainText, body, isFree: true);
+        return ResponseWriter.WriteBodyAsync(context, KnownHeaders.PlainText, body, ignoresMemoryLimit: true);
     }
 }

@@ -32,21 +32,31 @@ internal sealed class KeyRoutes(IDiststore diststore, ServerOptions options)
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
 
-        return condition is null
-            ? _responses.WriteAsync(context, diststore.GetAsync(key, read))
-            : ReadAsync(context, key, read, condition);
+        if (condition is not null)
+        {
+            return ReadConditionallyAsync(context, key, read, condition);
+        }
+
+        return _responses.WriteAsync(context, diststore.GetAsync(key, read));
     }
 
-    // Conditions apply only to an entry that was found (RFC 9110, section 13.2.1).
-    private async Task ReadAsync(HttpContext context, string key, ReadOptions read, Condition condition)
+    private async Task ReadConditionallyAsync(HttpContext context, string key, ReadOptions read, Condition condition)
     {
         ReadResult result = await diststore.GetAsync(key, read);
         LogPosition? version = result.Entry?.Version;
-        await (
-            result.Outcome != ReadOutcome.Found || condition.Holds(version) ? _responses.Write(context, result)
-            : condition.IfMatch?.Matches(version) == false
-                ? Problems.WriteAsync(context, ApiProblem.ConditionFailed(result.Node) with { Read = result })
-            : _responses.WriteNotModified(context, result)
-        );
+
+        // Conditions apply only to an entry that was found (RFC 9110, section 13.2.1).
+        if (result.Outcome != ReadOutcome.Found || condition.Holds(version))
+        {
+            await _responses.WriteResultAsync(context, result);
+        }
+        else if (condition.IfMatch is { } ifMatch && !ifMatch.Matches(version))
+        {
+            await Problems.WriteAsync(context, ApiProblem.ConditionFailed(result.Node) with { Read = result });
+        }
+        else
+        {
+            await _responses.WriteNotModifiedAsync(context, result);
+        }
     }
 }

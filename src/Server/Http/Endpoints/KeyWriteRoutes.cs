@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
+using System.Text;
 using Diststore.Core.Model;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Http.Requests;
@@ -34,19 +35,24 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions opti
             return PutAsync(context, write, idempotencyKey);
         }
 
-        // The length can be unknown: chunks, or an HTTP/2 request that is not complete with its headers.
-        bool hasBody = request.ContentLength is { } length
-            ? length > 0
-            : context.Features.GetRequiredFeature<IHttpRequestBodyDetectionFeature>().CanHaveBody;
-        return hasBody
-            ? Problems.WriteAsync(
-                context,
-                ApiProblem.BadRequest($"{request.Method} takes no body here") with
-                {
-                    Closes = true,
-                }
-            )
-            : WriteAsync(context, write, idempotencyKey);
+        if (HasBody(context))
+        {
+            ApiProblem error = ApiProblem.BadRequest($"{request.Method} takes no body here");
+            return Problems.WriteAsync(context, error with { ClosesConnection = true });
+        }
+
+        return WriteAsync(context, write, idempotencyKey);
+    }
+
+    private static bool HasBody(HttpContext context)
+    {
+        if (context.Request.ContentLength is { } length)
+        {
+            return length > 0;
+        }
+
+        // The length is unknown if the body is chunked, or if an HTTP/2 request does not end with its headers.
+        return context.Features.GetRequiredFeature<IHttpRequestBodyDetectionFeature>().CanHaveBody;
     }
 
     private static bool TryReadOperation(
@@ -67,41 +73,65 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions opti
             "PATCH" => target.TryGetParameters(["ttl", "expiresAt"], values, out problem)
                 && Expiry.TryParseChange(values[0], values[1], out expiry, out problem),
             "POST" => target.TryGetParameters(["ttl", "add"], values, out problem)
-                && Expiry.TryParse(values[0], null, out expiry, out problem)
+                && Expiry.TryParse(values[0], expiresAt: null, out expiry, out problem)
                 && TryParseNumber(values[1], out increment, out problem),
-            _ => target.TryGetNoParameters(out problem),
+            _ => target.HasNoParameters(out problem),
         };
-        WriteKind kind =
-            method == "PATCH" ? WriteKind.Touch
-            : method == "POST" ? WriteKind.Add
-            : WriteKind.PutOrDelete;
-        write = isValid
-            ? new Write(key, null, null, expiry.Duration, ExpiresAt: expiry.At, Kind: kind, Increment: increment)
-            : null;
+        write = null;
+        if (isValid)
+        {
+            WriteKind kind = method switch
+            {
+                "PATCH" => WriteKind.Touch,
+                "POST" => WriteKind.Add,
+                _ => WriteKind.PutOrDelete,
+            };
+            write = new Write(
+                key,
+                Value: null,
+                TimeToLive: expiry.Duration,
+                ExpiresAt: expiry.At,
+                Kind: kind,
+                Increment: increment
+            );
+        }
+
         return isValid;
     }
 
-    // Accepts only the text that the stored value will have.
+    // Accepts only the canonical form of a number, which is also the form of stored numbers.
     private static bool TryParseNumber(string? text, out long number, [NotNullWhen(false)] out string? problem)
     {
-        number = 0;
-        problem =
-            text is null ? "POST requires the parameter add, a whole number; use PUT to store a value"
-            : long.TryParse(text, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out number)
-            && number.ToString(CultureInfo.InvariantCulture) == text
-                ? null
-            : "the parameter add takes a signed 64-bit integer in decimal, without a plus sign or leading zeros";
-        return problem is null;
+        if (text is null)
+        {
+            number = 0;
+            problem = "POST requires the parameter add, a whole number; use PUT to store a value";
+            return false;
+        }
+
+        bool isNumber = long.TryParse(text, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out number);
+        if (!isNumber || number.ToString(CultureInfo.InvariantCulture) != text)
+        {
+            problem =
+                "the parameter add takes a signed 64-bit integer in decimal, without a plus sign or leading zeros";
+            return false;
+        }
+
+        problem = null;
+        return true;
     }
 
     private async Task PutAsync(HttpContext context, Write write, string? idempotencyKey)
     {
         HttpRequest request = context.Request;
         using MemoryLease lease = memory.OpenForBody(request.ContentLength);
-        ApiProblem? error = RequestBody.ProblemWithHeaders(request);
-        (byte[]? value, error) = error is null
-            ? await RequestBody.ReadAsync(request, options.MaxValueBytes, lease)
-            : (null, error);
+        if (RequestBody.ProblemWithHeaders(request) is { } badHeaders)
+        {
+            await Problems.WriteAsync(context, badHeaders);
+            return;
+        }
+
+        (byte[]? value, ApiProblem? error) = await RequestBody.ReadAsync(request, options.MaxValueBytes, lease);
         if (value is null)
         {
             await Problems.WriteAsync(context, error!);
@@ -114,26 +144,22 @@ internal sealed class KeyWriteRoutes(IdempotentWriter writer, ServerOptions opti
     private async Task WriteAsync(HttpContext context, Write write, string? idempotencyKey)
     {
         IdempotencyToken? token = IdempotencyKeys.CreateToken(context.Request, idempotencyKey, write);
-        WriteResult result = await writer.WriteAsync(
-            context,
-            Transaction.Of(write, token) with
-            {
-                MaxBytes = options.MaxValueBytes,
-            }
-        );
-        await ResponseWriter.WriteAsync(context, result, null, static (context, result) =>
-        {
-            if (result.Results is [{ Number: { } number }])
-            {
-                return ResponseWriter.WriteBodyAsync(context, KnownHeaders.PlainText, IntegerText(number));
-            }
-
-            bool creates = context.Request.IsPut() && result.Outcome == WriteOutcome.Created;
-            context.Response.StatusCode = creates ? StatusCodes.Status201Created : StatusCodes.Status204NoContent;
-            return Task.CompletedTask;
-        });
+        Transaction transaction = Transaction.Of(write, token) with { MaxBytes = options.MaxValueBytes };
+        WriteResult result = await writer.WriteAsync(context, transaction);
+        await ResponseWriter.WriteAsync(context, result, requestedNode: null, WriteSuccessAsync);
     }
 
-    private static byte[] IntegerText(long number) =>
-        System.Text.Encoding.ASCII.GetBytes(number.ToString(CultureInfo.InvariantCulture));
+    private static Task WriteSuccessAsync(HttpContext context, WriteResult result)
+    {
+        // Only an addition has a number as its result.
+        if (result.Results is [var operation] && operation.Number is { } number)
+        {
+            byte[] body = Encoding.ASCII.GetBytes(number.ToString(CultureInfo.InvariantCulture));
+            return ResponseWriter.WriteBodyAsync(context, KnownHeaders.PlainText, body);
+        }
+
+        bool isCreated = context.Request.IsPut() && result.Outcome == WriteOutcome.Created;
+        context.Response.StatusCode = isCreated ? StatusCodes.Status201Created : StatusCodes.Status204NoContent;
+        return Task.CompletedTask;
+    }
 }

@@ -16,37 +16,38 @@ internal sealed class ListRoutes(IDiststore diststore)
 {
     private const int DefaultLimit = 100;
 
+    // An estimate of the JSON around the keys, and of the JSON of each key without its value.
+    private const int OverheadBytes = 128;
+
     public Task InvokeAsync(HttpContext context, RequestTarget target)
     {
+        ReadOnlySpan<string> names = ["prefix", "after", "limit", ConsistencyHeaders.Consistency, "values", "count"];
         Span<string?> parameters = [null, null, null, null, null, null];
-        if (
-            !target.TryGetParameters(
-                ["prefix", "after", "limit", ConsistencyHeaders.Consistency, "values", "count"],
-                parameters,
-                out string? problem
-            )
-            || !ConsistencyHeaders.TryRead(
-                context.Request.Headers,
-                parameters[3],
-                ReadScope.Replicated,
-                out ReadOptions read,
-                out problem
-            )
-            || !TryGetFields(parameters[4], parameters[5], out ListFields fields, out problem)
-            || !TryGetLimit(parameters[2], fields, out int limit, out problem)
-        )
+        if (!target.TryGetParameters(names, parameters, out string? problem))
         {
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
 
         string prefix = parameters[0] ?? "";
+        string? after = parameters[1] is "" ? null : parameters[1]; // an empty "after" asks for the first page
+        string? limitText = parameters[2];
+        string? consistency = parameters[3];
+        string? values = parameters[4];
+        string? count = parameters[5];
+        IHeaderDictionary headers = context.Request.Headers;
+        if (
+            !ConsistencyHeaders.TryRead(headers, consistency, ReadScope.Replicated, out ReadOptions read, out problem)
+            || !TryGetFields(values, count, out ListFields fields, out problem)
+            || !TryGetLimit(limitText, fields, out int limit, out problem)
+        )
+        {
+            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        }
+
         if (RequestAccess.Narrow(context, ref prefix) is { } denied)
         {
             return Problems.WriteAsync(context, denied);
         }
-
-        // An empty "after" is the first page.
-        string? after = string.IsNullOrEmpty(parameters[1]) ? null : parameters[1];
 
         // Pages come from the primary, so a strong read meets any other freshness requirement too.
         return ListAsync(context, new ListQuery(prefix, after, limit, IsStrong: !read.AcceptsAnyCopy, fields));
@@ -59,15 +60,29 @@ internal sealed class ListRoutes(IDiststore diststore)
         [NotNullWhen(false)] out string? problem
     )
     {
-        fields =
-            count == "true" ? ListFields.Count
-            : values == "true" ? ListFields.Values
-            : ListFields.Keys;
-        problem =
-            values is not (null or "true" or "false") ? "the parameter values takes true or false"
-            : count is not (null or "true" or "false") ? "the parameter count takes true or false"
-            : values == "true" && count == "true" ? "the parameters values and count do not go together"
-            : null;
+        fields = ListFields.Keys;
+        problem = null;
+        if (values is not (null or "true" or "false"))
+        {
+            problem = "the parameter values takes true or false";
+        }
+        else if (count is not (null or "true" or "false"))
+        {
+            problem = "the parameter count takes true or false";
+        }
+        else if (values == "true" && count == "true")
+        {
+            problem = "the parameters values and count do not go together";
+        }
+        else if (values == "true")
+        {
+            fields = ListFields.Values;
+        }
+        else if (count == "true")
+        {
+            fields = ListFields.Count;
+        }
+
         return problem is null;
     }
 
@@ -78,42 +93,44 @@ internal sealed class ListRoutes(IDiststore diststore)
         [NotNullWhen(false)] out string? problem
     )
     {
-        limit = DefaultLimit;
-        problem =
-            text is null ? null
-            : fields == ListFields.Count
-                ? "the parameters limit and count do not go together: a count returns where to continue"
-            : LimitParameter.Apply(text, ListQuery.MaxLimit, ref limit);
-        return problem is null;
+        if (text is not null && fields == ListFields.Count)
+        {
+            limit = 0;
+            problem = "the parameters limit and count do not go together: a count returns where to continue";
+            return false;
+        }
+
+        return LimitParameter.TryParse(text, DefaultLimit, ListQuery.MaxLimit, out limit, out problem);
     }
 
     private async Task ListAsync(HttpContext context, ListQuery query)
     {
         ListResult page = await diststore.ListAsync(query, context.RequestAborted);
-        await (
-            page.IsAvailable
-                ? ResponseWriter.WriteBodyAsync(
-                    context,
-                    KnownHeaders.Json,
-                    query.Fields == ListFields.Count ? CountJson(page) : Json(page, query.Fields),
-                    page.Node
-                )
-                : ResponseWriter.WriteUnavailable(
-                    context,
-                    page.IsBusy ? ProblemType.Busy : ProblemType.NotKnown,
-                    page.Detail ?? "no master can list keys now",
-                    page.Node
-                )
-        );
+        if (!page.IsAvailable)
+        {
+            string type = page.IsBusy ? ProblemType.Busy : ProblemType.NotKnown;
+            string detail = page.Detail ?? "no master can list keys now";
+            await ResponseWriter.WriteUnavailableAsync(context, type, detail, page.Node);
+            return;
+        }
+
+        byte[] body = query.Fields == ListFields.Count ? CountJson(page) : KeysJson(page, query.Fields);
+        await ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, body, page.Node);
     }
 
     private static byte[] CountJson(ListResult page) =>
-        JsonText.Of(new CountResponse(page.Count, page.ValueBytes, page.Next));
+        JsonText.Serialize(new CountResponse(page.Count, page.ValueBytes, page.Next));
 
-    private static byte[] Json(ListResult page, ListFields fields)
+    private static int EstimateJsonBytes(ListedKey key)
     {
-        int bytes = 128 + page.Keys.Sum(static key => 128 + (4 * (key.Value?.Length ?? 0) / 3));
-        return JsonText.LargeObject(Write, bytes).ToArray();
+        int base64Bytes = 4 * (key.Value?.Length ?? 0) / 3;
+        return OverheadBytes + base64Bytes;
+    }
+
+    private static byte[] KeysJson(ListResult page, ListFields fields)
+    {
+        int capacity = OverheadBytes + page.Keys.Sum(EstimateJsonBytes);
+        return JsonText.WriteObject(Write, capacity).ToArray();
 
         void Write(Utf8JsonWriter json)
         {

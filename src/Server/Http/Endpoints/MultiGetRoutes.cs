@@ -16,12 +16,18 @@ namespace Diststore.Server.Http.Endpoints;
 /// <summary><c>POST /v1/read</c>: reads many keys.</summary>
 internal sealed class MultiGetRoutes(
     IDiststore diststore,
-    RequestStats activity,
+    RequestStats stats,
     ServerOptions options,
     MemoryLimiter memory
 )
 {
-    // JSON of an entry without its key, media type and value.
+    // The size of the JSON around the entries.
+    private const int ResponseOverheadBytes = 64;
+
+    // The size of the JSON for a key that was not found.
+    private const int MissingEntryBytes = 8;
+
+    // The size of the JSON of an entry without its key, media type and value.
     private const int EntryOverheadBytes = 160;
 
     // Longest JSON escape of a character, like \u0001.
@@ -29,18 +35,26 @@ internal sealed class MultiGetRoutes(
 
     private readonly ReadResponseWriter _responses = new(options);
 
-    public Task InvokeAsync(HttpContext context, RequestTarget target) =>
-        ConsistencyHeaders.TryRead(
-            context.Request.Headers,
-            target,
-            ReadScope.Replicated,
-            out ReadOptions read,
-            out string? problem
+    public Task InvokeAsync(HttpContext context, RequestTarget target)
+    {
+        IHeaderDictionary headers = context.Request.Headers;
+        if (
+            !ConsistencyHeaders.TryRead(
+                headers,
+                target,
+                ReadScope.Replicated,
+                out ReadOptions read,
+                out string? problem
+            )
         )
-            ? ReadAsync(context, read)
-            : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        {
+            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        }
 
-    private async Task ReadAsync(HttpContext context, ReadOptions read)
+        return ParseAndReadAsync(context, read);
+    }
+
+    private async Task ParseAndReadAsync(HttpContext context, ReadOptions read)
     {
         string[]? keys = null;
         using (MemoryLease lease = memory.OpenForBody(context.Request.ContentLength))
@@ -66,15 +80,17 @@ internal sealed class MultiGetRoutes(
     {
         if (context.Features.Get<TrackedConnection>() is { } connection)
         {
-            activity.OnKeys(connection.Activity, query.Keys);
+            stats.OnKeys(connection.Activity, query.Keys);
         }
 
         MultiGetResult result = await diststore.ReadManyAsync(query, context.RequestAborted);
-        await (
-            result.Read.Outcome == ReadOutcome.Found
-                ? RespondAsync(context, query, result)
-                : _responses.Write(context, result.Read)
-        );
+        if (result.Read.Outcome != ReadOutcome.Found)
+        {
+            await _responses.WriteResultAsync(context, result.Read);
+            return;
+        }
+
+        await RespondAsync(context, query, result);
     }
 
     private Task RespondAsync(HttpContext context, MultiGetRequest query, MultiGetResult result)
@@ -84,31 +100,30 @@ internal sealed class MultiGetRoutes(
         IHeaderDictionary headers = context.Response.Headers;
         headers.ContentType = KnownHeaders.Json;
         headers.CacheControl = KnownHeaders.NoStore;
-        ResponseWriter.SetValueHeaders(headers);
+        ResponseWriter.SetSandboxHeaders(headers);
         NodeHeaders.Set(headers, result.Read);
-        int bytes = 64 + result.Entries.Select((entry, i) => MaxBytes(keys[i], entry)).Sum();
-        return bytes > ResponseWriter.PieceBytes
-            ? SendLargeAsync(context, query, result, bytes)
-            : ResponseWriter.SendAsync(
-                context,
-                JsonText.LargeObject(json => Write(json, keys, result), bytes),
-                isFree: false
-            );
+        int bytes = ResponseOverheadBytes + result.Entries.Select((entry, i) => MaxJsonBytes(keys[i], entry)).Sum();
+        if (bytes > ResponseWriter.PieceBytes)
+        {
+            return SendLargeAsync(context, query, result, bytes);
+        }
+
+        ReadOnlyMemory<byte> body = JsonText.WriteObject(json => Write(json, keys, result), bytes);
+        return ResponseWriter.SendAsync(context, body, ignoresMemoryLimit: false);
     }
 
     // Reserves the memory before it creates the response.
     private async Task SendLargeAsync(HttpContext context, MultiGetRequest query, MultiGetResult result, int bytes)
     {
         using MemoryLease lease = MemoryWait.Open(context, memory);
-        if (!lease.TryHold(bytes + ResponseWriter.BufferedBytes))
+        int neededBytes = bytes + ResponseWriter.BufferedBytes;
+        if (!lease.TryHold(neededBytes))
         {
-            await MemoryWait.RetryOrReject(context, bytes + ResponseWriter.BufferedBytes, () =>
-                ReadAsync(context, query)
-            );
+            await MemoryWait.RetryOrRejectAsync(context, neededBytes, retry: () => ReadAsync(context, query));
             return;
         }
 
-        ReadOnlyMemory<byte> body = JsonText.LargeObject(json => Write(json, query.Keys, result), bytes);
+        ReadOnlyMemory<byte> body = JsonText.WriteObject(json => Write(json, query.Keys, result), bytes);
         lease.Release(bytes - body.Length);
         await ResponseWriter.SendAsync(context, body, lease);
     }
@@ -145,11 +160,16 @@ internal sealed class MultiGetRoutes(
         }
     }
 
-    // The response has at most about 20 MiB, or one value of the maximum size.
-    private static int MaxBytes(string key, Entry? entry) =>
-        entry is null
-            ? 8
-            : EntryOverheadBytes
-                + (MaxEscapeBytes * (key.Length + KnownHeaders.MediaTypeOf(entry.ContentType).Length))
-                + (int)(4L * (entry.Value!.Length + 2L) / 3);
+    // An int is enough, because a response has at most about 20 MiB, or one value of the maximum size.
+    private static int MaxJsonBytes(string key, Entry? entry)
+    {
+        if (entry is null)
+        {
+            return MissingEntryBytes;
+        }
+
+        int textLength = key.Length + KnownHeaders.MediaTypeOf(entry.ContentType).Length;
+        int base64Bytes = (int)(4L * (entry.Value!.Length + 2L) / 3);
+        return EntryOverheadBytes + (MaxEscapeBytes * textLength) + base64Bytes;
+    }
 }

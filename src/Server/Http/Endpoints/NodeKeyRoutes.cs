@@ -25,7 +25,7 @@ internal sealed class NodeKeyRoutes(
 )
 {
     // Memory for a page of 1 MiB of keys: 2 MiB of strings, and the lines made of them.
-    private const long PageBytes = 3 << 20;
+    private const long PageBytes = 3 * 1024 * 1024;
 
     // Lines are sent in pieces of about this size.
     private const int PieceBytes = 8 * 1024;
@@ -33,43 +33,45 @@ internal sealed class NodeKeyRoutes(
     private const int LastBeforeSurrogates = 0xD7FF;
     private const int FirstAfterSurrogates = 0xE000;
 
-    // Longer than the limiter needs to disconnect slow clients.
+    // A listing waits for memory longer than the limiter needs to disconnect slow clients.
     private static readonly TimeSpan MemoryTimeout = 3 * MemoryLimiter.Grace;
 
     private static readonly TimeSpan BusyPause = TimeSpan.FromMilliseconds(200);
 
-    private int _open; // running listings; interlocked
+    private int _openListings; // interlocked
 
     public Task InvokeAsync(HttpContext context, RequestTarget target)
     {
-        Span<string?> node = [null];
-        return target.TryGetParameters(["node"], node, out string? problem)
-            ? InvokeAsync(context, node[0])
-            : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        Span<string?> parameters = [null];
+        if (!target.TryGetParameters(["node"], parameters, out string? problem))
+        {
+            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        }
+
+        return ServeWithinLimitAsync(context, node: parameters[0]);
     }
 
-    private async Task InvokeAsync(HttpContext context, string? node)
+    private async Task ServeWithinLimitAsync(HttpContext context, string? node)
     {
         try
         {
-            await (
-                Interlocked.Increment(ref _open) <= options.MaxNodeListings
-                    ? ServeAsync(context, node)
-                    : ResponseWriter.WriteUnavailable(
-                        context,
-                        ProblemType.Busy,
-                        $"this process already serves {options.MaxNodeListings} listings"
-                    )
-            );
+            if (Interlocked.Increment(ref _openListings) > options.MaxNodeListings)
+            {
+                string detail = $"this process already serves {options.MaxNodeListings} listings";
+                await ResponseWriter.WriteUnavailableAsync(context, ProblemType.Busy, detail);
+                return;
+            }
+
+            await ServeAsync(context, node);
         }
         catch (Exception exception) when (exception is OperationCanceledException or ClientTooSlowException)
         {
             // The client disconnected or reads nothing, or this process is stopping.
-            await ResponseWriter.WriteUnavailable(context, ProblemType.NotKnown, "this process is stopping");
+            await ResponseWriter.WriteUnavailableAsync(context, ProblemType.NotKnown, "this process is stopping");
         }
         finally
         {
-            Interlocked.Decrement(ref _open);
+            Interlocked.Decrement(ref _openListings);
         }
     }
 
@@ -80,72 +82,74 @@ internal sealed class NodeKeyRoutes(
             lifetime.ApplicationStopping
         );
         var sink = new StreamSink(context.Response.BodyWriter, options.ChangeReadTimeout, time, ended.Token);
-        bool isFirst = true;
-        string? after = null;
-        while (isFirst || after is not null)
+        PageStart? start = new PageStart(node, After: null);
+        while (start is not null)
         {
-            // Holds no page while it waits for memory.
+            // Each page has its own lease, so the listing holds no memory while it waits for memory.
             using MemoryLease lease = memory.Open(MemoryUse.Response);
-            if (!await lease.AcquireAsync(Math.Min(PageBytes, memory.MaxBytes / 2), MemoryTimeout, ended.Token))
+            long bytes = Math.Min(PageBytes, memory.MaxBytes / 2);
+            if (!await lease.AcquireAsync(bytes, MemoryTimeout, ended.Token))
             {
-                // Aborts a response that has started. A clean end would mean that the client has all keys.
+                // If the response has started, this aborts it. A clean end would mean that the client has all keys.
                 await Problems.WriteAsync(context, ApiProblem.Busy);
                 return;
             }
 
-            (bool isSent, node, after) = await ServePageAsync(context, sink, lease, node, after, ended.Token);
-            if (!isSent)
-            {
-                return;
-            }
-
-            isFirst = false;
+            start = await ServePageAsync(context, sink, lease, start.Value, ended.Token);
         }
     }
 
-    // Sends one page and returns where the next one begins.
-    private async Task<(bool IsSent, string? Node, string? Next)> ServePageAsync(
+    // Sends one page. Returns the start of the next page, or null if the response is complete or has failed.
+    private async Task<PageStart?> ServePageAsync(
         HttpContext context,
         StreamSink sink,
         MemoryLease lease,
-        string? node,
-        string? after,
+        PageStart start,
         CancellationToken cancellationToken
     )
     {
         string? prefix = RequestAccess.PrefixOf(context);
-        KeysResult page = after is null
-            ? await ReadAsync(node, null, prefix, cancellationToken)
-            : await ReadWithRetriesAsync(node, after, prefix, cancellationToken);
-        if (page.Outcome != KeysOutcome.Page)
+        KeysResult page;
+        if (start.After is null)
         {
-            // Aborts a response that has started.
-            await (
-                page.Outcome == KeysOutcome.UnknownNode
-                    ? Problems.WriteAsync(context, ApiProblem.UnknownNode(node))
-                    : ResponseWriter.WriteUnavailable(
-                        context,
-                        page.Outcome == KeysOutcome.Busy ? ProblemType.Busy : ProblemType.NotKnown,
-                        page.Detail ?? nodes.NotReadyReason ?? "the node does not respond"
-                    )
-            );
-            return (false, null, null);
+            page = await ReadAsync(start.Node, after: null, prefix, cancellationToken);
+        }
+        else
+        {
+            page = await ReadWithRetriesAsync(start.Node, start.After, prefix, cancellationToken);
         }
 
-        if (after is null)
+        if (page.Outcome != KeysOutcome.Page)
+        {
+            // If the response has started, this aborts it.
+            await Problems.WriteAsync(context, ToProblem(page, start.Node));
+            return null;
+        }
+
+        if (start.After is null)
         {
             ResponseWriter.SetStreamHeaders(context, KnownHeaders.PlainText!, page.Node);
             if (context.Request.IsHead())
             {
-                return (false, null, null);
+                return null;
             }
         }
 
-        await using CancellationTokenRegistration tooSlow = lease
-            .EnforceMinimumRate()
-            .UnsafeRegister(static context => ((HttpContext)context!).Abort(), context);
+        await using CancellationTokenRegistration abortIfSlow = ResponseWriter.AbortIfTooSlow(context, lease);
         await SendAsync(sink, page, lease);
-        return (true, page.Node, page.Next);
+        return page.Next is null ? null : new PageStart(page.Node, page.Next);
+    }
+
+    private ApiProblem ToProblem(KeysResult failed, string? node)
+    {
+        if (failed.Outcome == KeysOutcome.UnknownNode)
+        {
+            return ApiProblem.UnknownNode(node);
+        }
+
+        string type = failed.Outcome == KeysOutcome.Busy ? ProblemType.Busy : ProblemType.NotKnown;
+        string? reason = failed.Detail ?? nodes.NotReadyReason;
+        return ApiProblem.Unavailable(type, reason ?? "the node does not respond");
     }
 
     private static async Task SendAsync(StreamSink sink, KeysResult page, MemoryLease lease)
@@ -168,7 +172,7 @@ internal sealed class NodeKeyRoutes(
         await sink.FlushAsync();
     }
 
-    // Retries while the node is busy. Otherwise new listings would break off those that have started.
+    // Retries while the node is busy. Otherwise new listings could abort those that have started.
     private async ValueTask<KeysResult> ReadWithRetriesAsync(
         string? node,
         string after,
@@ -177,13 +181,11 @@ internal sealed class NodeKeyRoutes(
     )
     {
         long started = time.GetTimestamp();
-        KeysResult page;
-        while (
-            (page = await ReadAsync(node, after, prefix, cancellationToken)).Outcome == KeysOutcome.Busy
-            && time.GetElapsedTime(started) < options.NodeListingRetryTime
-        )
+        KeysResult page = await ReadAsync(node, after, prefix, cancellationToken);
+        while (page.Outcome == KeysOutcome.Busy && time.GetElapsedTime(started) < options.NodeListingRetryTime)
         {
             await Task.Delay(BusyPause, time, cancellationToken);
+            page = await ReadAsync(node, after, prefix, cancellationToken);
         }
 
         return page;
@@ -197,27 +199,30 @@ internal sealed class NodeKeyRoutes(
         CancellationToken cancellationToken
     )
     {
-        // A call to another node can ignore the token.
-        string? start = after ?? (prefix is null ? null : TextBefore(prefix));
-        KeysResult page = await nodes
-            .GetKeysAsync(node, start, cancellationToken)
-            .AsTask()
-            .WaitAsync(cancellationToken);
-        return prefix is null
-            ? page
-            : page with
-            {
-                Keys = Array.FindAll(page.Keys, key => key.StartsWith(prefix, StringComparison.Ordinal)),
-                Next =
-                    page.Next?.StartsWith(prefix, StringComparison.Ordinal) == false
-                    && KeyOrder.Instance.Compare(page.Next, prefix) > 0
-                        ? null
-                        : page.Next,
-            };
+        if (after is null && prefix is not null)
+        {
+            after = TextBefore(prefix);
+        }
+
+        // WaitAsync is needed because a call to another node can ignore the cancellation token.
+        Task<KeysResult> read = nodes.GetKeysAsync(node, after, cancellationToken).AsTask();
+        KeysResult page = await read.WaitAsync(cancellationToken);
+        return prefix is null ? page : KeepPrefix(page, prefix);
     }
 
-    // Returns a text that is smaller than all keys with the prefix, and larger than nearly all smaller keys: the last
-    // code point is decremented, and the highest one follows.
+    private static KeysResult KeepPrefix(KeysResult page, string prefix)
+    {
+        string[] keys = Array.FindAll(page.Keys, key => key.StartsWith(prefix, StringComparison.Ordinal));
+        bool isPastPrefix =
+            page.Next is { } next
+            && !next.StartsWith(prefix, StringComparison.Ordinal)
+            && KeyOrder.Instance.Compare(next, prefix) > 0;
+        return page with { Keys = keys, Next = isPastPrefix ? null : page.Next };
+    }
+
+    // Returns a text that sorts just before all keys with the prefix, so that the listing skips nearly all smaller
+    // keys. It decrements the last code point of the prefix, and appends the highest code point: "ab" becomes
+    // "aa\U0010FFFF".
     private static string TextBefore(string prefix)
     {
         _ = Rune.DecodeLastFromUtf16(prefix, out Rune last, out int length);
@@ -226,10 +231,19 @@ internal sealed class NodeKeyRoutes(
     }
 
     // Escapes line breaks, so that each line is one key.
-    private static string Line(string key) =>
-        key.AsSpan().IndexOfAny('%', '\r', '\n') < 0
-            ? key + "\n"
-            : key.Replace("%", "%25", StringComparison.Ordinal)
-                .Replace("\r", "%0D", StringComparison.Ordinal)
-                .Replace("\n", "%0A", StringComparison.Ordinal) + "\n";
+    private static string Line(string key)
+    {
+        if (!key.AsSpan().ContainsAny('%', '\r', '\n'))
+        {
+            return key + "\n";
+        }
+
+        string escaped = key.Replace("%", "%25", StringComparison.Ordinal)
+            .Replace("\r", "%0D", StringComparison.Ordinal)
+            .Replace("\n", "%0A", StringComparison.Ordinal);
+        return escaped + "\n";
+    }
+
+    /// <summary>The node that is listed, and the key after which a page starts; null for the first page.</summary>
+    private readonly record struct PageStart(string? Node, string? After);
 }

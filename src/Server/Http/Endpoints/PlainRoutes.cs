@@ -25,52 +25,86 @@ internal sealed class PlainRoutes(
     private readonly ReadResponseWriter _responses = new(options);
 
     /// <summary>Handles <c>GET /get/{key}</c>.</summary>
-    public Task GetAsync(HttpContext context, RequestTarget target) =>
-        target.TryGetKey(out string key, out string? problem)
-        && ConsistencyHeaders.TryRead(
-            context.Request.Headers,
-            target,
-            ReadScope.IncludingLocalOnly,
-            out ReadOptions read,
-            out problem
+    public Task GetAsync(HttpContext context, RequestTarget target)
+    {
+        if (
+            !target.TryGetKey(out string key, out string? problem)
+            || !ConsistencyHeaders.TryRead(
+                context.Request.Headers,
+                target,
+                ReadScope.IncludingLocalOnly,
+                out ReadOptions read,
+                out problem
+            )
         )
-            ? _responses.WriteAsync(context, diststore.GetAsync(key, read))
-            : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        {
+            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        }
+
+        return _responses.WriteAsync(context, diststore.GetAsync(key, read));
+    }
 
     /// <summary>Handles <c>GET /getlocal/{key}</c>.</summary>
-    public Task GetLocalAsync(HttpContext context, RequestTarget target) =>
-        TryGetKeyAndNode(target, out string key, out string? node, out string? problem)
-            ? _responses.WriteAsync(context, nodes.GetLocalAsync(node, key))
-            : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+    public Task GetLocalAsync(HttpContext context, RequestTarget target)
+    {
+        if (!TryGetKeyAndNode(target, out string key, out string? node, out string? problem))
+        {
+            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        }
+
+        return _responses.WriteAsync(context, nodes.GetLocalAsync(node, key));
+    }
 
     /// <summary>Handles <c>POST /{key}</c> with the value as the body.</summary>
-    public Task PostAsync(HttpContext context, RequestTarget target) =>
-        target.TryGetKey(out string key, out string? problem)
-        && target.TryGetNoParameters(out problem)
-        && IdempotencyKeys.TryRead(context.Request.Headers, out string? idempotencyKey, out problem)
-            ? PostAsync(context, key, isLocal: false, node: null, idempotencyKey)
-            : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+    public Task PostAsync(HttpContext context, RequestTarget target)
+    {
+        if (
+            !target.TryGetKey(out string key, out string? problem)
+            || !target.HasNoParameters(out problem)
+            || !IdempotencyKeys.TryRead(context.Request.Headers, out string? idempotencyKey, out problem)
+        )
+        {
+            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        }
+
+        return PostAsync(context, key, isLocal: false, node: null, idempotencyKey);
+    }
 
     /// <summary>Handles <c>POST /local/{key}</c> with the value as the body.</summary>
-    public Task PostLocalAsync(HttpContext context, RequestTarget target) =>
-        TryGetKeyAndNode(target, out string key, out string? node, out string? problem)
-            ? PostAsync(context, key, isLocal: true, node, idempotencyKey: null)
-            : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+    public Task PostLocalAsync(HttpContext context, RequestTarget target)
+    {
+        if (!TryGetKeyAndNode(target, out string key, out string? node, out string? problem))
+        {
+            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        }
+
+        return PostAsync(context, key, isLocal: true, node, idempotencyKey: null);
+    }
 
     /// <summary>Handles <c>POST /</c> with a form.</summary>
-    public Task PostFormAsync(HttpContext context, RequestTarget target) =>
-        target.TryGetNoParameters(out string? problem)
-        && IdempotencyKeys.TryRead(context.Request.Headers, out string? idempotencyKey, out problem)
-            ? PostFormAsync(context, isLocal: false, node: null, idempotencyKey)
-            : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+    public Task PostFormAsync(HttpContext context, RequestTarget target)
+    {
+        if (
+            !target.HasNoParameters(out string? problem)
+            || !IdempotencyKeys.TryRead(context.Request.Headers, out string? idempotencyKey, out problem)
+        )
+        {
+            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        }
+
+        return PostFormAsync(context, isLocal: false, node: null, idempotencyKey);
+    }
 
     /// <summary>Handles <c>POST /local</c> with a form.</summary>
     public Task PostLocalFormAsync(HttpContext context, RequestTarget target)
     {
-        Span<string?> node = [null];
-        return target.TryGetParameters(["node"], node, out string? problem)
-            ? PostFormAsync(context, isLocal: true, node[0], idempotencyKey: null)
-            : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        Span<string?> parameters = [null];
+        if (!target.TryGetParameters(["node"], parameters, out string? problem))
+        {
+            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        }
+
+        return PostFormAsync(context, isLocal: true, node: parameters[0], idempotencyKey: null);
     }
 
     /// <summary>Handles <c>DELETE /local/{key}</c>.</summary>
@@ -81,9 +115,12 @@ internal sealed class PlainRoutes(
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
 
-        return RequestBody.ProblemWithCondition(context.Request.Headers) is { } error
-            ? Problems.WriteAsync(context, error)
-            : DeleteLocalAsync(context, key, node);
+        if (RequestBody.ProblemWithCondition(context.Request.Headers) is { } error)
+        {
+            return Problems.WriteAsync(context, error);
+        }
+
+        return DeleteLocalAsync(context, key, node);
     }
 
     private static bool TryGetKeyAndNode(
@@ -102,11 +139,7 @@ internal sealed class PlainRoutes(
     private async Task DeleteLocalAsync(HttpContext context, string key, string? node)
     {
         WriteResult result = await nodes.DeleteLocalAsync(node, key);
-        await ResponseWriter.WriteAsync(context, result, node, static (context, _) =>
-        {
-            context.Response.StatusCode = StatusCodes.Status204NoContent;
-            return Task.CompletedTask;
-        });
+        await ResponseWriter.WriteAsync(context, result, node, WriteNoContentAsync);
     }
 
     private async Task PostAsync(HttpContext context, string key, bool isLocal, string? node, string? idempotencyKey)
@@ -115,9 +148,13 @@ internal sealed class PlainRoutes(
         using MemoryLease lease = memory.OpenForBody(request.ContentLength);
         ApiProblem? error = RequestBody.ProblemWithCondition(request.Headers)
             ?? RequestBody.ProblemWithHeaders(request);
-        (byte[]? value, error) = error is null
-            ? await RequestBody.ReadAsync(request, options.MaxValueBytes, lease)
-            : (null, error);
+        if (error is not null)
+        {
+            await Problems.WriteAsync(context, error);
+            return;
+        }
+
+        (byte[]? value, error) = await RequestBody.ReadAsync(request, options.MaxValueBytes, lease);
         if (value is null)
         {
             await Problems.WriteAsync(context, error!);
@@ -131,42 +168,61 @@ internal sealed class PlainRoutes(
     private async Task PostFormAsync(HttpContext context, bool isLocal, string? node, string? idempotencyKey)
     {
         using MemoryLease lease = memory.OpenForBody(context.Request.ContentLength);
-        ApiProblem? error = RequestBody.ProblemWithCondition(context.Request.Headers);
-        (PostedForm? form, error) = error is null
-            ? await PostedForm.ReadAsync(context.Request, options, lease)
-            : (null, error);
-        if (form is not null && isLocal && form.TimeToLive is not null)
+        if (RequestBody.ProblemWithCondition(context.Request.Headers) is { } badHeaders)
         {
-            error = ApiProblem.BadRequest("the field ttl is not allowed here: local-only entries do not expire");
+            await Problems.WriteAsync(context, badHeaders);
+            return;
         }
 
-        error ??= form is null ? null : RequestAccess.ProblemWithWrites(context, [form.Key]);
-
-        if (form is null || error is not null)
+        (PostedForm? form, ApiProblem? error) = await PostedForm.ReadAsync(context.Request, options, lease);
+        if (form is null)
         {
             await Problems.WriteAsync(context, error!);
             return;
         }
 
-        await StoreAsync(
-            context,
-            new Write(form.Key, form.Value, form.ContentType, form.TimeToLive),
-            idempotencyKey,
-            isLocal,
-            node
-        );
+        if (ProblemWithForm(context, form, isLocal) is { } refused)
+        {
+            await Problems.WriteAsync(context, refused);
+            return;
+        }
+
+        var write = new Write(form.Key, form.Value, form.ContentType, form.TimeToLive);
+        await StoreAsync(context, write, idempotencyKey, isLocal, node);
+    }
+
+    private static ApiProblem? ProblemWithForm(HttpContext context, PostedForm form, bool isLocal)
+    {
+        if (isLocal && form.TimeToLive is not null)
+        {
+            return ApiProblem.BadRequest("the field ttl is not allowed here: local-only entries do not expire");
+        }
+
+        return RequestAccess.ProblemWithWrites(context, [form.Key]);
     }
 
     private async Task StoreAsync(HttpContext context, Write write, string? idempotencyKey, bool isLocal, string? node)
     {
-        WriteResult result = isLocal
-            ? await nodes.PutLocalAsync(node, write.Key, write.Value!, write.ContentType)
-            : await writer.WriteAsync(
-                context,
-                Transaction.Of(write, IdempotencyKeys.CreateToken(context.Request, idempotencyKey, write))
-            );
-        await ResponseWriter.WriteAsync(context, result, node, static (context, _) =>
-            ResponseWriter.WriteBodyAsync(context, KnownHeaders.PlainText, Stored)
-        );
+        WriteResult result;
+        if (isLocal)
+        {
+            result = await nodes.PutLocalAsync(node, write.Key, write.Value!, write.ContentType);
+        }
+        else
+        {
+            IdempotencyToken? token = IdempotencyKeys.CreateToken(context.Request, idempotencyKey, write);
+            result = await writer.WriteAsync(context, Transaction.Of(write, token));
+        }
+
+        await ResponseWriter.WriteAsync(context, result, node, WriteStoredAsync);
+    }
+
+    private static Task WriteStoredAsync(HttpContext context, WriteResult result) =>
+        ResponseWriter.WriteBodyAsync(context, KnownHeaders.PlainText, Stored);
+
+    private static Task WriteNoContentAsync(HttpContext context, WriteResult result)
+    {
+        context.Response.StatusCode = StatusCodes.Status204NoContent;
+        return Task.CompletedTask;
     }
 }

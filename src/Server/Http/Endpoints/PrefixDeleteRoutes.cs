@@ -30,12 +30,14 @@ internal sealed class PrefixDeleteRoutes(IDiststore diststore)
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
 
-        return RequestAccess.ProblemWithDeletion(context, delete.Prefix) is { } denied
-            ? Problems.WriteAsync(context, denied)
-            : DeleteAsync(context, delete);
+        if (RequestAccess.ProblemWithDeletion(context, delete.Prefix) is { } denied)
+        {
+            return Problems.WriteAsync(context, denied);
+        }
+
+        return DeleteAsync(context, delete);
     }
 
-    // Deletes everything only with an explicit all=yes.
     private static bool TryRead(
         string? prefix,
         string? all,
@@ -44,59 +46,79 @@ internal sealed class PrefixDeleteRoutes(IDiststore diststore)
         [NotNullWhen(false)] out string? problem
     )
     {
-        int maxKeys = DefaultLimit;
-        problem =
-            all is not (null or "yes") ? "the parameter all takes yes"
-            : all is not null && prefix is not null ? "the parameters prefix and all do not go together"
-            : all is null && string.IsNullOrEmpty(prefix)
-                ? "a parameter is missing: a prefix that is not empty, or all=yes"
-            : prefix?.Contains('\0', StringComparison.Ordinal) == true ? "the prefix contains NUL"
-            : LimitParameter.Apply(limit, PrefixDelete.MaxLimit, ref maxKeys);
-        delete = problem is null ? new PrefixDelete(prefix ?? "", maxKeys) : null;
-        return problem is null;
+        delete = null;
+        problem = ProblemWithSelection(prefix, all);
+        if (problem is not null)
+        {
+            return false;
+        }
+
+        if (!LimitParameter.TryParse(limit, DefaultLimit, PrefixDelete.MaxLimit, out int maxKeys, out problem))
+        {
+            return false;
+        }
+
+        delete = new PrefixDelete(prefix ?? "", maxKeys);
+        return true;
+    }
+
+    // A request deletes all keys only with all=yes, and never because its prefix is empty.
+    private static string? ProblemWithSelection(string? prefix, string? all)
+    {
+        if (all is not (null or "yes"))
+        {
+            return "the parameter all takes yes";
+        }
+
+        if (all is not null)
+        {
+            return prefix is null ? null : "the parameters prefix and all do not go together";
+        }
+
+        if (string.IsNullOrEmpty(prefix))
+        {
+            return "a parameter is missing: a prefix that is not empty, or all=yes";
+        }
+
+        return prefix.Contains('\0', StringComparison.Ordinal) ? "the prefix contains NUL" : null;
     }
 
     private async Task DeleteAsync(HttpContext context, PrefixDelete delete)
     {
         PrefixDeleteResult result = await diststore.DeleteAsync(delete, context.RequestAborted);
-        if (result is { Outcome: WriteOutcome.Done, Last.Sequence: > 0 })
+        if (result.Outcome != WriteOutcome.Done)
         {
-            context.Response.Headers[KnownHeaders.Sequence] = result.Last.Sequence.ToString(
-                CultureInfo.InvariantCulture
-            );
+            await Problems.WriteAsync(context, ToProblem(result));
+            return;
         }
 
-        await (
-            result.Outcome switch
-            {
-                WriteOutcome.Done => ResponseWriter.WriteBodyAsync(
-                    context,
-                    KnownHeaders.Json,
-                    Describe(result),
-                    result.Node
-                ),
-                WriteOutcome.Unavailable => ResponseWriter.WriteUnavailable(
-                    context,
-                    ProblemType.NothingDone,
-                    result.Detail ?? "nothing was deleted: no master accepts writes now",
-                    result.Node
-                ),
-                WriteOutcome.Busy => ResponseWriter.WriteUnavailable(
-                    context,
-                    ProblemType.Busy,
-                    result.Detail ?? "too many deletions are running",
-                    result.Node
-                ),
-                _ => ResponseWriter.WriteUnavailable(
-                    context,
-                    ProblemType.OutcomeUnknown,
-                    $"the outcome is unknown: {result.Detail ?? "the response was lost"}",
-                    result.Node
-                ),
-            }
-        );
+        long sequence = result.Last.Sequence;
+        if (sequence > 0)
+        {
+            context.Response.Headers[KnownHeaders.Sequence] = sequence.ToString(CultureInfo.InvariantCulture);
+        }
+
+        byte[] body = JsonText.Serialize(new DeleteResponse(result.Deleted, result.HasMore));
+        await ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, body, result.Node);
     }
 
-    private static byte[] Describe(PrefixDeleteResult result) =>
-        JsonText.Of(new DeleteResponse(result.Deleted, result.HasMore));
+    private static ApiProblem ToProblem(PrefixDeleteResult result) =>
+        result.Outcome switch
+        {
+            WriteOutcome.Unavailable => ApiProblem.Unavailable(
+                ProblemType.NothingDone,
+                result.Detail ?? "nothing was deleted: no master accepts writes now",
+                result.Node
+            ),
+            WriteOutcome.Busy => ApiProblem.Unavailable(
+                ProblemType.Busy,
+                result.Detail ?? "too many deletions are running",
+                result.Node
+            ),
+            _ => ApiProblem.Unavailable(
+                ProblemType.OutcomeUnknown,
+                $"the outcome is unknown: {result.Detail ?? "the response was lost"}",
+                result.Node
+            ),
+        };
 }

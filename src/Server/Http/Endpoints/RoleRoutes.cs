@@ -14,20 +14,21 @@ namespace Diststore.Server.Http.Endpoints;
 /// </summary>
 internal sealed class RoleRoutes(INodeAccess nodes, IClusterEvents events)
 {
-    private static readonly string ForProblem =
-        $"the parameter for takes 1 to {MasterRegistry.MaxMaintenance.TotalSeconds:F0} seconds, or 0 to end the maintenance";
+    private static readonly string InvalidDurationMessage =
+        $"the parameter for takes 1 to {MasterRegistry.MaxMaintenance.TotalSeconds:F0} seconds, "
+        + "or 0 to end the maintenance";
 
     public Task StepDownAsync(HttpContext context, RequestTarget target)
     {
-        Span<string?> node = [null];
-        return target.TryGetParameters(["node"], node, out string? problem)
-            ? RespondAsync(
-                context,
-                nodes.StepDownAsync(node[0], context.RequestAborted),
-                OperatorAction.StepDown,
-                node[0]
-            )
-            : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        Span<string?> values = [null];
+        if (!target.TryGetParameters(["node"], values, out string? problem))
+        {
+            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        }
+
+        string? node = values[0];
+        ValueTask<RoleResult> change = nodes.StepDownAsync(node, context.RequestAborted);
+        return RespondAsync(context, change, OperatorAction.StepDown, node);
     }
 
     public Task MaintainAsync(HttpContext context, RequestTarget target)
@@ -38,10 +39,8 @@ internal sealed class RoleRoutes(INodeAccess nodes, IClusterEvents events)
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
 
-        bool isValid =
-            int.TryParse(values[1], NumberStyles.None, CultureInfo.InvariantCulture, out int seconds)
-            && seconds <= MasterRegistry.MaxMaintenance.TotalSeconds;
-        if (string.IsNullOrEmpty(values[0]))
+        string? node = values[0];
+        if (string.IsNullOrEmpty(node))
         {
             return Problems.WriteAsync(
                 context,
@@ -49,16 +48,15 @@ internal sealed class RoleRoutes(INodeAccess nodes, IClusterEvents events)
             );
         }
 
-        var time = TimeSpan.FromSeconds(seconds);
-        return isValid
-            ? RespondAsync(
-                context,
-                nodes.StartMaintenanceAsync(values[0]!, time, context.RequestAborted),
-                OperatorAction.Maintenance,
-                values[0],
-                time
-            )
-            : Problems.WriteAsync(context, ApiProblem.BadRequest(ForProblem));
+        bool isNumber = int.TryParse(values[1], NumberStyles.None, CultureInfo.InvariantCulture, out int seconds);
+        if (!isNumber || seconds > MasterRegistry.MaxMaintenance.TotalSeconds)
+        {
+            return Problems.WriteAsync(context, ApiProblem.BadRequest(InvalidDurationMessage));
+        }
+
+        var duration = TimeSpan.FromSeconds(seconds);
+        ValueTask<RoleResult> change = nodes.StartMaintenanceAsync(node, duration, context.RequestAborted);
+        return RespondAsync(context, change, OperatorAction.Maintenance, node, duration);
     }
 
     public Task ForceAsync(HttpContext context, RequestTarget target)
@@ -69,7 +67,8 @@ internal sealed class RoleRoutes(INodeAccess nodes, IClusterEvents events)
             return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
 
-        if (string.IsNullOrEmpty(values[0]))
+        string? node = values[0];
+        if (string.IsNullOrEmpty(node))
         {
             return Problems.WriteAsync(
                 context,
@@ -77,14 +76,14 @@ internal sealed class RoleRoutes(INodeAccess nodes, IClusterEvents events)
             );
         }
 
-        return values[1] is null or "yes"
-            ? RespondAsync(
-                context,
-                nodes.ForceElectionAsync(values[0]!, values[1] is not null, context.RequestAborted),
-                OperatorAction.ForceElection,
-                values[0]
-            )
-            : Problems.WriteAsync(context, ApiProblem.BadRequest("the parameter accept-data-loss takes yes"));
+        if (values[1] is not (null or "yes"))
+        {
+            return Problems.WriteAsync(context, ApiProblem.BadRequest("the parameter accept-data-loss takes yes"));
+        }
+
+        bool acceptsDataLoss = values[1] is "yes";
+        ValueTask<RoleResult> change = nodes.ForceElectionAsync(node, acceptsDataLoss, context.RequestAborted);
+        return RespondAsync(context, change, OperatorAction.ForceElection, node);
     }
 
     private async Task RespondAsync(
@@ -96,34 +95,31 @@ internal sealed class RoleRoutes(INodeAccess nodes, IClusterEvents events)
     )
     {
         RoleResult result = await change;
-        if (result.Outcome == RoleOutcome.Done)
+        if (result.Outcome != RoleOutcome.Done)
         {
-            await events.ReportAsync(
-                new OperatorRequest(action, node ?? result.Node, TokenPrincipal.NameOf(context), duration)
-            );
+            await Problems.WriteAsync(context, ToProblem(result, node));
+            return;
         }
 
-        await (
-            result.Outcome switch
-            {
-                RoleOutcome.Done => ServiceRoutes.ShowClusterAsync(context, nodes),
-                RoleOutcome.Refused => Problems.WriteAsync(
-                    context,
-                    new ApiProblem(
-                        StatusCodes.Status409Conflict,
-                        ProblemType.Conflict,
-                        result.Detail ?? "this is not allowed now",
-                        Node: result.Node
-                    )
-                ),
-                RoleOutcome.UnknownNode => Problems.WriteAsync(context, ApiProblem.UnknownNode(node)),
-                _ => ResponseWriter.WriteUnavailable(
-                    context,
-                    ProblemType.OutcomeUnknown,
-                    result.Detail ?? "no response arrived; check the state of the cluster",
-                    result.Node
-                ),
-            }
-        );
+        var request = new OperatorRequest(action, node ?? result.Node, TokenPrincipal.NameOf(context), duration);
+        await events.ReportAsync(request);
+        await ServiceRoutes.ShowClusterAsync(context, nodes);
     }
+
+    private static ApiProblem ToProblem(RoleResult result, string? node) =>
+        result.Outcome switch
+        {
+            RoleOutcome.Refused => new ApiProblem(
+                StatusCodes.Status409Conflict,
+                ProblemType.Conflict,
+                result.Detail ?? "this is not allowed now",
+                Node: result.Node
+            ),
+            RoleOutcome.UnknownNode => ApiProblem.UnknownNode(node),
+            _ => ApiProblem.Unavailable(
+                ProblemType.OutcomeUnknown,
+                result.Detail ?? "no response arrived; check the state of the cluster",
+                result.Node
+            ),
+        };
 }

@@ -19,16 +19,15 @@ internal static class Routes
     {
         RouteGroupBuilder api = app.MapGroup("");
 
-        // The name of a route in metrics and in the audit log is its path as openapi.json has it.
-        api.WithDisplayName(static route =>
-            ((RouteEndpointBuilder)route).RoutePattern.RawText!.Replace("**", "", StringComparison.Ordinal)
-        );
+        api.WithDisplayName(NameOf);
 
         MapReads(api.MapGroup("").RequireAuthorization(RoleNames.Read).AbortedOnRevocation());
         MapWrites(api.MapGroup("").RequireAuthorization(RoleNames.Write).CountedAs(RequestKind.Write));
         MapAdministration(api.MapGroup("/v1/cluster").RequireAuthorization(RoleNames.Admin));
         MapOpenRoutes(api.MapGroup("").AllowAnonymous().WithKeys(KeySource.None));
 
+        // The fallback answers 404 or 405. It accepts every prefix and idempotency key, so that no other error hides
+        // these.
         app.MapFallback("{**path}", app.ServiceProvider.GetRequiredService<ExactMatcherPolicy>().RefuseAsync)
             .RequireAuthorization(RoleNames.Read)
             .WithKeys(KeySource.None)
@@ -56,9 +55,9 @@ internal static class Routes
         noKeys.MapPrometheusScrapingEndpoint("/metrics").WithMetadata(new HttpMethodMetadata(GetOrHead));
 
         // These describe the whole cluster, so tokens with a prefix cannot use them.
-        StatsRoutes activity = Create<StatsRoutes>(reads);
-        reads.MapMethods("/v1/activity", GetOrHead, activity.ShowProcessesAsync);
-        reads.MapMethods("/v1/hot", GetOrHead, activity.ShowHotKeysAsync);
+        StatsRoutes stats = Create<StatsRoutes>(reads);
+        reads.MapMethods("/v1/activity", GetOrHead, stats.ShowProcessesAsync);
+        reads.MapMethods("/v1/hot", GetOrHead, stats.ShowHotKeysAsync);
         reads.MapMethods("/v1/events", GetOrHead, Create<EventRoutes>(reads).InvokeAsync);
     }
 
@@ -100,6 +99,13 @@ internal static class Routes
         open.MapMethods("/openapi/v1.json", GetOrHead, ServiceRoutes.OpenApiAsync);
         open.MapMethods("/", GetOrHead, DashboardRoutes.RedirectBrowserAsync);
         open.MapMethods("/ui/{**key}", GetOrHead, DashboardRoutes.CreateFileServer(open));
+    }
+
+    // The name of a route in metrics and in the audit log is its path in openapi.json: "{**key}" becomes "{key}".
+    private static string NameOf(EndpointBuilder route)
+    {
+        string pattern = ((RouteEndpointBuilder)route).RoutePattern.RawText!;
+        return pattern.Replace("**", "", StringComparison.Ordinal);
     }
 
     private static T Create<T>(IEndpointRouteBuilder routes) =>

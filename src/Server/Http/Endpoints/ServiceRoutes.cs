@@ -14,84 +14,99 @@ internal sealed class ServiceRoutes(INodeAccess nodes, TimeProvider time)
 {
     private static readonly byte[] OpenApi = ReadOpenApi();
 
-    // Each status asks all nodes. Callers that accept a recent one share it, so that many open pages cost little.
+    // Getting a status calls all nodes. Requests that accept a recent status share one, so many open dashboards cost
+    // little.
     private readonly SharedResult<ClusterStatus> _recent = new(
         () => nodes.GetStatusAsync().AsTask(),
         TimeSpan.FromMilliseconds(500),
         time
     );
-    private readonly SharedBody<ClusterStatus> _recentBody = new(Json);
+    private readonly SharedBody<ClusterStatus> _recentBody = new(ToJson);
 
     public static Task OpenApiAsync(HttpContext context) =>
-        ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, OpenApi, isFree: true);
+        ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, OpenApi, ignoresMemoryLimit: true);
 
     /// <summary>
     /// Returns the masters' view and all live nodes. <c>Cache-Control: max-age=1</c> accepts a recent status.
     /// </summary>
-    public Task ClusterAsync(HttpContext context, RequestTarget target) =>
-        RejectParameters(context, target)
-        ?? (
-            context.Request.Headers.CacheControl == "max-age=1"
-                ? ShowClusterAsync(context, nodes, _recent.GetAsync(), _recentBody.Get)
-                : ShowClusterAsync(context, nodes)
-        );
-
-    /// <summary>Returns what the request's token allows. Without tokens everybody is an administrator.</summary>
-    public static Task AccessAsync(HttpContext context, RequestTarget target) =>
-        RejectParameters(context, target) ?? ShowAccessAsync(context);
-
-    private static Task? RejectParameters(HttpContext context, RequestTarget target) =>
-        target.TryGetNoParameters(out string? problem)
-            ? null
-            : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
-
-    private static Task ShowAccessAsync(HttpContext context)
+    public Task ClusterAsync(HttpContext context, RequestTarget target)
     {
+        if (!target.HasNoParameters(out string? problem))
+        {
+            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        }
+
+        if (context.Request.Headers.CacheControl == "max-age=1")
+        {
+            return ShowClusterAsync(context, nodes, _recent.GetAsync(), _recentBody.Get);
+        }
+
+        return ShowClusterAsync(context, nodes);
+    }
+
+    /// <summary>Returns the rights of the request's token. Without tokens, every client is an administrator.</summary>
+    public static Task AccessAsync(HttpContext context, RequestTarget target)
+    {
+        if (!target.HasNoParameters(out string? problem))
+        {
+            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        }
+
         var principal = TokenPrincipal.Of(context);
-        byte[] body = JsonText.Of(
-            new AccessResponse(principal?.Name, principal?.Role ?? TokenRole.Admin, principal?.Prefix)
+        var access = new AccessResponse(principal?.Name, principal?.Role ?? TokenRole.Admin, principal?.Prefix);
+        return ResponseWriter.WriteBodyAsync(
+            context,
+            KnownHeaders.Json,
+            JsonText.Serialize(access),
+            ignoresMemoryLimit: true
         );
-        return ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, body, isFree: true);
     }
 
     /// <summary>Returns the current status of the cluster.</summary>
     public static Task ShowClusterAsync(HttpContext context, INodeAccess nodes) =>
-        ShowClusterAsync(context, nodes, nodes.GetStatusAsync().AsTask(), Json);
+        ShowClusterAsync(context, nodes, nodes.GetStatusAsync().AsTask(), ToJson);
 
     private static async Task ShowClusterAsync(
         HttpContext context,
         INodeAccess nodes,
-        Task<ClusterStatus> found,
-        Func<ClusterStatus, byte[]> write
+        Task<ClusterStatus> statusTask,
+        Func<ClusterStatus, byte[]> serialize
     )
     {
-        ClusterStatus status = await found;
-        await (
-            status.Nodes.Length == 0
-                ? ResponseWriter.WriteUnavailable(
-                    context,
-                    ProblemType.NotKnown,
-                    nodes.NotReadyReason ?? "no node responds"
-                )
-                : ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, write(status), status.Node, isFree: true)
+        ClusterStatus status = await statusTask;
+        if (status.Nodes.Length == 0)
+        {
+            string detail = nodes.NotReadyReason ?? "no node responds";
+            await ResponseWriter.WriteUnavailableAsync(context, ProblemType.NotKnown, detail);
+            return;
+        }
+
+        await ResponseWriter.WriteBodyAsync(
+            context,
+            KnownHeaders.Json,
+            serialize(status),
+            status.Node,
+            ignoresMemoryLimit: true
         );
     }
 
-    private static byte[] Json(ClusterStatus status) =>
-        JsonText.Of(
-            new ClusterResponse(
-                status.Masters is { } masters ? ToBody(masters.View, masters.Missing, status.Availability) : null,
-                status.Nodes.Select(ToBody),
-                status.Down ?? [],
-                WritesRefused: status.Availability.IsWritable ? null : status.Availability.Refusal,
-                WritesRefusedBecause: status.Availability.Reason,
-                status.Availability.IsRegistryReachable,
-                FailoverPossible: status.Availability.NoFailoverReason is null,
-                status.Availability.NoFailoverReason,
-                status.Voters ?? [],
-                status.Warnings ?? []
-            )
+    private static byte[] ToJson(ClusterStatus status)
+    {
+        Availability availability = status.Availability;
+        var response = new ClusterResponse(
+            status.Masters is { } masters ? ToBody(masters.View, masters.Missing, availability) : null,
+            status.Nodes.Select(ToBody),
+            status.Down ?? [],
+            WritesRefused: availability.IsWritable ? null : availability.Refusal,
+            WritesRefusedBecause: availability.Reason,
+            availability.IsRegistryReachable,
+            FailoverPossible: availability.NoFailoverReason is null,
+            availability.NoFailoverReason,
+            status.Voters ?? [],
+            status.Warnings ?? []
         );
+        return JsonText.Serialize(response);
+    }
 
     private static MastersBody ToBody(MasterView view, MissingMaster[] missing, Availability availability) =>
         new(

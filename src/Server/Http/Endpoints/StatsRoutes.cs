@@ -7,13 +7,13 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.Server.Http.Endpoints;
 
 /// <summary>
-/// <c>GET /v1/activity</c> and <c>/v1/hot</c>: what clients do with the cluster now.
+/// <c>GET /v1/activity</c> and <c>/v1/hot</c>: the current statistics of the cluster, and its most read keys.
 /// </summary>
 internal sealed class StatsRoutes(IClusterStats cluster)
 {
     private const int DefaultLimit = 20;
 
-    private readonly SharedBody<ClusterStats> _processes = new(WriteProcesses);
+    private readonly SharedBody<ClusterStats> _processes = new(ProcessesToJson);
 
     private static readonly ApiProblem NoAnswer = new(
         StatusCodes.Status503ServiceUnavailable,
@@ -21,57 +21,62 @@ internal sealed class StatsRoutes(IClusterStats cluster)
         "no node responds"
     );
 
-    public Task ShowProcessesAsync(HttpContext context, RequestTarget target) =>
-        target.TryGetNoParameters(out string? problem)
-            ? ShowProcessesAsync(context)
-            : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+    public Task ShowProcessesAsync(HttpContext context, RequestTarget target)
+    {
+        if (!target.HasNoParameters(out string? problem))
+        {
+            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        }
+
+        return ShowProcessesAsync(context);
+    }
 
     public Task ShowHotKeysAsync(HttpContext context, RequestTarget target)
     {
         Span<string?> values = [null];
-        int limit = DefaultLimit;
-        if (target.TryGetParameters(["limit"], values, out string? problem))
+        if (
+            !target.TryGetParameters(["limit"], values, out string? problem)
+            || !LimitParameter.TryParse(values[0], DefaultLimit, HotKeys.MaxKeys, out int limit, out problem)
+        )
         {
-            problem = LimitParameter.Apply(values[0], HotKeys.MaxKeys, ref limit);
+            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
         }
 
-        return problem is null
-            ? ShowHotKeysAsync(context, limit)
-            : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        return ShowHotKeysAsync(context, limit);
     }
 
     private async Task ShowProcessesAsync(HttpContext context)
     {
-        ClusterStats activity = await cluster.GetStatsAsync();
-        await RespondAsync(context, activity.Node, () => _processes.Get(activity));
+        ClusterStats stats = await cluster.GetStatsAsync();
+        await RespondAsync(context, stats.Node, () => _processes.Get(stats));
     }
 
-    private static byte[] WriteProcesses(ClusterStats activity) =>
-        JsonText.Of(
-            new StatsResponse(
-                activity.Node,
-                activity
-                    .Members.OrderBy(static member => member.IsGateway)
-                    .ThenBy(static member => member.Activity.Name, StringComparer.Ordinal)
-                    .Select(ToBody)
-            )
-        );
+    private static byte[] ProcessesToJson(ClusterStats stats)
+    {
+        IEnumerable<ProcessBody> processes = stats
+            .Members.OrderBy(static member => member.IsGateway)
+            .ThenBy(static member => member.Activity.Name, StringComparer.Ordinal)
+            .Select(ToBody);
+        return JsonText.Serialize(new StatsResponse(stats.Node, processes));
+    }
 
     private static ProcessBody ToBody(MemberStats member) =>
         new(
             member.Activity.Name,
             Kind: member.IsGateway ? "gateway" : "node",
             member.IsReachable,
-            Rate(member.Activity.Rates.Reads),
-            Rate(member.Activity.Rates.Hits),
-            Rate(member.Activity.Rates.Writes),
-            Rate(member.Activity.Rates.Errors),
-            Rate(member.Activity.Rates.Bytes),
-            Milliseconds(member.Activity.ReadSeconds),
-            Milliseconds(member.Activity.WriteSeconds),
+            RoundRate(member.Activity.Rates.Reads),
+            RoundRate(member.Activity.Rates.Hits),
+            RoundRate(member.Activity.Rates.Writes),
+            RoundRate(member.Activity.Rates.Errors),
+            RoundRate(member.Activity.Rates.Bytes),
+            ToMilliseconds(member.Activity.ReadSeconds),
+            ToMilliseconds(member.Activity.WriteSeconds),
             member.Activity.Connections,
             member.Sync is { } sync ? Rounded(sync) : null,
-            member.Disk is { } disk ? new(Milliseconds(disk.FsyncSeconds), disk.FreeBytes, disk.SizeBytes) : null
+            member.Disk is { } disk
+                ? new DiskBody(ToMilliseconds(disk.FsyncSeconds), disk.FreeBytes, disk.SizeBytes)
+                : null
         );
 
     private static SyncEstimate Rounded(SyncEstimate sync) =>
@@ -80,25 +85,35 @@ internal sealed class StatsRoutes(IClusterStats cluster)
     private async Task ShowHotKeysAsync(HttpContext context, int limit)
     {
         HotKeys hot = await cluster.GetHotKeysAsync();
-        await RespondAsync(context, hot.Node, () =>
-            JsonText.Of(
-                new HotKeysResponse(
-                    hot.Node,
-                    HotKeys.WindowSeconds,
-                    Rate(hot.ReadsPerSecond),
-                    hot.Keys.Take(limit).Select(static key => key with { ReadsPerSecond = Rate(key.ReadsPerSecond) }),
-                    hot.Ranks.Select(static rank => rank with { Nodes = Math.Round(rank.Nodes, 2) })
-                )
-            )
-        );
+        await RespondAsync(context, hot.Node, () => HotKeysToJson(hot, limit));
     }
 
-    private static Task RespondAsync(HttpContext context, string node, Func<byte[]> body) =>
-        node.Length == 0
-            ? Problems.WriteAsync(context, NoAnswer)
-            : ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, body(), node, isFree: true);
+    private static byte[] HotKeysToJson(HotKeys hot, int limit)
+    {
+        IEnumerable<HotKey> keys = hot
+            .Keys.Take(limit)
+            .Select(static key => key with { ReadsPerSecond = RoundRate(key.ReadsPerSecond) });
+        IEnumerable<RankHolders> ranks = hot.Ranks.Select(static rank =>
+            rank with
+            {
+                Nodes = Math.Round(rank.Nodes, 2),
+            }
+        );
+        var response = new HotKeysResponse(hot.Node, HotKeys.WindowSeconds, RoundRate(hot.ReadsPerSecond), keys, ranks);
+        return JsonText.Serialize(response);
+    }
 
-    private static double Rate(double perSecond) => Math.Round(perSecond, 1);
+    private static Task RespondAsync(HttpContext context, string node, Func<byte[]> createBody)
+    {
+        if (node.Length == 0)
+        {
+            return Problems.WriteAsync(context, NoAnswer);
+        }
 
-    private static double? Milliseconds(double? seconds) => seconds is { } known ? Math.Round(1000 * known, 3) : null;
+        return ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, createBody(), node, ignoresMemoryLimit: true);
+    }
+
+    private static double RoundRate(double perSecond) => Math.Round(perSecond, 1);
+
+    private static double? ToMilliseconds(double? seconds) => seconds is { } known ? Math.Round(1000 * known, 3) : null;
 }

@@ -14,73 +14,86 @@ namespace Diststore.Server.Http.Endpoints;
 /// <summary><c>POST /v1/transaction</c>: applies several operations atomically if all conditions hold.</summary>
 internal sealed class TransactionRoutes(IdempotentWriter writer, ServerOptions options, MemoryLimiter memory)
 {
-    public Task InvokeAsync(HttpContext context, RequestTarget target) =>
-        target.TryGetNoParameters(out string? problem)
-        && IdempotencyKeys.TryRead(context.Request.Headers, out string? idempotencyKey, out problem)
-            ? InvokeAsync(context, idempotencyKey)
-            : Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+    public Task InvokeAsync(HttpContext context, RequestTarget target)
+    {
+        if (
+            !target.HasNoParameters(out string? problem)
+            || !IdempotencyKeys.TryRead(context.Request.Headers, out string? idempotencyKey, out problem)
+        )
+        {
+            return Problems.WriteAsync(context, ApiProblem.BadRequest(problem));
+        }
 
-    private async Task InvokeAsync(HttpContext context, string? idempotencyKey)
+        return ExecuteAsync(context, idempotencyKey);
+    }
+
+    private async Task ExecuteAsync(HttpContext context, string? idempotencyKey)
     {
         using MemoryLease lease = memory.OpenForBody(context.Request.ContentLength);
         (byte[]? body, ApiProblem? error) = await JsonBody.ReadAsync(context.Request, lease);
-        Transaction? transaction = null;
-        if (body is not null)
-        {
-            error = TransactionBody.Read(body, options.MaxValueBytes, lease, out transaction);
-        }
-
-        if (transaction is not null)
-        {
-            error ??= RequestAccess.ProblemWithReads(
-                context,
-                transaction.Conditions.Select(static condition => condition.Key)
-            )
-                ?? RequestAccess.ProblemWithWrites(
-                    context,
-                    transaction.Operations.Select(static operation => operation.Key)
-                );
-        }
-
-        if (error is not null || transaction is null)
+        if (body is null)
         {
             await Problems.WriteAsync(context, error!);
             return;
         }
 
+        error = TransactionBody.Read(body, options.MaxValueBytes, lease, out Transaction? transaction);
+        if (transaction is null)
+        {
+            await Problems.WriteAsync(context, error!);
+            return;
+        }
+
+        if (ProblemWithAccess(context, transaction) is { } denied)
+        {
+            await Problems.WriteAsync(context, denied);
+            return;
+        }
+
         transaction = transaction with
         {
-            IdempotencyToken = IdempotencyKeys.CreateToken(context.Request, idempotencyKey, body!),
+            IdempotencyToken = IdempotencyKeys.CreateToken(context.Request, idempotencyKey, body),
             MaxBytes = options.MaxValueBytes,
         };
         WriteResult result = await writer.WriteAsync(context, transaction);
-        Write[] operations = transaction.Operations;
-        await (
-            result.Outcome == WriteOutcome.ConditionFailed
-                ? Problems.WriteAsync(context, ApiProblem.ConditionsFailed(result.Node, result.Failed ?? []))
-                : ResponseWriter.WriteAsync(
-                    context,
-                    result,
-                    null,
-                    // Needs no room in the memory limiter: a committed transaction must not return "busy".
-                    (context, result) =>
-                        ResponseWriter.WriteBodyAsync(
-                            context,
-                            KnownHeaders.Json,
-                            Describe(operations, result),
-                            isFree: true
-                        )
-                )
-        );
+        await RespondAsync(context, transaction.Operations, result);
     }
 
-    private static byte[] Describe(Write[] operations, WriteResult result) =>
-        JsonText.Of(new TransactionResponse(operations.Zip(result.Results ?? [], ToBody)));
+    private static ApiProblem? ProblemWithAccess(HttpContext context, Transaction transaction)
+    {
+        IEnumerable<string> readKeys = transaction.Conditions.Select(static condition => condition.Key);
+        if (RequestAccess.ProblemWithReads(context, readKeys) is { } denied)
+        {
+            return denied;
+        }
 
-    private static ResultBody ToBody(Write operation, OperationResult done) =>
+        IEnumerable<string> writtenKeys = transaction.Operations.Select(static operation => operation.Key);
+        return RequestAccess.ProblemWithWrites(context, writtenKeys);
+    }
+
+    private static Task RespondAsync(HttpContext context, Write[] operations, WriteResult result)
+    {
+        if (result.Outcome == WriteOutcome.ConditionFailed)
+        {
+            return Problems.WriteAsync(context, ApiProblem.ConditionsFailed(result.Node, result.Failed ?? []));
+        }
+
+        return ResponseWriter.WriteAsync(context, result, requestedNode: null, WriteResultsAsync);
+
+        Task WriteResultsAsync(HttpContext context, WriteResult result)
+        {
+            IEnumerable<ResultBody> results = operations.Zip(result.Results ?? [], ToBody);
+            byte[] body = JsonText.Serialize(new TransactionResponse(results));
+
+            // The transaction is committed, so the memory limit must not turn its response into "busy".
+            return ResponseWriter.WriteBodyAsync(context, KnownHeaders.Json, body, ignoresMemoryLimit: true);
+        }
+    }
+
+    private static ResultBody ToBody(Write operation, OperationResult result) =>
         new(
             operation.Key,
-            done.Version == LogPosition.Zero ? null : done.Version.ToString(),
-            done.Number?.ToString(CultureInfo.InvariantCulture)
+            result.Version == LogPosition.Zero ? null : result.Version.ToString(),
+            result.Number?.ToString(CultureInfo.InvariantCulture)
         );
 }

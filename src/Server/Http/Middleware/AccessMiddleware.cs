@@ -9,13 +9,14 @@ using Microsoft.AspNetCore.Http.Features;
 namespace Diststore.Server.Http.Middleware;
 
 /// <summary>
-/// Follows the check of the role. Limits a request to the prefix of its token, and to the time until the token is
-/// revoked.
+/// Runs after the check of the role. Limits a request to the prefix of its token, and aborts it if the token is
+/// revoked. Also refuses an idempotency key on a route that does not support one.
 /// </summary>
 internal sealed class AccessMiddleware(RequestDelegate next, TokenAuthenticator tokens, AuditLog audit)
 {
-    private static readonly ApiProblem NoIdempotencyKey = ApiProblem.BadRequest(
-        $"{KnownHeaders.IdempotencyKey} is not supported here, only for replicated writes of single keys and for transactions"
+    private static readonly ApiProblem IdempotencyKeyNotSupported = ApiProblem.BadRequest(
+        $"{KnownHeaders.IdempotencyKey} is not supported here, "
+            + "only for replicated writes of single keys and for transactions"
     );
 
     public Task InvokeAsync(HttpContext context)
@@ -27,19 +28,19 @@ internal sealed class AccessMiddleware(RequestDelegate next, TokenAuthenticator 
             context.Features.GetRequiredFeature<TrackedConnection>().IsKnown = true;
         }
 
-        if (token?.Prefix is not null || audit.Includes(route))
+        if (token?.Prefix is not null || audit.RecordsAllRequestsOf(route))
         {
             var access = new RequestAccess(token?.Prefix);
             context.Features.Set(access);
-            if (access.CheckRoute(context) is { } outside)
+            if (access.CheckRoute(context) is { } denied)
             {
-                return Problems.WriteAsync(context, outside);
+                return Problems.WriteAsync(context, denied);
             }
         }
 
         if (context.Request.Headers.ContainsKey(KnownHeaders.IdempotencyKey) && !route.TakesIdempotencyKey())
         {
-            return Problems.WriteAsync(context, NoIdempotencyKey);
+            return Problems.WriteAsync(context, IdempotencyKeyNotSupported);
         }
 
         Task serving = next(context);

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Net;
+using System.Text;
 using Diststore.Core.Model.Monitoring;
 using Diststore.Server.Access;
 using Diststore.Server.Http.Authorization;
@@ -17,27 +18,46 @@ internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit, Toke
         Endpoint route = context.GetEndpoint()!;
         await next(context);
 
-        if (RequestTrace.Current is { } span && IsFailureOfStranger(context))
+        if (RequestTrace.Current is { } span && IsUnauthenticatedFailure(context))
         {
-            // Otherwise a stranger could flood the collector of traces.
+            // Drop the trace. Otherwise a client without a token could flood the collector of traces.
             span.IsAllDataRequested = false;
             span.ActivityTraceFlags &= ~ActivityTraceFlags.Recorded;
         }
 
         bool isRefused = Problems.IsRefusal(context.Response.StatusCode);
-        if (isRefused || audit.Includes(route))
+        if (isRefused || audit.RecordsAllRequestsOf(route))
         {
             Record(context, route, isRefused);
         }
     }
 
-    private bool IsFailureOfStranger(HttpContext context) =>
+    private bool IsUnauthenticatedFailure(HttpContext context) =>
         context.Response.StatusCode >= StatusCodes.Status400BadRequest
         && !tokens.IsOpen
         && TokenPrincipal.Of(context) is null;
 
-    private static string Visible(ReadOnlySpan<char> query) =>
-        string.Concat(query.ToArray().Select(static c => c is > ' ' and <= '~' ? c : '?'));
+    private static string ReplaceInvisible(ReadOnlySpan<char> query)
+    {
+        var text = new StringBuilder(query.Length);
+        foreach (char character in query)
+        {
+            bool isVisible = character is > ' ' and <= '~';
+            text.Append(isVisible ? character : '?');
+        }
+
+        return text.ToString();
+    }
+
+    private static IReadOnlyList<string> EncodedKeysOf(HttpContext context)
+    {
+        if (RequestAccess.KeyInPath(context) is { } key)
+        {
+            return [AuditLog.Encode(key)];
+        }
+
+        return RequestAccess.Of(context)?.Keys ?? [];
+    }
 
     private void Record(HttpContext context, Endpoint route, bool isRefused)
     {
@@ -46,7 +66,7 @@ internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit, Toke
         if (!isRefused && RolePolicies.Of(route) == RoleNames.Admin && !query.IsEmpty)
         {
             // The parameters of an administrative request say what it does.
-            name += $"?{Visible(query)}";
+            name += $"?{ReplaceInvisible(query)}";
         }
 
         string outcome = $"{context.Response.StatusCode}";
@@ -56,9 +76,7 @@ internal sealed class AuditMiddleware(RequestDelegate next, AuditLog audit, Toke
         }
 
         IPAddress address = context.Connection.RemoteIpAddress ?? IPAddress.None;
-        IReadOnlyList<string> keys = RequestAccess.KeyInPath(context) is { } key
-            ? [AuditLog.Encode(key)]
-            : RequestAccess.Of(context)?.Keys ?? [];
+        IReadOnlyList<string> keys = EncodedKeysOf(context);
         audit.Record(address, TokenPrincipal.Of(context), context.Request.Method, name, keys, outcome, isRefused);
     }
 }

@@ -9,8 +9,8 @@ using Microsoft.Extensions.Logging;
 namespace Diststore.Server.Http.Middleware;
 
 /// <summary>
-/// Turns an exception into a problem. ASP.NET's exception handler would log an error for each client that leaves during
-/// a response.
+/// Turns an exception into an error response. ASP.NET's exception handler would log an error for each client that
+/// disconnects during a response.
 /// </summary>
 internal sealed partial class ErrorMiddleware(
     RequestDelegate next,
@@ -45,7 +45,12 @@ internal sealed partial class ErrorMiddleware(
             case BadHttpRequestException { StatusCode: StatusCodes.Status413PayloadTooLarge }:
                 return ApiProblem.TooLarge(options.MaxValueBytes);
             case BadHttpRequestException { StatusCode: var status }:
-                return new ApiProblem(status, ProblemType.FromStatus(status), exception.Message, Closes: true);
+                return new ApiProblem(
+                    status,
+                    ProblemType.FromStatus(status),
+                    exception.Message,
+                    ClosesConnection: true
+                );
             case OperatorRefusedException:
                 // A node has refused the token that this gateway accepts.
                 return ApiProblem.Forbidden(exception.Message);

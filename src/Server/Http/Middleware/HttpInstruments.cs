@@ -12,21 +12,19 @@ internal sealed class HttpInstruments
     /// <summary>The name of the meter.</summary>
     public const string MeterName = "Diststore.Http";
 
-    // Saves an allocation for each request.
-    private static readonly object[] Statuses = [.. Enumerable.Range(0, 600).Select(static status => (object)status)];
+    // The status codes are boxed in advance, which saves an allocation for each request.
+    private static readonly object[] BoxedStatuses =
+    [
+        .. Enumerable.Range(0, 600).Select(static status => (object)status),
+    ];
 
-    private readonly KeyValuePair<string, object?> _node;
+    private readonly KeyValuePair<string, object?> _nodeTag;
     private readonly Histogram<double> _duration;
 
-    public HttpInstruments(
-        ServerOptions options,
-        IMeterFactory meters,
-        ConnectionLimit connections,
-        RequestStats activity
-    )
+    public HttpInstruments(ServerOptions options, IMeterFactory meters, ConnectionLimit connections, RequestStats stats)
     {
         string node = options.Name;
-        _node = NodeMeters.TagOf(node);
+        _nodeTag = NodeMeters.TagOf(node);
         Meter meter = meters.CreateFor(node, MeterName); // owned by the factory
         _duration = meter.CreateHistogram(
             "http.server.request.duration",
@@ -37,20 +35,13 @@ internal sealed class HttpInstruments
         );
         meter.CreateObservableGauge(
             "diststore.http.connections",
-            () => new Measurement<int>(connections.Count, _node),
+            () => new Measurement<int>(connections.Count, _nodeTag),
             "{connection}",
             "Open connections of clients."
         );
         meter.CreateObservableCounter(
             "diststore.token.writes",
-            () =>
-                activity
-                    .ReadWritesByToken()
-                    .Select(token =>
-                        token.Key.Length == 0
-                            ? new Measurement<long>(token.Value, _node)
-                            : new Measurement<long>(token.Value, _node, new("token", token.Key))
-                    ),
+            () => stats.ReadWritesByToken().Select(token => MeasureWrites(token.Key, token.Value)),
             "{request}",
             "Requests that write, by the name of the token."
         );
@@ -59,17 +50,26 @@ internal sealed class HttpInstruments
     /// <summary>Records a request that has ended.</summary>
     public void OnEnded(HttpContext context, Endpoint route, TimeSpan duration)
     {
-        // Each method that a client invents would be a time series.
-        string method = context.Request.Method;
         _duration.Record(
             duration.TotalSeconds,
-            _node,
-            new(
-                "http.request.method",
-                method is "GET" or "HEAD" or "POST" or "PUT" or "DELETE" or "PATCH" or "OPTIONS" ? method : "_OTHER"
-            ),
+            _nodeTag,
+            new("http.request.method", MethodTag(context.Request.Method)),
             new("http.route", route.DisplayName),
-            new("http.response.status_code", Statuses[context.Response.StatusCode])
+            new("http.response.status_code", BoxedStatuses[context.Response.StatusCode])
         );
+    }
+
+    // Unknown methods share one tag. Otherwise each method that a client invents would create a time series.
+    private static string MethodTag(string method) =>
+        method is "GET" or "HEAD" or "POST" or "PUT" or "DELETE" or "PATCH" or "OPTIONS" ? method : "_OTHER";
+
+    private Measurement<long> MeasureWrites(string tokenName, long writes)
+    {
+        if (tokenName.Length == 0)
+        {
+            return new Measurement<long>(writes, _nodeTag);
+        }
+
+        return new Measurement<long>(writes, _nodeTag, new("token", tokenName));
     }
 }

@@ -8,20 +8,27 @@ using Microsoft.Extensions.Primitives;
 
 namespace Diststore.Server.Http.Middleware;
 
-/// <summary>Refuses a request for its target, its transfer coding, its host or its origin, on every route.</summary>
+/// <summary>Checks the target, transfer coding, host and origin of every request.</summary>
 internal sealed class RequestCheckMiddleware(RequestDelegate next, ServerOptions options)
 {
     private static readonly ApiProblem UnknownCoding = new(
         StatusCodes.Status501NotImplemented,
         ProblemType.NotImplemented,
         "the only supported transfer coding is chunked",
-        Closes: true
+        ClosesConnection: true
     );
 
     private readonly HostCheck _hosts = new(options.AllowedHosts);
 
-    public Task InvokeAsync(HttpContext context) =>
-        FindProblem(context) is { } problem ? Problems.WriteAsync(context, problem) : next(context);
+    public Task InvokeAsync(HttpContext context)
+    {
+        if (FindProblem(context) is { } problem)
+        {
+            return Problems.WriteAsync(context, problem);
+        }
+
+        return next(context);
+    }
 
     private ApiProblem? FindProblem(HttpContext context)
     {

@@ -11,7 +11,7 @@ namespace Diststore.Server.Http.Middleware;
 /// <summary>Marks the connection as busy during a request, and counts the request.</summary>
 internal sealed class TrackingMiddleware(
     RequestDelegate next,
-    RequestStats activity,
+    RequestStats stats,
     HttpInstruments instruments,
     TimeProvider time
 )
@@ -21,11 +21,15 @@ internal sealed class TrackingMiddleware(
         TrackedConnection connection = context.Features.GetRequiredFeature<TrackedConnection>();
         if (connection.Http2 is { } requests)
         {
-            return requests.ServeAsync(context, stream => ServeAsync(stream, connection));
+            return ServeHttp2Async(context, connection, requests);
         }
 
         return ServeAsync(context, connection);
     }
+
+    // This is a separate method because of its closure. In InvokeAsync, HTTP/1.1 requests would allocate it too.
+    private Task ServeHttp2Async(HttpContext context, TrackedConnection connection, Http2Requests requests) =>
+        requests.ServeAsync(context, streamContext => ServeAsync(streamContext, connection));
 
     private async Task ServeAsync(HttpContext context, TrackedConnection connection)
     {
@@ -59,17 +63,17 @@ internal sealed class TrackingMiddleware(
             return;
         }
 
-        activity.SetToken(connection.Activity, TokenPrincipal.NameOf(context));
-        activity.OnEnded(connection);
+        stats.SetToken(connection.Activity, TokenPrincipal.NameOf(context));
+        stats.OnEnded(connection);
         bool isWrite = kind == RequestKind.Write;
+        bool isSuccess = status < StatusCodes.Status400BadRequest;
         if (isWrite)
         {
             connection.Activity.AddWrite();
 
-            // The body of a refused request may never have been sent.
-            connection.Activity.AddBytes(
-                status < StatusCodes.Status400BadRequest ? context.Request.ContentLength ?? 0 : 0
-            );
+            // The body of a failed request may never have been sent.
+            long bodyBytes = context.Request.ContentLength ?? 0;
+            connection.Activity.AddBytes(isSuccess ? bodyBytes : 0);
         }
         else
         {
@@ -81,11 +85,13 @@ internal sealed class TrackingMiddleware(
             connection.Activity.AddError();
         }
 
-        int weight = activity.NextWeight(isWrite);
+        // Only a sample of the requests is recorded. A request outside the sample has the weight 0.
+        int weight = stats.NextWeight(isWrite);
         if (weight > 0)
         {
-            bool hasReadKey = !isWrite && status is < StatusCodes.Status400BadRequest or StatusCodes.Status404NotFound;
-            activity.Record(isWrite, hasReadKey ? RequestAccess.KeyInPath(context) : null, weight, duration);
+            bool isAnswered = isSuccess || status == StatusCodes.Status404NotFound;
+            string? readKey = !isWrite && isAnswered ? RequestAccess.KeyInPath(context) : null;
+            stats.Record(isWrite, readKey, weight, duration);
         }
     }
 }

@@ -18,10 +18,10 @@ internal enum BufferResult
 }
 
 /// <summary>
-/// Collects a body of unknown length. Reserves memory in <paramref name="lease"/> before it allocates. The first
-/// segment starts with <see cref="FirstBytes"/> and doubles up to <see cref="MemoryLimiter.StepBytes"/>, so that a slow
-/// client holds little. All later segments have that size. A short body with a known length is collected in its final
-/// array.
+/// Collects a request's body, and reserves memory in <paramref name="lease"/> before it allocates. The first segment
+/// starts with <see cref="FirstBytes"/> and doubles up to <see cref="MemoryLimiter.StepBytes"/>, so that a slow client
+/// holds little memory. All later segments have that size. If the body has a known length and fits into one segment,
+/// that segment becomes the result without a copy.
 /// </summary>
 internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expectedBytes) : IDisposable
 {
@@ -29,24 +29,26 @@ internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expe
     public const int FirstBytes = 4 * 1024;
 
     private readonly List<byte[]> _segments = [];
-    private readonly bool _isShort = expectedBytes <= MemoryLimiter.StepBytes;
+    private readonly bool _fitsOneSegment = expectedBytes <= MemoryLimiter.StepBytes;
     private int _firstSize; // reserved bytes of the first segment
     private int _usedInLast; // bytes
 
     /// <summary>The number of bytes that were added.</summary>
     public int Length { get; private set; }
 
-    private int MaxFirstSize => _isShort ? (int)expectedBytes! : MemoryLimiter.StepBytes;
+    private int MaxFirstSize => _fitsOneSegment ? (int)expectedBytes! : MemoryLimiter.StepBytes;
 
-    // The first segment is then the final array, and must not return to the pool.
-    private bool HasFinalArray => _isShort && _firstSize == MaxFirstSize;
+    // True if the first segment has exactly the length of the body. It is then not from the pool, and must not go
+    // there.
+    private bool HasFinalArray => _fitsOneSegment && _firstSize == MaxFirstSize;
 
     private int FreeInLast => SizeOf(_segments.Count - 1) - _usedInLast;
 
     /// <summary>Adds bytes. After a failure the buffer is incomplete.</summary>
     public BufferResult Append(ReadOnlySpan<byte> bytes)
     {
-        if (bytes.Length > maxBytes - Length || (_isShort && bytes.Length > expectedBytes - Length))
+        bool exceedsExpected = _fitsOneSegment && bytes.Length > expectedBytes - Length;
+        if (exceedsExpected || bytes.Length > maxBytes - Length)
         {
             return BufferResult.TooLong;
         }
@@ -76,7 +78,7 @@ internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expe
             return _segments[0];
         }
 
-        // The second copy is not reserved. It exists once per running thread, not once per request.
+        // The lease does not cover this copy. Both copies exist only briefly, at most once for each running thread.
         byte[] all = new byte[Length];
         int copied = 0;
         long reserved = 0;
@@ -95,7 +97,8 @@ internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expe
     /// <inheritdoc/>
     public void Dispose()
     {
-        for (int i = HasFinalArray ? 1 : 0; i < _segments.Count; i++)
+        int firstPooled = HasFinalArray ? 1 : 0;
+        for (int i = firstPooled; i < _segments.Count; i++)
         {
             ArrayPool<byte>.Shared.Return(_segments[i]);
         }
@@ -108,21 +111,25 @@ internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expe
     // Enlarges the first segment up to its maximum, then adds segments.
     private bool TryGrow(int bytes)
     {
-        bool isFirst = _firstSize < MaxFirstSize;
-        int size = isFirst ? FirstSize(_usedInLast + Math.Min(bytes, MaxFirstSize)) : MemoryLimiter.StepBytes;
-        if (!lease.TryAcquire(isFirst ? size - _firstSize : size))
+        if (_firstSize < MaxFirstSize)
+        {
+            return TryEnlargeFirstSegment(bytes);
+        }
+
+        return TryAddSegment();
+    }
+
+    private bool TryEnlargeFirstSegment(int bytes)
+    {
+        int needed = _usedInLast + Math.Min(bytes, MaxFirstSize);
+        int powerOfTwo = (int)BitOperations.RoundUpToPowerOf2((uint)needed);
+        int size = Math.Min(MaxFirstSize, Math.Max(FirstBytes, powerOfTwo));
+        if (!lease.TryAcquire(size - _firstSize))
         {
             return false;
         }
 
-        byte[] segment = _isShort && size == MaxFirstSize ? new byte[size] : ArrayPool<byte>.Shared.Rent(size);
-        if (!isFirst)
-        {
-            _segments.Add(segment);
-            _usedInLast = 0;
-            return true;
-        }
-
+        byte[] segment = Allocate(size);
         if (_segments.Count > 0)
         {
             _segments[0].AsSpan(0, _usedInLast).CopyTo(segment);
@@ -135,6 +142,21 @@ internal sealed class BudgetedBuffer(MemoryLease lease, int maxBytes, long? expe
         return true;
     }
 
-    private int FirstSize(int needed) =>
-        Math.Min(MaxFirstSize, Math.Max(FirstBytes, (int)BitOperations.RoundUpToPowerOf2((uint)needed)));
+    private bool TryAddSegment()
+    {
+        if (!lease.TryAcquire(MemoryLimiter.StepBytes))
+        {
+            return false;
+        }
+
+        _segments.Add(Allocate(MemoryLimiter.StepBytes));
+        _usedInLast = 0;
+        return true;
+    }
+
+    private byte[] Allocate(int size)
+    {
+        bool isFinalArray = _fitsOneSegment && size == MaxFirstSize;
+        return isFinalArray ? new byte[size] : ArrayPool<byte>.Shared.Rent(size);
+    }
 }

@@ -61,8 +61,10 @@ internal static class ConditionalHeaders
             return true;
         }
 
-        bool isRead = EntityTagHeaderValue.TryParseStrictList(header, out IList<EntityTagHeaderValue>? tags);
-        if (!isRead || !tags!.All(IsStrict) || (tags!.Count > 1 && tags.Contains(EntityTagHeaderValue.Any)))
+        if (
+            !EntityTagHeaderValue.TryParseStrictList(header, out IList<EntityTagHeaderValue>? tags)
+            || !IsValidList(tags)
+        )
         {
             problem = $"{name} must be * or a list of entity tags in double quotes, like \"1-2\", \"3-4\"";
             return false;
@@ -87,16 +89,28 @@ internal static class ConditionalHeaders
             }
         }
 
-        match = new VersionMatch(Any: tags is [var only] && only.Equals(EntityTagHeaderValue.Any), [.. versions]);
+        bool isAny = tags.Count == 1 && tags[0].Equals(EntityTagHeaderValue.Any);
+        match = new VersionMatch(isAny, [.. versions]);
         return true;
     }
 
-    // The framework also accepts spaces in a tag or before it, and a lowercase w.
+    private static bool IsValidList(IList<EntityTagHeaderValue> tags)
+    {
+        bool mixesAnyWithTags = tags.Count > 1 && tags.Contains(EntityTagHeaderValue.Any);
+        return !mixesAnyWithTags && tags.All(IsStrict);
+    }
+
+    // Refuses what ASP.NET's parser accepts against the RFC: spaces in a tag or after "W/", and a lowercase "w/".
     private static bool IsStrict(EntityTagHeaderValue tag)
     {
         ReadOnlySpan<char> text = tag.Tag.AsSpan();
         bool hasInvalidCharacters = text.ContainsAnyInRange('\0', '\x20') || text.Contains('\x7f');
-        return !hasInvalidCharacters
-            && (!tag.IsWeak || tag.Tag.Buffer.AsSpan(0, tag.Tag.Offset).EndsWith("W/", StringComparison.Ordinal));
+        if (hasInvalidCharacters)
+        {
+            return false;
+        }
+
+        ReadOnlySpan<char> textBeforeTag = tag.Tag.Buffer.AsSpan(0, tag.Tag.Offset);
+        return !tag.IsWeak || textBeforeTag.EndsWith("W/", StringComparison.Ordinal);
     }
 }

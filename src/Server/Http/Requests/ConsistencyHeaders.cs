@@ -73,13 +73,17 @@ internal static class ConsistencyHeaders
             return false;
         }
 
-        options = CacheControl(headers, options) with { MinSequence = sequence };
-        options = options with { IsStrong = options.IsStrong || consistency == "strong" };
+        options = ApplyCacheControl(headers, options) with { MinSequence = sequence };
+        if (consistency == "strong")
+        {
+            options = options with { IsStrong = true };
+        }
+
         return true;
     }
 
-    // CacheControlHeaderValue rejects the whole header if it has one invalid number, or one beyond 32 bits.
-    private static ReadOptions CacheControl(IHeaderDictionary headers, ReadOptions options)
+    // Does not use CacheControlHeaderValue, which rejects the whole header if one number is invalid or exceeds 32 bits.
+    private static ReadOptions ApplyCacheControl(IHeaderDictionary headers, ReadOptions options)
     {
         StringValues header = headers.CacheControl;
         if (header.Count == 0)
@@ -89,23 +93,35 @@ internal static class ConsistencyHeaders
 
         if (!NameValueHeaderValue.TryParseStrictList(header, out IList<NameValueHeaderValue>? directives))
         {
-            // The header is malformed, so the strongest consistency applies, unless it is empty.
-            return options with { IsStrong = header.ToString().AsSpan().ContainsAnyExcept(" \t,") };
+            // A malformed header gets the strongest consistency. An empty list does not parse either, but asks for
+            // nothing.
+            bool isMalformed = header.ToString().AsSpan().ContainsAnyExcept(" \t,");
+            return options with { IsStrong = isMalformed };
         }
 
         TimeSpan? maxStale = null;
         foreach (NameValueHeaderValue directive in directives)
         {
-            options = options with
+            if (HasName(directive, NoCache))
             {
-                IsStrong = options.IsStrong || Is(directive, NoCache),
-                OnlyIfCached = options.OnlyIfCached || Is(directive, "only-if-cached"),
-                NoStore = options.NoStore || Is(directive, "no-store"),
-                MaxAge = Is(directive, "max-age") ? Min(options.MaxAge, Seconds(directive.Value)) : options.MaxAge,
-            };
-            if (Is(directive, "max-stale"))
+                options = options with { IsStrong = true };
+            }
+            else if (HasName(directive, "only-if-cached"))
             {
-                maxStale = Min(maxStale, directive.Value.HasValue ? Seconds(directive.Value) : TimeSpan.MaxValue);
+                options = options with { OnlyIfCached = true };
+            }
+            else if (HasName(directive, "no-store"))
+            {
+                options = options with { NoStore = true };
+            }
+            else if (HasName(directive, "max-age"))
+            {
+                options = options with { MaxAge = Min(options.MaxAge, ParseSeconds(directive.Value)) };
+            }
+            else if (HasName(directive, "max-stale"))
+            {
+                TimeSpan limit = directive.Value.HasValue ? ParseSeconds(directive.Value) : TimeSpan.MaxValue;
+                maxStale = Min(maxStale, limit);
             }
         }
 
@@ -115,21 +131,28 @@ internal static class ConsistencyHeaders
         };
     }
 
-    private static bool Is(NameValueHeaderValue directive, string name) =>
+    private static bool HasName(NameValueHeaderValue directive, string name) =>
         directive.Name.Equals(name, StringComparison.OrdinalIgnoreCase);
 
-    // Of repeated directives the strictest applies.
-    private static TimeSpan Min(TimeSpan? one, TimeSpan other) => one < other ? one.Value : other;
+    // If a directive is repeated, its strictest value applies.
+    private static TimeSpan Min(TimeSpan? earlier, TimeSpan next) => earlier < next ? earlier.Value : next;
 
     // An invalid number counts as 0, the strictest (RFC 9111, section 4.2.1). One that is too large counts as the
     // maximum (section 1.2.2).
-    private static TimeSpan Seconds(StringSegment argument)
+    private static TimeSpan ParseSeconds(StringSegment argument)
     {
         ReadOnlySpan<char> digits = HeaderUtilities.RemoveQuotes(argument).AsSpan();
-        return digits.IsEmpty || digits.ContainsAnyExceptInRange('0', '9') ? TimeSpan.Zero
-            : long.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out long seconds)
-            && seconds <= TimeSpan.MaxValue.Ticks / TimeSpan.TicksPerSecond
-                ? TimeSpan.FromSeconds(seconds)
-            : TimeSpan.MaxValue;
+        if (digits.IsEmpty || digits.ContainsAnyExceptInRange('0', '9'))
+        {
+            return TimeSpan.Zero;
+        }
+
+        bool fitsLong = long.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out long seconds);
+        if (!fitsLong || seconds > TimeSpan.MaxValue.Ticks / TimeSpan.TicksPerSecond)
+        {
+            return TimeSpan.MaxValue;
+        }
+
+        return TimeSpan.FromSeconds(seconds);
     }
 }

@@ -45,11 +45,15 @@ internal readonly record struct Expiry(TimeSpan? Duration, DateTimeOffset? At)
     )
     {
         expiry = default;
-        problem =
-            ttl is null == expiresAt is null
-                ? $"the request needs one of ttl=SECONDS, ttl={Never} and expiresAt=TIME"
-                : null;
-        return problem is null && TryParse(ttl == Never ? null : ttl, expiresAt, out expiry, out problem);
+        bool hasTtl = ttl is not null;
+        bool hasExpiresAt = expiresAt is not null;
+        if (hasTtl == hasExpiresAt)
+        {
+            problem = $"the request needs one of ttl=SECONDS, ttl={Never} and expiresAt=TIME";
+            return false;
+        }
+
+        return TryParse(ttl == Never ? null : ttl, expiresAt, out expiry, out problem);
     }
 
     /// <summary>Parses a time in the format of RFC 3339. The result is null if the text is null.</summary>
@@ -62,8 +66,6 @@ internal readonly record struct Expiry(TimeSpan? Duration, DateTimeOffset? At)
             return true;
         }
 
-        // Without an offset, the time would be taken as local time.
-        bool hasOffset = text.EndsWith('Z') || (text.Length > 6 && text[^6] is '+' or '-' && text[^3] == ':');
         bool isValid = DateTimeOffset.TryParseExact(
             TrimFraction(text),
             Formats,
@@ -72,20 +74,41 @@ internal readonly record struct Expiry(TimeSpan? Duration, DateTimeOffset? At)
             out DateTimeOffset at
         );
         time = at;
-        problem =
-            hasOffset && isValid
-                ? null
-                : "expiresAt must be a time as in RFC 3339, like 2030-01-31T12:00:00.000Z (in a query, escape + as %2B)";
-        return problem is null;
+
+        // A time without an offset would be taken as local time.
+        if (!isValid || !HasOffset(text))
+        {
+            problem =
+                "expiresAt must be a time as in RFC 3339, like 2030-01-31T12:00:00.000Z "
+                + "(in a query, escape + as %2B)";
+            return false;
+        }
+
+        return true;
     }
 
-    // RFC 3339 allows any number of digits, and many programs write nanoseconds. .NET accepts 7.
+    // Returns true if the text ends with "Z", or with an offset like "+01:00".
+    private static bool HasOffset(string text)
+    {
+        if (text.EndsWith('Z'))
+        {
+            return true;
+        }
+
+        bool hasSign = text.Length > 6 && text[^6] is '+' or '-';
+        return hasSign && text[^3] == ':';
+    }
+
+    // RFC 3339 allows any number of digits in the fraction, and many programs write nanoseconds. .NET accepts 7.
     private static string TrimFraction(string text)
     {
         int start = text.IndexOf('.', StringComparison.Ordinal) + 1;
         int digits = text.AsSpan(start).IndexOfAnyExceptInRange('0', '9');
-        return start > 0 && digits > MaxFractionDigits
-            ? text.Remove(start + MaxFractionDigits, digits - MaxFractionDigits)
-            : text;
+        if (start == 0 || digits <= MaxFractionDigits)
+        {
+            return text;
+        }
+
+        return text.Remove(start + MaxFractionDigits, digits - MaxFractionDigits);
     }
 }

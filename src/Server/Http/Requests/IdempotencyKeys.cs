@@ -40,7 +40,11 @@ internal static class IdempotencyKeys
             return true;
         }
 
-        key = values.Count == 1 && values[0]?.Trim(' ', '\t') is { } text ? Unquote(text) : null;
+        if (values.Count == 1 && values[0] is { } text)
+        {
+            key = Unquote(text.Trim(' ', '\t'));
+        }
+
         problem = FindProblem(headers, key);
         return problem is null;
     }
@@ -53,23 +57,25 @@ internal static class IdempotencyKeys
     /// Returns the token for a write of one key, or null if the request has no idempotency key. Its fingerprint covers
     /// the meaning of the request: the key, the parsed parameters and conditions, and the value.
     /// </summary>
-    public static IdempotencyToken? CreateToken(HttpRequest request, string? key, Write write) =>
-        key is null
-            ? null
-            : CreateToken(
-                request,
-                key,
-                [
-                    write.Key,
-                    ParametersOf(write),
-                    TagsOf(write.Condition?.IfMatch),
-                    TagsOf(write.Condition?.IfNoneMatch),
-                    write.ContentType,
-                ],
-                write.Value
-            );
+    public static IdempotencyToken? CreateToken(HttpRequest request, string? key, Write write)
+    {
+        if (key is null)
+        {
+            return null;
+        }
 
-    /// <summary>Returns the token for a request that its body defines, or null without an idempotency key.</summary>
+        ReadOnlySpan<string?> texts =
+        [
+            write.Key,
+            ParametersOf(write),
+            TagsOf(write.Condition?.IfMatch),
+            TagsOf(write.Condition?.IfNoneMatch),
+            write.ContentType,
+        ];
+        return CreateToken(request, key, texts, write.Value);
+    }
+
+    /// <summary>Returns a token whose fingerprint covers the body, or null without an idempotency key.</summary>
     public static IdempotencyToken? CreateToken(HttpRequest request, string? key, byte[] body) =>
         key is null ? null : CreateToken(request, key, [], body);
 
@@ -90,7 +96,8 @@ internal static class IdempotencyKeys
         Append(hash, body);
         byte[] fingerprint = hash.GetHashAndReset();
 
-        // Each principal has its own keys, and keeps them when its token is replaced.
+        // A second hash names the record. It includes the principal's id, so each principal has its own idempotency
+        // keys, and keeps them when its bearer token is replaced.
         Append(hash, request.HttpContext.User is TokenPrincipal principal ? principal.Id : []);
         Append(hash, Encoding.UTF8.GetBytes(key));
         return new IdempotencyToken(
@@ -102,7 +109,7 @@ internal static class IdempotencyKeys
 
     private static string? FindProblem(IHeaderDictionary headers, string? key)
     {
-        if (key?.Length is not (>= 1 and <= MaxCharacters))
+        if (string.IsNullOrEmpty(key) || key.Length > MaxCharacters)
         {
             return $"{KnownHeaders.IdempotencyKey} must be one string of 1 to {MaxCharacters} visible characters "
                 + "in double quotes, like \"8e03-40d5\"";
@@ -110,7 +117,8 @@ internal static class IdempotencyKeys
 
         if (headers.ContainsKey(KnownHeaders.IdempotencyLifetime) && ReadLifetime(headers) is null)
         {
-            return $"{KnownHeaders.IdempotencyLifetime} must be a whole number of seconds from 1 to {MaxLifetimeSeconds}";
+            return $"{KnownHeaders.IdempotencyLifetime} must be a whole number of seconds "
+                + $"from 1 to {MaxLifetimeSeconds}";
         }
 
         if (
@@ -131,15 +139,17 @@ internal static class IdempotencyKeys
     }
 
     // Returns null if the header is missing or invalid.
-    private static TimeSpan? ReadLifetime(IHeaderDictionary headers) =>
-        int.TryParse(
-            headers[KnownHeaders.IdempotencyLifetime],
-            NumberStyles.None,
-            CultureInfo.InvariantCulture,
-            out int seconds
-        ) && seconds is >= 1 and <= MaxLifetimeSeconds
-            ? TimeSpan.FromSeconds(seconds)
-            : null;
+    private static TimeSpan? ReadLifetime(IHeaderDictionary headers)
+    {
+        string? text = headers[KnownHeaders.IdempotencyLifetime];
+        bool isNumber = int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int seconds);
+        if (!isNumber || seconds < 1 || seconds > MaxLifetimeSeconds)
+        {
+            return null;
+        }
+
+        return TimeSpan.FromSeconds(seconds);
+    }
 
     private static string ParametersOf(Write write) =>
         string.Create(
@@ -147,12 +157,26 @@ internal static class IdempotencyKeys
             $"{(int)write.Kind} {write.Increment} {write.TimeToLive?.Ticks} {write.ExpiresAt?.UtcTicks}"
         );
 
-    // A list without valid versions matches nothing. That differs from having no condition.
-    private static string TagsOf(VersionMatch? match) =>
-        match is null ? ""
-        : match.Any ? "*"
-        : match.Versions is [] ? "none"
-        : string.Join(", ", match.Versions.Select(static version => $"\"{version}\""));
+    private static string TagsOf(VersionMatch? match)
+    {
+        if (match is null)
+        {
+            return "";
+        }
+
+        if (match.Any)
+        {
+            return "*";
+        }
+
+        // A list without valid versions matches nothing. That differs from having no condition.
+        if (match.Versions is [])
+        {
+            return "none";
+        }
+
+        return string.Join(", ", match.Versions.Select(static version => $"\"{version}\""));
+    }
 
     // The length comes first. Otherwise different parts could have the same hash.
     private static void Append(IncrementalHash hash, ReadOnlySpan<byte> part)
@@ -163,6 +187,7 @@ internal static class IdempotencyKeys
         hash.AppendData(part);
     }
 
+    // Returns null if the text is neither a token nor a quoted string.
     private static string? Unquote(string text)
     {
         if (!text.StartsWith('"'))
@@ -173,26 +198,32 @@ internal static class IdempotencyKeys
         var key = new StringBuilder(text.Length);
         for (int i = 1; i < text.Length; i++)
         {
-            char next = text[i];
-            if (next == '"')
+            char character = text[i];
+            if (character == '"')
             {
                 return i == text.Length - 1 ? key.ToString() : null;
             }
 
-            if (next == '\\')
+            if (character == '\\')
             {
-                next = ++i < text.Length ? text[i] : '\0';
-                if (next is not ('"' or '\\'))
+                i++;
+                if (i == text.Length)
+                {
+                    return null;
+                }
+
+                character = text[i];
+                if (character is not ('"' or '\\'))
                 {
                     return null;
                 }
             }
-            else if (next is < ' ' or > '~')
+            else if (character is < ' ' or > '~')
             {
                 return null;
             }
 
-            key.Append(next);
+            key.Append(character);
         }
 
         return null;

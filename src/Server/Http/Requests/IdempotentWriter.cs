@@ -8,7 +8,8 @@ namespace Diststore.Server.Http.Requests;
 /// <summary>Sends the write of a request, with the position that its idempotency token needs. Thread-safe.</summary>
 internal sealed class IdempotentWriter(IDiststore diststore, TimeProvider time)
 {
-    // The second attempt has the primary's position. Only a new history can make that outdated at once.
+    // The second attempt uses the position from the primary's refusal. It is outdated only if a new history has just
+    // begun.
     private const int MaxAttempts = 3;
 
     private readonly RecentPosition _position = new(time);
@@ -23,12 +24,13 @@ internal sealed class IdempotentWriter(IDiststore diststore, TimeProvider time)
 
         IHeaderDictionary headers = context.Request.Headers;
         transaction = transaction with { IsRepeat = headers[KnownHeaders.IdempotencyRepeat] == KnownHeaders.True };
-        return headers.ContainsKey(KnownHeaders.IdempotencyPosition)
-            ? diststore.WriteAsync(
-                transaction.WithPosition(IdempotencyKeys.ReadPosition(headers)),
-                context.RequestAborted
-            )
-            : WriteWithOwnPositionAsync(transaction, context.RequestAborted);
+        if (!headers.ContainsKey(KnownHeaders.IdempotencyPosition))
+        {
+            return WriteWithOwnPositionAsync(transaction, context.RequestAborted);
+        }
+
+        CommittedPosition? clientPosition = IdempotencyKeys.ReadPosition(headers);
+        return diststore.WriteAsync(transaction.WithPosition(clientPosition), context.RequestAborted);
     }
 
     private async ValueTask<WriteResult> WriteWithOwnPositionAsync(

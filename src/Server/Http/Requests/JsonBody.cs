@@ -14,12 +14,13 @@ namespace Diststore.Server.Http.Requests;
 internal static class JsonBody
 {
     /// <summary>The maximum length of a body in bytes.</summary>
-    public const int MaxBytes = 8 << 20;
+    public const int MaxBytes = 8 * 1024 * 1024;
 
     /// <summary>The maximum nesting of objects and arrays.</summary>
     public const int MaxDepth = 8;
 
-    // Enough for all known names, even if escaped. The serializer copies an unknown name up to ten times.
+    // Enough for all known member names, even if escaped. A longer name is refused early, because the serializer would
+    // copy it up to ten times.
     private const int MaxNameBytes = 100;
 
     private static readonly ApiProblem NotJson = new(
@@ -46,12 +47,19 @@ internal static class JsonBody
     /// <summary>Reads a body. Returns it or the error. <paramref name="lease"/> holds its memory.</summary>
     public static async ValueTask<(byte[]? Body, ApiProblem? Error)> ReadAsync(HttpRequest request, MemoryLease lease)
     {
-        ApiProblem? error = IsJson(request.ContentType)
-            ? RequestBody.ProblemWithCondition(request.Headers) ?? RequestBody.ProblemWithHeaders(request)
-            : NotJson;
-        return error is null
-            ? await RequestBody.ReadAsync(request, MaxBytes, lease, ApiProblem.BodyTooLarge(MaxBytes))
-            : (null, error);
+        if (!IsJson(request.ContentType))
+        {
+            return (null, NotJson);
+        }
+
+        ApiProblem? error = RequestBody.ProblemWithCondition(request.Headers)
+            ?? RequestBody.ProblemWithHeaders(request);
+        if (error is not null)
+        {
+            return (null, error);
+        }
+
+        return await RequestBody.ReadAsync(request, MaxBytes, lease, ApiProblem.BodyTooLarge(MaxBytes));
     }
 
     /// <summary>Converts a body. The error names the JSON path of the first invalid value.</summary>
@@ -76,17 +84,25 @@ internal static class JsonBody
         }
         catch (JsonException exception)
         {
-            // The messages of the serializer contain .NET types.
+            // The serializer's own messages name .NET types, so the client does not get them.
             string detail =
                 exception is InvalidJsonValueException
                     ? exception.Message
                     : "unknown or repeated member, or invalid value";
-            string path = exception.Path is null or "$" ? "the body" : exception.Path;
-            error = ApiProblem.BadRequest(
-                $"{(path.StartsWith("$.", StringComparison.Ordinal) ? path[2..] : path)}: {detail}"
-            );
+            error = ApiProblem.BadRequest($"{DescribePath(exception.Path)}: {detail}");
             return false;
         }
+    }
+
+    // Turns a JSON path like "$.keys[0]" into "keys[0]".
+    private static string DescribePath(string? path)
+    {
+        if (path is null or "$")
+        {
+            return "the body";
+        }
+
+        return path.StartsWith("$.", StringComparison.Ordinal) ? path[2..] : path;
     }
 
     private static ApiProblem? CheckSyntax(ReadOnlySpan<byte> body)
@@ -108,11 +124,10 @@ internal static class JsonBody
         }
         catch (JsonException exception)
         {
+            long? line = exception.LineNumber + 1;
+            long? column = exception.BytePositionInLine + 1;
             return ApiProblem.BadRequest(
-                string.Create(
-                    CultureInfo.InvariantCulture,
-                    $"the body is not valid JSON at line {exception.LineNumber + 1}, byte {exception.BytePositionInLine + 1}"
-                )
+                string.Create(CultureInfo.InvariantCulture, $"the body is not valid JSON at line {line}, byte {column}")
             );
         }
     }
@@ -125,12 +140,17 @@ internal static class JsonBody
         }
     }
 
-    // JSON is always UTF-8 (RFC 8259, section 8.1). Another charset means that the bytes are something else.
-    private static bool IsJson(string? contentType) =>
-        MediaTypeHeaderValue.TryParse(contentType, out MediaTypeHeaderValue? type)
-        && type.MediaType.Equals("application/json", StringComparison.OrdinalIgnoreCase)
-        && (
+    private static bool IsJson(string? contentType)
+    {
+        if (!MediaTypeHeaderValue.TryParse(contentType, out MediaTypeHeaderValue? type))
+        {
+            return false;
+        }
+
+        // JSON is always UTF-8 (RFC 8259, section 8.1). Another charset means that the bytes are something else.
+        bool isUtf8 =
             !type.Charset.HasValue
-            || HeaderUtilities.RemoveQuotes(type.Charset).Equals("utf-8", StringComparison.OrdinalIgnoreCase)
-        );
+            || HeaderUtilities.RemoveQuotes(type.Charset).Equals("utf-8", StringComparison.OrdinalIgnoreCase);
+        return isUtf8 && type.MediaType.Equals("application/json", StringComparison.OrdinalIgnoreCase);
+    }
 }

@@ -14,10 +14,15 @@ internal static class JsonValues
     private const int MaxEscapedTextBytes = 6 * KeyRules.MaxBytes;
 
     /// <summary>Reads a string. Does not copy one that is too long for a key.</summary>
-    public static string ReadText(ref Utf8JsonReader reader) =>
-        reader.ValueSpan.Length <= MaxEscapedTextBytes
-            ? reader.GetString()!
-            : throw new InvalidJsonValueException($"the string is longer than {KeyRules.MaxBytes} bytes of UTF-8");
+    public static string ReadText(ref Utf8JsonReader reader)
+    {
+        if (reader.ValueSpan.Length > MaxEscapedTextBytes)
+        {
+            throw new InvalidJsonValueException($"the string is longer than {KeyRules.MaxBytes} bytes of UTF-8");
+        }
+
+        return reader.GetString()!;
+    }
 
     /// <summary>Reads Base64 with padding and without whitespace (RFC 4648, section 4).</summary>
     public static byte[] ReadBase64(ref Utf8JsonReader reader)
@@ -41,10 +46,16 @@ internal static class JsonValues
     }
 
     /// <summary>Reads the version of an entry.</summary>
-    public static LogPosition ReadVersion(ref Utf8JsonReader reader) =>
-        LogPosition.TryParse(ReadText(ref reader), out LogPosition version) && version != LogPosition.Zero
-            ? version
-            : throw new InvalidJsonValueException("this must be a version, like \"1-2\"");
+    public static LogPosition ReadVersion(ref Utf8JsonReader reader)
+    {
+        string text = ReadText(ref reader);
+        if (!LogPosition.TryParse(text, out LogPosition version) || version == LogPosition.Zero)
+        {
+            throw new InvalidJsonValueException("this must be a version, like \"1-2\"");
+        }
+
+        return version;
+    }
 
     /// <summary>Reads a number of seconds. Returns <see cref="Timeout.InfiniteTimeSpan"/> for <c>"none"</c>.</summary>
     public static TimeSpan ReadTimeToLive(ref Utf8JsonReader reader)
@@ -54,16 +65,25 @@ internal static class JsonValues
             return Timeout.InfiniteTimeSpan;
         }
 
-        return TimeToLive.TryCreate(reader.GetDecimal(), out TimeSpan? timeToLive, out string? problem)
-            ? timeToLive!.Value
-            : throw new InvalidJsonValueException(problem);
+        if (!TimeToLive.TryCreate(reader.GetDecimal(), out TimeSpan? timeToLive, out string? problem))
+        {
+            throw new InvalidJsonValueException(problem);
+        }
+
+        return timeToLive!.Value;
     }
 
     /// <summary>Reads a time in the format of RFC 3339.</summary>
-    public static DateTimeOffset ReadTime(ref Utf8JsonReader reader) =>
-        Expiry.TryParseTime(ReadText(ref reader), out DateTimeOffset? time, out string? problem)
-            ? time!.Value
-            : throw new InvalidJsonValueException(problem);
+    public static DateTimeOffset ReadTime(ref Utf8JsonReader reader)
+    {
+        string text = ReadText(ref reader);
+        if (!Expiry.TryParseTime(text, out DateTimeOffset? time, out string? problem))
+        {
+            throw new InvalidJsonValueException(problem);
+        }
+
+        return time!.Value;
+    }
 }
 
 /// <summary>A value that the API refuses. The message goes to the client; the serializer adds the path.</summary>
@@ -87,11 +107,17 @@ internal abstract class BoundedArray<T>(int maxElements) : Collection<T>
 {
     protected override void InsertItem(int index, T item)
     {
-        string? problem =
-            item is null ? "null is not allowed here"
-            : Count == maxElements ? $"there are more than {maxElements} elements"
-            : Problem(item);
-        if (problem is not null)
+        if (item is null)
+        {
+            throw new InvalidJsonValueException("null is not allowed here");
+        }
+
+        if (Count == maxElements)
+        {
+            throw new InvalidJsonValueException($"there are more than {maxElements} elements");
+        }
+
+        if (Problem(item) is { } problem)
         {
             throw new InvalidJsonValueException(problem);
         }

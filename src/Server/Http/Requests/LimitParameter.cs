@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 
 namespace Diststore.Server.Http.Requests;
@@ -8,18 +9,30 @@ namespace Diststore.Server.Http.Requests;
 internal static class LimitParameter
 {
     /// <summary>
-    /// Replaces the default if the parameter is present. Returns the reason why it is invalid, or null.
+    /// Parses a limit from 1 to <paramref name="max"/>. The result is the default if the text is null.
     /// </summary>
-    public static string? Apply(string? text, int max, ref int limit)
+    public static bool TryParse(
+        string? text,
+        int defaultLimit,
+        int max,
+        out int limit,
+        [NotNullWhen(false)] out string? problem
+    )
     {
+        problem = null;
         if (text is null)
         {
-            return null;
+            limit = defaultLimit;
+            return true;
         }
 
-        return
-            int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out limit) && limit >= 1 && limit <= max
-            ? null
-            : $"the parameter limit takes a number from 1 to {max}";
+        bool isNumber = int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out limit);
+        if (!isNumber || limit < 1 || limit > max)
+        {
+            problem = $"the parameter limit takes a number from 1 to {max}";
+            return false;
+        }
+
+        return true;
     }
 }

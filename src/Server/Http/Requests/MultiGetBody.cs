@@ -17,13 +17,19 @@ internal sealed class MultiGetBody
     )
     {
         keys = null;
-        if (JsonBody.TryParse(body, out MultiGetBody? request, out error))
+        if (!JsonBody.TryParse(body, out MultiGetBody? request, out error))
         {
-            keys = request.Keys?.ToArray();
-            error = keys is null ? ApiProblem.BadRequest("the body: the member \"keys\" is missing") : null;
+            return false;
         }
 
-        return error is null;
+        if (request.Keys is null)
+        {
+            error = ApiProblem.BadRequest("the body: the member \"keys\" is missing");
+            return false;
+        }
+
+        keys = [.. request.Keys];
+        return true;
     }
 }
 

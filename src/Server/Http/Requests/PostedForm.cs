@@ -18,6 +18,15 @@ namespace Diststore.Server.Http.Requests;
 /// </summary>
 internal sealed record PostedForm(string Key, byte[] Value, string ContentType, TimeSpan? TimeToLive)
 {
+    private const string Multipart = "multipart/form-data";
+    private const string UrlEncoded = "application/x-www-form-urlencoded";
+
+    private static readonly ApiProblem NotAForm = new(
+        StatusCodes.Status415UnsupportedMediaType,
+        ProblemType.UnsupportedMediaType,
+        $"this route takes a form: {UrlEncoded} or {Multipart} with the fields key and value"
+    );
+
     /// <summary>Reads a form. Returns it or the error. <paramref name="lease"/> holds its memory.</summary>
     public static async ValueTask<(PostedForm? Form, ApiProblem? Error)> ReadAsync(
         HttpRequest request,
@@ -25,21 +34,16 @@ internal sealed record PostedForm(string Key, byte[] Value, string ContentType, 
         MemoryLease lease
     )
     {
-        _ = MediaTypeHeaderValue.TryParse(request.ContentType, out MediaTypeHeaderValue? type);
-        bool isMultipart = type?.MediaType.Equals("multipart/form-data", StringComparison.OrdinalIgnoreCase) == true;
-        if (
-            !isMultipart
-            && type?.MediaType.Equals("application/x-www-form-urlencoded", StringComparison.OrdinalIgnoreCase) != true
-        )
+        if (!MediaTypeHeaderValue.TryParse(request.ContentType, out MediaTypeHeaderValue? type))
         {
-            return (
-                null,
-                new ApiProblem(
-                    StatusCodes.Status415UnsupportedMediaType,
-                    ProblemType.UnsupportedMediaType,
-                    "this route takes a form: application/x-www-form-urlencoded or multipart/form-data with the fields key and value"
-                )
-            );
+            return (null, NotAForm);
+        }
+
+        bool isMultipart = type.MediaType.Equals(Multipart, StringComparison.OrdinalIgnoreCase);
+        bool isUrlEncoded = type.MediaType.Equals(UrlEncoded, StringComparison.OrdinalIgnoreCase);
+        if (!isMultipart && !isUrlEncoded)
+        {
+            return (null, NotAForm);
         }
 
         int maxBytes = (int)Math.Min(options.MaxFormBytes, Array.MaxLength);
@@ -55,16 +59,30 @@ internal sealed record PostedForm(string Key, byte[] Value, string ContentType, 
         }
 
         var fields = new FormFields(options.MaxValueBytes);
-        error = isMultipart
-            ? await fields.ReadMultipartAsync(body, HeaderUtilities.RemoveQuotes(type!.Boundary).Value)
-            : fields.ReadUrlEncoded(body);
-        (PostedForm? form, error) = error is null ? fields.ToForm() : (null, error);
-        lease.Release(body.Length - (form?.Value.Length ?? 0));
+        if (isMultipart)
+        {
+            string? boundary = HeaderUtilities.RemoveQuotes(type.Boundary).Value;
+            error = await fields.ReadMultipartAsync(body, boundary);
+        }
+        else
+        {
+            error = fields.ReadUrlEncoded(body);
+        }
+
+        PostedForm? form = null;
+        if (error is null)
+        {
+            (form, error) = fields.ToForm();
+        }
+
+        // Only the value stays in memory.
+        int valueBytes = form?.Value.Length ?? 0;
+        lease.Release(body.Length - valueBytes);
         return (form, error);
     }
 }
 
-/// <summary>The fields of a form, as parts of its body.</summary>
+/// <summary>Collects the fields of a form. Their bytes are slices of the body, and not copies.</summary>
 internal sealed class FormFields(int maxValueBytes)
 {
     private const string PlainText = "text/plain; charset=utf-8";
@@ -77,41 +95,33 @@ internal sealed class FormFields(int maxValueBytes)
     // More than any known name has. Error messages show this much of an unknown one.
     private const int MaxNameBytes = 40;
 
-    private readonly Dictionary<string, (ReadOnlyMemory<byte> Bytes, string? Type)> _fields = [];
+    private readonly Dictionary<string, Field> _fields = [];
 
     /// <summary>Decodes an urlencoded form in place. Returns the error, or null.</summary>
     public ApiProblem? ReadUrlEncoded(Memory<byte> body)
     {
-        ApiProblem? error = null;
-        for (int fields = 0; !body.IsEmpty && error is null; fields++)
+        Memory<byte> rest = body;
+        for (int count = 0; !rest.IsEmpty; count++)
         {
-            if (fields == MaxParts)
+            if (count == MaxParts)
             {
                 return ApiProblem.BadRequest($"the form has more than {MaxParts} fields");
             }
 
-            int end = body.Span.IndexOf((byte)'&');
-            Memory<byte> field = end < 0 ? body : body[..end];
-            body = end < 0 ? default : body[(end + 1)..];
-            int equals = field.Span.IndexOf((byte)'=');
-            Memory<byte> name = equals < 0 ? field : field[..equals];
-            Memory<byte> value = equals < 0 ? default : field[(equals + 1)..];
-            int nameLength = PercentDecoder.DecodeInPlace(name.Span, plusIsSpace: true);
-            int valueLength = PercentDecoder.DecodeInPlace(value.Span, plusIsSpace: true);
-            error =
-                nameLength < 0 || valueLength < 0
-                    ? ApiProblem.BadRequest(
-                        "the form has an invalid percent-encoding: each % must be followed by two hexadecimal digits"
-                    )
-                : field.IsEmpty ? null
-                : Add(
-                    Encoding.UTF8.GetString(name.Span[..Math.Min(nameLength, MaxNameBytes)]),
-                    value[..valueLength],
-                    type: null
-                );
+            (Memory<byte> field, rest) = SplitAtFirst(rest, '&');
+            if (field.IsEmpty)
+            {
+                continue;
+            }
+
+            ApiProblem? error = AddUrlEncoded(field);
+            if (error is not null)
+            {
+                return error;
+            }
         }
 
-        return error;
+        return null;
     }
 
     /// <summary>Reads a multipart form. Returns the error, or null.</summary>
@@ -129,25 +139,29 @@ internal sealed class FormFields(int maxValueBytes)
         };
         try
         {
-            ApiProblem? error = null;
-            for (int part = 0; error is null && await reader.ReadNextSectionAsync() is { } section; part++)
+            int count = 0;
+            while (await reader.ReadNextSectionAsync() is { } section)
             {
+                // The length of a section is known only after it has been read.
                 await section.Body.DrainAsync(CancellationToken.None);
                 ReadOnlyMemory<byte> value = body.AsMemory(
                     (int)section.BaseStreamOffset!.Value,
                     (int)section.Body.Length
                 );
-                error =
-                    part == MaxParts ? ApiProblem.BadRequest($"the form has more than {MaxParts} parts")
-                    : ContentDispositionHeaderValue.TryParse(
-                        section.ContentDisposition,
-                        out ContentDispositionHeaderValue? disposition
-                    )
-                        ? Add(HeaderUtilities.RemoveQuotes(disposition.Name).Value ?? "", value, section.ContentType)
-                    : ApiProblem.BadRequest("a part of the multipart form has no Content-Disposition");
+                count++;
+                if (count > MaxParts)
+                {
+                    return ApiProblem.BadRequest($"the form has more than {MaxParts} parts");
+                }
+
+                ApiProblem? error = AddSection(section, value);
+                if (error is not null)
+                {
+                    return error;
+                }
             }
 
-            return error;
+            return null;
         }
         catch (Exception exception) when (exception is InvalidDataException or IOException)
         {
@@ -158,15 +172,14 @@ internal sealed class FormFields(int maxValueBytes)
     /// <summary>Checks the fields. Returns the form or the error.</summary>
     public (PostedForm? Form, ApiProblem? Error) ToForm()
     {
-        if (
-            !_fields.TryGetValue("key", out (ReadOnlyMemory<byte> Bytes, string? Type) key)
-            || !_fields.TryGetValue("value", out (ReadOnlyMemory<byte> Bytes, string? Type) value)
-        )
+        if (!_fields.TryGetValue("key", out Field key))
         {
-            return (
-                null,
-                ApiProblem.BadRequest($"the form has no field {(_fields.ContainsKey("key") ? "value" : "key")}")
-            );
+            return (null, ApiProblem.BadRequest("the form has no field key"));
+        }
+
+        if (!_fields.TryGetValue("value", out Field value))
+        {
+            return (null, ApiProblem.BadRequest("the form has no field value"));
         }
 
         if (value.Bytes.Length > maxValueBytes)
@@ -174,40 +187,120 @@ internal sealed class FormFields(int maxValueBytes)
             return (null, ApiProblem.TooLarge(maxValueBytes));
         }
 
-        string? problem = ProblemWithKey(key.Bytes.Span)
-            ?? (
-                value.Type is not null ? KnownHeaders.ProblemWithContentType(value.Type)
-                : Utf8.IsValid(value.Bytes.Span) ? null
-                : "the value is not valid UTF-8; post other bytes as a raw body or as a part with a Content-Type"
-            );
-        string? ttl = _fields.TryGetValue("ttl", out (ReadOnlyMemory<byte> Bytes, string? Type) field)
-            ? field.Bytes.Length > MaxTtlBytes
-                ? ""
-                : Encoding.UTF8.GetString(field.Bytes.Span)
-            : null;
-        return problem is null && TimeToLive.TryParse(ttl, out TimeSpan? timeToLive, out problem)
-            ? (
-                new PostedForm(
-                    Encoding.UTF8.GetString(key.Bytes.Span),
-                    value.Bytes.ToArray(),
-                    value.Type ?? PlainText,
-                    timeToLive
-                ),
-                null
-            )
-            : (null, ApiProblem.BadRequest(problem));
+        string? problem = ProblemWithKey(key.Bytes.Span) ?? ProblemWithValue(value);
+        if (problem is not null)
+        {
+            return (null, ApiProblem.BadRequest(problem));
+        }
+
+        if (!TimeToLive.TryParse(TimeToLiveText(), out TimeSpan? timeToLive, out problem))
+        {
+            return (null, ApiProblem.BadRequest(problem));
+        }
+
+        string keyText = Encoding.UTF8.GetString(key.Bytes.Span);
+        var form = new PostedForm(keyText, value.Bytes.ToArray(), value.ContentType ?? PlainText, timeToLive);
+        return (form, null);
     }
 
-    private ApiProblem? Add(string name, ReadOnlyMemory<byte> bytes, string? type) =>
-        name is not ("key" or "value" or "ttl")
-            ? ApiProblem.BadRequest(
-                $"the field {RequestTarget.Printable(name)} is not known here; a form has key, value and, if it is to expire, ttl"
-            )
-        : !_fields.TryAdd(name, (bytes, type)) ? ApiProblem.BadRequest($"the field {name} is given twice")
-        : null;
+    // If the separator is missing, all bytes are in the first part.
+    private static (Memory<byte> Before, Memory<byte> After) SplitAtFirst(Memory<byte> bytes, char separator)
+    {
+        int index = bytes.Span.IndexOf((byte)separator);
+        if (index < 0)
+        {
+            return (bytes, Memory<byte>.Empty);
+        }
 
-    private static string? ProblemWithKey(ReadOnlySpan<byte> key) =>
-        key.Length > KeyRules.MaxBytes ? $"the key is longer than {KeyRules.MaxBytes} bytes of UTF-8"
-        : !Utf8.IsValid(key) ? "the key is not valid UTF-8"
-        : KeyRules.FindError(Encoding.UTF8.GetString(key));
+        return (bytes[..index], bytes[(index + 1)..]);
+    }
+
+    private ApiProblem? AddUrlEncoded(Memory<byte> field)
+    {
+        (Memory<byte> name, Memory<byte> value) = SplitAtFirst(field, '=');
+        int nameLength = PercentDecoder.DecodeInPlace(name.Span, plusIsSpace: true);
+        int valueLength = PercentDecoder.DecodeInPlace(value.Span, plusIsSpace: true);
+        if (nameLength < 0 || valueLength < 0)
+        {
+            return ApiProblem.BadRequest(
+                "the form has an invalid percent-encoding: each % must be followed by two hexadecimal digits"
+            );
+        }
+
+        string nameText = Encoding.UTF8.GetString(name.Span[..Math.Min(nameLength, MaxNameBytes)]);
+        return Add(nameText, new Field(value[..valueLength], ContentType: null));
+    }
+
+    private ApiProblem? AddSection(MultipartSection section, ReadOnlyMemory<byte> value)
+    {
+        string? header = section.ContentDisposition;
+        if (!ContentDispositionHeaderValue.TryParse(header, out ContentDispositionHeaderValue? disposition))
+        {
+            return ApiProblem.BadRequest("a part of the multipart form has no Content-Disposition");
+        }
+
+        string name = HeaderUtilities.RemoveQuotes(disposition.Name).Value ?? "";
+        return Add(name, new Field(value, section.ContentType));
+    }
+
+    private ApiProblem? Add(string name, Field field)
+    {
+        if (name is not ("key" or "value" or "ttl"))
+        {
+            return ApiProblem.BadRequest(
+                $"the field {RequestTarget.Printable(name)} is not known here; "
+                    + "a form has key, value and, if it is to expire, ttl"
+            );
+        }
+
+        if (!_fields.TryAdd(name, field))
+        {
+            return ApiProblem.BadRequest($"the field {name} is given twice");
+        }
+
+        return null;
+    }
+
+    private string? TimeToLiveText()
+    {
+        if (!_fields.TryGetValue("ttl", out Field ttl))
+        {
+            return null;
+        }
+
+        // A field that is too long is not decoded. The empty text gets the same error as any invalid number.
+        return ttl.Bytes.Length > MaxTtlBytes ? "" : Encoding.UTF8.GetString(ttl.Bytes.Span);
+    }
+
+    private static string? ProblemWithKey(ReadOnlySpan<byte> key)
+    {
+        if (key.Length > KeyRules.MaxBytes)
+        {
+            return $"the key is longer than {KeyRules.MaxBytes} bytes of UTF-8";
+        }
+
+        if (!Utf8.IsValid(key))
+        {
+            return "the key is not valid UTF-8";
+        }
+
+        return KeyRules.FindError(Encoding.UTF8.GetString(key));
+    }
+
+    private static string? ProblemWithValue(Field value)
+    {
+        if (value.ContentType is not null)
+        {
+            return KnownHeaders.ProblemWithContentType(value.ContentType);
+        }
+
+        if (!Utf8.IsValid(value.Bytes.Span))
+        {
+            return "the value is not valid UTF-8; post other bytes as a raw body or as a part with a Content-Type";
+        }
+
+        return null;
+    }
+
+    private readonly record struct Field(ReadOnlyMemory<byte> Bytes, string? ContentType);
 }

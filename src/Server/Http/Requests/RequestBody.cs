@@ -38,7 +38,7 @@ internal static class RequestBody
             return (buffer.ToArray(), null);
         }
 
-        // Now, because a slow client can delay the end of the request.
+        // Release the memory now, because a slow client can delay the end of the request.
         lease.Dispose();
         return (null, error);
     }
@@ -56,11 +56,17 @@ internal static class RequestBody
         }
 
         // A partial PUT would replace the whole value (RFC 9110, section 14.5).
-        return request.Headers.ContentRange.Count > 0
-                ? ApiProblem.BadRequest("Content-Range is not supported; send the whole value")
-            : request.ContentType is { } type && KnownHeaders.ProblemWithContentType(type) is { } problem
-                ? ApiProblem.BadRequest(problem)
-            : null;
+        if (request.Headers.ContentRange.Count > 0)
+        {
+            return ApiProblem.BadRequest("Content-Range is not supported; send the whole value");
+        }
+
+        if (request.ContentType is { } type && KnownHeaders.ProblemWithContentType(type) is { } problem)
+        {
+            return ApiProblem.BadRequest(problem);
+        }
+
+        return null;
     }
 
     /// <summary>Returns the error for a request with conditions on a route that would ignore them, or null.</summary>
@@ -84,14 +90,22 @@ internal static class RequestBody
             {
                 if (!reader.TryRead(out ReadResult read))
                 {
-                    // A client that has sent nothing holds no memory. It can take its time unless connections are
-                    // scarce.
                     client?.WaitForBody();
-                    read = await (buffer.Length == 0 ? reader.ReadAsync() : ReadAtMinimumRateAsync(reader, lease));
+                    if (buffer.Length == 0)
+                    {
+                        // A client that has sent nothing holds no memory, so it needs no minimum rate. It is
+                        // disconnected only if connections are scarce.
+                        read = await reader.ReadAsync();
+                    }
+                    else
+                    {
+                        read = await ReadAtMinimumRateAsync(reader, lease);
+                    }
                 }
 
                 lease.Progress(read.Buffer.Length);
                 client?.OnBodyReceived(read.Buffer.Length);
+                // A read is cancelled only if the client is slower than the minimum rate.
                 ApiProblem? error = read.IsCanceled ? ApiProblem.TooSlow : Append(buffer, read.Buffer, tooLong);
                 reader.AdvanceTo(read.Buffer.End);
                 if (error is not null || read.IsCompleted)

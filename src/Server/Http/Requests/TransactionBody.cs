@@ -58,23 +58,33 @@ internal sealed class ConditionBody
     public string? Problem()
     {
         object?[] expected = [Version, Exists, Value];
-        return Key is null || expected.Count(static value => value is not null) != 1
-            ? "a condition needs a key, and exactly one of version, exists and value"
-            : KeyRules.FindError(Key);
+        if (Key is null || expected.Count(static value => value is not null) != 1)
+        {
+            return "a condition needs a key, and exactly one of version, exists and value";
+        }
+
+        return KeyRules.FindError(Key);
     }
 
-    public KeyCondition ToKeyCondition() =>
-        Value is not null
-            ? KeyCondition.HasValue(Key!, Value)
-            : new KeyCondition(
-                Key!,
-                Version is { } version ? Condition.Is(version)
-                    : Exists == true ? Condition.Exists
-                    : Condition.Absent
-            );
+    public KeyCondition ToKeyCondition()
+    {
+        if (Value is not null)
+        {
+            return KeyCondition.HasValue(Key!, Value);
+        }
+
+        if (Version is { } version)
+        {
+            return new KeyCondition(Key!, Condition.Is(version));
+        }
+
+        return new KeyCondition(Key!, Exists == true ? Condition.Exists : Condition.Absent);
+    }
 }
 
-/// <summary>An operation of a transaction. Exactly one of the first four members is set, to the key.</summary>
+/// <summary>
+/// An operation of a transaction. Exactly one of put, delete, add and touch is set, and holds the key.
+/// </summary>
 internal sealed class OperationBody
 {
     public string? Put { get; init; }
@@ -92,48 +102,134 @@ internal sealed class OperationBody
     public string? Problem()
     {
         string?[] keys = [Put, Delete, Add, Touch];
-        return keys.Count(static key => key is not null) != 1
-                ? "an operation needs exactly one of put, delete, add and touch"
-            : KeyRules.FindError(Key!) is { } problem ? problem
-            : Put is null && Value is not null ? "only put takes value"
-            : Put is null && ContentType is not null ? "only put takes contentType"
-            : Add is null && By is not null ? "only add takes by"
-            : Put is null && Touch is null && ExpiresAt is not null ? "only put and touch take expiresAt"
-            : Delete is not null && Ttl is not null ? "delete takes no ttl"
-            : Put is not null && Value is null ? "put needs value"
-            : Add is not null && By is null ? "add needs by"
-            : Touch is not null && Ttl is null && ExpiresAt is null ? "touch needs ttl or expiresAt"
-            : Ttl is not null && ExpiresAt is not null ? "ttl and expiresAt cannot be combined"
-            : Touch is null && Ttl == Timeout.InfiniteTimeSpan
-                ? "only touch takes ttl \"none\"; without ttl, a value does not expire"
-            : ContentType is null ? null
-            : KnownHeaders.ProblemWithContentType(ContentType);
+        if (keys.Count(static key => key is not null) != 1)
+        {
+            return "an operation needs exactly one of put, delete, add and touch";
+        }
+
+        string? problem = KeyRules.FindError(Key!);
+        problem ??= FindUnexpectedMember();
+        problem ??= FindMissingMember();
+        problem ??= FindInvalidMember();
+        return problem;
     }
 
-    public Write ToWrite() =>
-        new(
+    public Write ToWrite()
+    {
+        TimeSpan? timeToLive = Ttl == Timeout.InfiniteTimeSpan ? null : Ttl;
+        return new Write(
             Key!,
             Value,
             ContentType,
-            Ttl == Timeout.InfiniteTimeSpan ? null : Ttl,
+            timeToLive,
             ExpiresAt: ExpiresAt,
-            Kind: Touch is not null ? WriteKind.Touch
-                : Add is not null ? WriteKind.Add
-                : WriteKind.PutOrDelete,
+            Kind: GetKind(),
             Increment: By ?? 0
         );
+    }
+
+    private WriteKind GetKind()
+    {
+        if (Touch is not null)
+        {
+            return WriteKind.Touch;
+        }
+
+        return Add is not null ? WriteKind.Add : WriteKind.PutOrDelete;
+    }
+
+    private string? FindUnexpectedMember()
+    {
+        if (Put is null && Value is not null)
+        {
+            return "only put takes value";
+        }
+
+        if (Put is null && ContentType is not null)
+        {
+            return "only put takes contentType";
+        }
+
+        if (Add is null && By is not null)
+        {
+            return "only add takes by";
+        }
+
+        if (Put is null && Touch is null && ExpiresAt is not null)
+        {
+            return "only put and touch take expiresAt";
+        }
+
+        if (Delete is not null && Ttl is not null)
+        {
+            return "delete takes no ttl";
+        }
+
+        return null;
+    }
+
+    private string? FindMissingMember()
+    {
+        if (Put is not null && Value is null)
+        {
+            return "put needs value";
+        }
+
+        if (Add is not null && By is null)
+        {
+            return "add needs by";
+        }
+
+        if (Touch is not null && Ttl is null && ExpiresAt is null)
+        {
+            return "touch needs ttl or expiresAt";
+        }
+
+        return null;
+    }
+
+    private string? FindInvalidMember()
+    {
+        if (Ttl is not null && ExpiresAt is not null)
+        {
+            return "ttl and expiresAt cannot be combined";
+        }
+
+        if (Touch is null && Ttl == Timeout.InfiniteTimeSpan)
+        {
+            return "only touch takes ttl \"none\"; without ttl, a value does not expire";
+        }
+
+        return ContentType is null ? null : KnownHeaders.ProblemWithContentType(ContentType);
+    }
 }
 
 /// <summary>The conditions of a transaction, each with a key of its own.</summary>
 internal sealed class ConditionArray() : BoundedArray<ConditionBody>(Transaction.MaxConditions)
 {
-    protected override string? Problem(ConditionBody item) =>
-        item.Problem() ?? (this.Any(other => other.Key == item.Key) ? "another condition has the same key" : null);
+    protected override string? Problem(ConditionBody item)
+    {
+        if (item.Problem() is { } problem)
+        {
+            return problem;
+        }
+
+        bool isDuplicate = this.Any(other => other.Key == item.Key);
+        return isDuplicate ? "another condition has the same key" : null;
+    }
 }
 
 /// <summary>The operations of a transaction, each with a key of its own.</summary>
 internal sealed class OperationArray() : BoundedArray<OperationBody>(Transaction.MaxOperations)
 {
-    protected override string? Problem(OperationBody item) =>
-        item.Problem() ?? (this.Any(other => other.Key == item.Key) ? "another operation has the same key" : null);
+    protected override string? Problem(OperationBody item)
+    {
+        if (item.Problem() is { } problem)
+        {
+            return problem;
+        }
+
+        bool isDuplicate = this.Any(other => other.Key == item.Key);
+        return isDuplicate ? "another operation has the same key" : null;
+    }
 }

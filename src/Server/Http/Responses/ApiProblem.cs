@@ -12,7 +12,7 @@ namespace Diststore.Server.Http.Responses;
 /// <param name="Allow">With 405, the methods that the route supports.</param>
 /// <param name="Node">The node that responded, if any.</param>
 /// <param name="Read">The result of a read, if the response describes its freshness.</param>
-/// <param name="Closes">Whether to close the connection instead of reading the rest of the body.</param>
+/// <param name="ClosesConnection">True to close the connection instead of reading the rest of the body.</param>
 /// <param name="Size">With 416, the length of the value in bytes.</param>
 /// <param name="CacheControl">The value of <c>Cache-Control</c>; <c>no-store</c> by default for JSON.</param>
 /// <param name="Failed">With 412, the indexes of the conditions that a transaction did not meet.</param>
@@ -24,7 +24,7 @@ internal sealed record ApiProblem(
     string? Allow = null,
     string? Node = null,
     ReadResult? Read = null,
-    bool Closes = false,
+    bool ClosesConnection = false,
     int Size = 0,
     StringValues CacheControl = default,
     int[]? Failed = null,
@@ -41,7 +41,7 @@ internal sealed record ApiProblem(
             "there is no such route; /openapi/v1.json lists them"
         );
 
-    public static ApiProblem Method(string[] allowed)
+    public static ApiProblem MethodNotAllowed(string[] allowed)
     {
         string allow = string.Join(", ", allowed);
         return new(
@@ -52,6 +52,10 @@ internal sealed record ApiProblem(
         );
     }
 
+    /// <summary>Returns an error with status 503.</summary>
+    public static ApiProblem Unavailable(string type, string detail, string? node = null) =>
+        new(StatusCodes.Status503ServiceUnavailable, type, detail, Node: node);
+
     public static ApiProblem Forbidden(string detail) =>
         new(StatusCodes.Status403Forbidden, ProblemType.Forbidden, detail);
 
@@ -60,7 +64,7 @@ internal sealed record ApiProblem(
             StatusCodes.Status413PayloadTooLarge,
             ProblemType.TooLarge,
             $"the value is longer than the limit of {maxValueBytes} bytes",
-            Closes: true
+            ClosesConnection: true
         );
 
     public static ApiProblem BodyTooLarge(int maxBytes) =>
@@ -68,7 +72,7 @@ internal sealed record ApiProblem(
             StatusCodes.Status413PayloadTooLarge,
             ProblemType.TooLarge,
             $"the body is longer than the limit of {maxBytes} bytes",
-            Closes: true
+            ClosesConnection: true
         );
 
     /// <summary>The <see cref="MemoryLimiter"/> has too little memory left for the request.</summary>
@@ -77,7 +81,7 @@ internal sealed record ApiProblem(
             StatusCodes.Status503ServiceUnavailable,
             ProblemType.Busy,
             "busy: requests and responses in progress use all of Limits:MaxBytesInFlight; nothing was done, try again",
-            Closes: true
+            ClosesConnection: true
         );
 
     /// <summary>The body arrived too slowly while other requests needed memory.</summary>
@@ -85,8 +89,9 @@ internal sealed record ApiProblem(
         new(
             StatusCodes.Status408RequestTimeout,
             ProblemType.Malformed,
-            $"the body arrived at less than {MemoryLimiter.MinBytesPerSecond} bytes per second while memory was short; nothing was done",
-            Closes: true
+            $"the body arrived at less than {MemoryLimiter.MinBytesPerSecond} bytes per second "
+                + "while memory was short; nothing was done",
+            ClosesConnection: true
         );
 
     public static ApiProblem ConditionFailed(string? node) =>
@@ -118,13 +123,13 @@ internal sealed record ApiProblem(
         new(
             StatusCodes.Status409Conflict,
             ProblemType.OutdatedPosition,
-            $"the {KnownHeaders.IdempotencyPosition} is outdated, so this attempt did nothing; if all earlier attempts were "
-                + "refused too, send the request again with the position of this response",
+            $"the {KnownHeaders.IdempotencyPosition} is outdated, so this attempt did nothing; "
+                + "if all earlier attempts were refused too, send the request again with the position of this response",
             Node: node,
             Position: position
         );
 
-    public static ApiProblem Range(int size) =>
+    public static ApiProblem RangeNotSatisfiable(int size) =>
         new(
             StatusCodes.Status416RangeNotSatisfiable,
             ProblemType.Range,

@@ -31,7 +31,9 @@ internal static class ByteRange
 
         RangeItemHeaderValue item = range.Ranges.First();
         int length = body.Length;
-        if (item.From >= length || (item.From is null && item.To == 0))
+        bool startsAfterEnd = item.From >= length;
+        bool isEmptySuffix = item.From is null && item.To == 0;
+        if (startsAfterEnd || isEmptySuffix)
         {
             return false;
         }
@@ -42,8 +44,22 @@ internal static class ByteRange
             return true;
         }
 
-        int from = (int)(item.From ?? Math.Max(0, length - item.To!.Value));
-        int last = item.From is null || item.To is null ? length - 1 : (int)Math.Min(item.To.Value, length - 1);
+        int from;
+        int last = length - 1;
+        if (item.From is null)
+        {
+            // In a suffix range like "-500", the number counts the bytes at the end of the value.
+            from = (int)Math.Max(0, length - item.To!.Value);
+        }
+        else
+        {
+            from = (int)item.From.Value;
+            if (item.To < last)
+            {
+                last = (int)item.To.Value;
+            }
+        }
+
         body = body[from..(last + 1)];
         response.StatusCode = StatusCodes.Status206PartialContent;
         response.Headers.ContentRange = string.Create(CultureInfo.InvariantCulture, $"bytes {from}-{last}/{length}");
@@ -51,6 +67,13 @@ internal static class ByteRange
     }
 
     // Dates never match, because entries have no modification time.
-    private static bool MatchesIfRange(string ifRange, Entry entry) =>
-        ifRange.Length == 0 || (entry.Version != LogPosition.Zero && ifRange == entry.ETag);
+    private static bool MatchesIfRange(string ifRange, Entry entry)
+    {
+        if (ifRange.Length == 0)
+        {
+            return true;
+        }
+
+        return entry.Version != LogPosition.Zero && ifRange == entry.ETag;
+    }
 }

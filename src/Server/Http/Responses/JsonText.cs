@@ -12,7 +12,7 @@ internal static class JsonText
     /// <summary>Escapes only what JSON requires. The responses are never part of an HTML page.</summary>
     public static readonly JsonWriterOptions Readable = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
 
-    // An attribute cannot set the encoder.
+    // The options are set here and not by an attribute of ResponseBodies, because an attribute cannot set the encoder.
     private static readonly ResponseBodies Bodies = new(
         new JsonSerializerOptions(JsonSerializerDefaults.Web)
         {
@@ -22,10 +22,13 @@ internal static class JsonText
     );
 
     /// <summary>Serializes one of the types in <see cref="ResponseBodies"/>.</summary>
-    public static byte[] Of<T>(T body) => JsonSerializer.SerializeToUtf8Bytes(body, typeof(T), Bodies);
+    public static byte[] Serialize<T>(T body) => JsonSerializer.SerializeToUtf8Bytes(body, typeof(T), Bodies);
 
-    /// <summary>Writes an object with stored values into a buffer of <paramref name="capacity"/> bytes.</summary>
-    public static ReadOnlyMemory<byte> LargeObject(Action<Utf8JsonWriter> write, int capacity)
+    /// <summary>
+    /// Writes a JSON object by hand, for responses with stored values. The buffer starts with
+    /// <paramref name="capacity"/> bytes.
+    /// </summary>
+    public static ReadOnlyMemory<byte> WriteObject(Action<Utf8JsonWriter> write, int capacity)
     {
         var buffer = new ArrayBufferWriter<byte>(capacity);
         using (var json = new Utf8JsonWriter(buffer, Readable))

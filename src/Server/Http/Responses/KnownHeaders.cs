@@ -1,4 +1,3 @@
-using System.Text;
 using Diststore.Core.Model.Entries;
 using Diststore.Server.Formats;
 using Microsoft.Extensions.Primitives;
@@ -20,7 +19,7 @@ internal static class KnownHeaders
     /// <summary>Identifies a write, so that it can be repeated safely. See <c>IdempotencyKeys</c>.</summary>
     public const string IdempotencyKey = "Idempotency-Key";
 
-    /// <summary>How long the client may repeat the write, in whole seconds.</summary>
+    /// <summary>The time during which the client may repeat the write, in whole seconds.</summary>
     public const string IdempotencyLifetime = "Idempotency-Lifetime";
 
     /// <summary>A <see cref="CommittedPosition"/>. In a request it is from before the first attempt.</summary>
@@ -46,13 +45,24 @@ internal static class KnownHeaders
     public static readonly StringValues Json = "application/json";
 
     private const string OctetStream = "application/octet-stream";
+    private const int MaxContentTypeLength = 255;
 
     /// <summary>Returns the media type of a stored value; by default bytes (RFC 9110, section 8.3).</summary>
     public static string MediaTypeOf(string? stored) => string.IsNullOrEmpty(stored) ? OctetStream : stored;
 
     /// <summary>Returns the reason why a media type cannot be stored, or null.</summary>
-    public static string? ProblemWithContentType(string type) =>
-        type.Length > 255 ? "the Content-Type is longer than 255 characters"
-        : !HeaderText.IsVisibleAscii(type) ? "the Content-Type has characters other than visible ASCII"
-        : null;
+    public static string? ProblemWithContentType(string type)
+    {
+        if (type.Length > MaxContentTypeLength)
+        {
+            return $"the Content-Type is longer than {MaxContentTypeLength} characters";
+        }
+
+        if (!HeaderText.IsVisibleAscii(type))
+        {
+            return "the Content-Type has characters other than visible ASCII";
+        }
+
+        return null;
+    }
 }

@@ -5,8 +5,8 @@ using Microsoft.AspNetCore.Http;
 namespace Diststore.Server.Http.Responses;
 
 /// <summary>
-/// Retries a read whose response did not fit into the <see cref="MemoryLimiter"/>. The read releases everything before
-/// it waits, so there are no deadlocks. A feature of the request.
+/// A feature of a request that retries a read whose response did not fit into the <see cref="MemoryLimiter"/>. The
+/// read releases all its memory before it waits, so there are no deadlocks.
 /// </summary>
 /// <param name="bytes">The memory for the response, in bytes.</param>
 /// <param name="retry">Repeats the read; null if the whole request can be repeated.</param>
@@ -22,12 +22,14 @@ internal sealed class MemoryWait(long bytes, Func<Task>? retry)
         context.Features.Get<MemoryWait>()?._lease ?? memory.Open(MemoryUse.Response);
 
     /// <summary>
-    /// Schedules the retry of a read, after which the caller returns. Rejects the request if it has waited before, or
-    /// if its body was read and <paramref name="retry"/> is missing.
+    /// Schedules the retry of a read. The caller must then return without a response. Rejects the request instead if it
+    /// has waited before, or if it cannot be repeated: its body was read, and <paramref name="retry"/> is missing.
     /// </summary>
-    public static Task RetryOrReject(HttpContext context, long bytes, Func<Task>? retry = null)
+    public static Task RetryOrRejectAsync(HttpContext context, long bytes, Func<Task>? retry = null)
     {
-        if (context.Features.Get<MemoryWait>() is not null || (retry is null && !context.Request.IsRead()))
+        bool hasWaited = context.Features.Get<MemoryWait>() is not null;
+        bool canRepeat = retry is not null || context.Request.IsRead();
+        if (hasWaited || !canRepeat)
         {
             return Problems.WriteAsync(context, ApiProblem.Busy);
         }
@@ -38,16 +40,24 @@ internal sealed class MemoryWait(long bytes, Func<Task>? retry)
     }
 
     /// <summary>Returns the scheduled retry of a request; null if there is none.</summary>
-    public static MemoryWait? Of(HttpContext context) =>
-        context.Response.StatusCode == ApiProblem.Busy.Status
-        && context.Features.Get<MemoryWait>() is { _lease: null } wait
-            ? wait
-            : null;
+    public static MemoryWait? Of(HttpContext context)
+    {
+        // RetryOrRejectAsync sets this status. Checking it first saves other requests the look-up of the feature.
+        if (context.Response.StatusCode != ApiProblem.Busy.Status)
+        {
+            return null;
+        }
+
+        MemoryWait? wait = context.Features.Get<MemoryWait>();
+        bool hasStarted = wait?._lease is not null;
+        return hasStarted ? null : wait;
+    }
 
     /// <summary>Waits for memory and repeats the read.</summary>
     public async Task ServeAsync(HttpContext context, MemoryLimiter memory, RequestDelegate serve)
     {
-        using MemoryLease lease = _lease = memory.Open(MemoryUse.Response);
+        using MemoryLease lease = memory.Open(MemoryUse.Response);
+        _lease = lease;
         if (!await lease.AcquireAsync(bytes, Timeout, context.RequestAborted))
         {
             await Problems.WriteAsync(context, ApiProblem.Busy);
@@ -55,6 +65,13 @@ internal sealed class MemoryWait(long bytes, Func<Task>? retry)
         }
 
         context.Response.Clear();
-        await (retry?.Invoke() ?? serve(context));
+        if (retry is null)
+        {
+            await serve(context);
+        }
+        else
+        {
+            await retry();
+        }
     }
 }

@@ -30,14 +30,17 @@ internal sealed class NodeHeaders
     {
         // Kestrel throws on other characters.
         string name = HeaderText.IsVisibleAscii(node) ? node : Uri.EscapeDataString(node);
-        string cache = Item(name);
+        string cacheName = ToTokenOrString(name);
         _name = name;
 
         // RFC 9211, sections 2.1 and 2.2. A key has one response, so "uri-miss" is more exact than "miss".
+        // The states are in the order of the enum Forwarding.
         string[] states = ["hit", "fwd=uri-miss", "fwd=stale", "fwd=request"];
         _cacheStatus =
         [
-            .. states.SelectMany(state => new StringValues[] { $"{cache}; {state}", $"{cache}; {state}; stored" }),
+            .. states.SelectMany(state =>
+                new StringValues[] { $"{cacheName}; {state}", $"{cacheName}; {state}; stored" }
+            ),
         ];
     }
 
@@ -55,7 +58,8 @@ internal sealed class NodeHeaders
     {
         NodeHeaders values = Of(read.Node);
         headers[KnownHeaders.NodeName] = values._name;
-        headers[CacheStatusName] = values._cacheStatus[((int)read.Forwarding * 2) + (read.IsStored ? 1 : 0)];
+        int statusIndex = ((int)read.Forwarding * 2) + (read.IsStored ? 1 : 0);
+        headers[CacheStatusName] = values._cacheStatus[statusIndex];
         if (read.Age != TimeSpan.MaxValue)
         {
             headers.Age = (read.Age.Ticks / TimeSpan.TicksPerSecond).ToString(CultureInfo.InvariantCulture);
@@ -63,16 +67,21 @@ internal sealed class NodeHeaders
 
         if (read.RemainingTimeToLive is { } timeToLive)
         {
-            headers[KnownHeaders.ExpiresIn] = WholeSeconds(timeToLive).ToString(CultureInfo.InvariantCulture);
+            headers[KnownHeaders.ExpiresIn] = CeilingSeconds(timeToLive).ToString(CultureInfo.InvariantCulture);
         }
     }
 
-    // Rounds up. The value may have expired since it was read.
-    private static long WholeSeconds(TimeSpan timeToLive) =>
-        Math.Max(
-            0,
-            (timeToLive.Ticks / TimeSpan.TicksPerSecond) + (timeToLive.Ticks % TimeSpan.TicksPerSecond > 0 ? 1 : 0)
-        );
+    private static long CeilingSeconds(TimeSpan timeToLive)
+    {
+        // The value may have expired since it was read.
+        if (timeToLive <= TimeSpan.Zero)
+        {
+            return 0;
+        }
+
+        long seconds = Math.DivRem(timeToLive.Ticks, TimeSpan.TicksPerSecond, out long remainder);
+        return remainder > 0 ? seconds + 1 : seconds;
+    }
 
     private static NodeHeaders Of(string node)
     {
@@ -89,8 +98,16 @@ internal sealed class NodeHeaders
     }
 
     // Returns a token if possible, otherwise a quoted string (RFC 8941, sections 3.3.3 and 3.3.4).
-    private static string Item(string name) =>
-        name.Length > 0 && char.IsAsciiLetter(name[0]) && !name.AsSpan().ContainsAnyExcept(TokenCharacters)
-            ? name
-            : $"\"{name.Replace("\\", "\\\\", StringComparison.Ordinal).Replace("\"", "\\\"", StringComparison.Ordinal)}\"";
+    private static string ToTokenOrString(string name)
+    {
+        bool startsWithLetter = name.Length > 0 && char.IsAsciiLetter(name[0]);
+        if (startsWithLetter && !name.AsSpan().ContainsAnyExcept(TokenCharacters))
+        {
+            return name;
+        }
+
+        string escaped = name.Replace("\\", "\\\\", StringComparison.Ordinal)
+            .Replace("\"", "\\\"", StringComparison.Ordinal);
+        return $"\"{escaped}\"";
+    }
 }

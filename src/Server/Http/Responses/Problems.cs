@@ -27,18 +27,31 @@ internal static class Problems
         context.Features.Set(error); // for the audit log
         bool isJson = context.Request.Path.StartsWithSegments("/v1", StringComparison.Ordinal);
         SetHeaders(response.Headers, error, isJson);
-        if (error.Closes && !Http2Requests.Includes(context.Request))
+        if (error.ClosesConnection && !Http2Requests.Includes(context.Request))
         {
             // Otherwise Kestrel would read the rest of the body before the next request. HTTP/2 has no such header.
             response.Headers.Connection = "close";
         }
 
-        byte[] body = isJson
-            ? JsonText.Of(ToDetails(error))
-            : Encoding.UTF8.GetBytes(error.Detail.ReplaceLineEndings(" ") + "\n");
-        response.ContentType = isJson ? MediaTypeNames.Application.ProblemJson : KnownHeaders.PlainText;
+        byte[] body;
+        if (isJson)
+        {
+            body = JsonText.Serialize(ToDetails(error));
+            response.ContentType = MediaTypeNames.Application.ProblemJson;
+        }
+        else
+        {
+            body = Encoding.UTF8.GetBytes(error.Detail.ReplaceLineEndings(" ") + "\n");
+            response.ContentType = KnownHeaders.PlainText;
+        }
+
         response.ContentLength = body.Length;
-        return context.Request.IsHead() ? Task.CompletedTask : response.BodyWriter.WriteAsync(body).AsTask();
+        if (context.Request.IsHead())
+        {
+            return Task.CompletedTask;
+        }
+
+        return response.BodyWriter.WriteAsync(body).AsTask();
     }
 
     /// <summary>Returns whether a status refuses a request for its token, its host or its origin.</summary>
@@ -48,11 +61,12 @@ internal static class Problems
                 or StatusCodes.Status403Forbidden
                 or StatusCodes.Status421MisdirectedRequest;
 
-    private static void SetHeaders(IHeaderDictionary headers, ApiProblem error, bool json)
+    private static void SetHeaders(IHeaderDictionary headers, ApiProblem error, bool isJson)
     {
         headers.XContentTypeOptions = KnownHeaders.NoSniff;
 
-        // As with stored values. Otherwise a page of another origin could tell a missing key from an existing one.
+        // Stored values have this header too. Otherwise a web page of another origin could tell a missing key from an
+        // existing one.
         headers[KnownHeaders.ResourcePolicy] = KnownHeaders.SameOrigin;
         switch (error.Status)
         {
@@ -73,8 +87,16 @@ internal static class Problems
         }
 
         headers[KnownHeaders.IdempotencyPosition] = error.Position?.ToString();
-        headers.CacheControl = error.CacheControl.Count > 0 || !json ? error.CacheControl : KnownHeaders.NoStore;
-        if (!json)
+        if (error.CacheControl.Count > 0)
+        {
+            headers.CacheControl = error.CacheControl;
+        }
+        else if (isJson)
+        {
+            headers.CacheControl = KnownHeaders.NoStore;
+        }
+
+        if (!isJson)
         {
             headers[KnownHeaders.Problem] = error.Type;
         }

@@ -16,12 +16,17 @@ internal sealed class ReadResponseWriter(ServerOptions options)
     // require a token (RFC 9111, sections 4.2.2 and 5.2.2).
     private readonly StringValues _cacheControl = options.HasTokens ? "private, no-cache" : "no-cache";
 
-    /// <summary>Writes the result of a read. Local hits are complete already and need no state machine.</summary>
+    /// <summary>
+    /// Writes the result of a read. A local hit is complete already, so it needs no async state machine.
+    /// </summary>
     public Task WriteAsync(HttpContext context, ValueTask<ReadResult> read)
     {
-        return read.IsCompletedSuccessfully ? Write(context, read.Result) : Await(context, read);
+        if (read.IsCompletedSuccessfully)
+        {
+            return WriteResultAsync(context, read.Result);
+        }
 
-        async Task Await(HttpContext context, ValueTask<ReadResult> read) => await Write(context, await read);
+        return AwaitAndWriteAsync(context, read);
     }
 
     /// <summary>Counts the keys of a read for which another process was called.</summary>
@@ -34,12 +39,12 @@ internal sealed class ReadResponseWriter(ServerOptions options)
     }
 
     /// <summary>Writes the value, a range of it, or an error.</summary>
-    public Task Write(HttpContext context, in ReadResult result)
+    public Task WriteResultAsync(HttpContext context, in ReadResult result)
     {
         CountForwarded(context, result);
         if (result.Outcome != ReadOutcome.Found)
         {
-            return WriteMiss(context, result);
+            return Problems.WriteAsync(context, ToProblem(result));
         }
 
         Entry entry = result.Entry!;
@@ -49,35 +54,43 @@ internal sealed class ReadResponseWriter(ServerOptions options)
         byte[]? json = ToJsonIfAccepted(context, entry);
         if (json is not null)
         {
-            (body, mediaType) = (json, $"{mediaType}+json");
+            body = json;
+            mediaType = $"{mediaType}+json";
         }
-        else if (
-            request.Headers.Range.Count > 0
-            && request.IsGet()
-            && !ByteRange.TryApply(request.Headers, entry, context.Response, ref body)
-        )
+        else if (request.Headers.Range.Count > 0 && request.IsGet())
         {
-            return Problems.WriteAsync(context, ApiProblem.Range(body.Length) with { Read = result });
+            bool isSatisfiable = ByteRange.TryApply(request.Headers, entry, context.Response, ref body);
+            if (!isSatisfiable)
+            {
+                return Problems.WriteAsync(context, ApiProblem.RangeNotSatisfiable(body.Length) with { Read = result });
+            }
         }
 
         IHeaderDictionary headers = context.Response.Headers;
         headers.ContentType = mediaType;
         headers.AcceptRanges = json is null ? KnownHeaders.Bytes : default(StringValues);
-        ResponseWriter.SetValueHeaders(headers);
-        SetRead(context, result);
-        return ResponseWriter.SendAsync(context, body, isFree: false);
+        ResponseWriter.SetSandboxHeaders(headers);
+        SetReadHeaders(context, result);
+        return ResponseWriter.SendAsync(context, body, ignoresMemoryLimit: false);
     }
 
     /// <summary>Writes 304: the client already has this version.</summary>
-    public Task WriteNotModified(HttpContext context, in ReadResult result)
+    public Task WriteNotModifiedAsync(HttpContext context, in ReadResult result)
     {
         CountForwarded(context, result);
         context.Response.StatusCode = StatusCodes.Status304NotModified;
-        SetRead(context, result);
+        SetReadHeaders(context, result);
         return Task.CompletedTask;
     }
 
-    // Returns null for a string, and for malformed bytes: the client gets them as they are.
+    private async Task AwaitAndWriteAsync(HttpContext context, ValueTask<ReadResult> read)
+    {
+        ReadResult result = await read;
+        await WriteResultAsync(context, result);
+    }
+
+    // Converts a Redis collection to JSON if the client accepts JSON. Returns null for a string or a malformed
+    // collection, which the client gets unchanged.
     private static byte[]? ToJsonIfAccepted(HttpContext context, Entry entry)
     {
         ValueKind kind = CollectionValues.KindOf(entry.ContentType);
@@ -87,14 +100,17 @@ internal sealed class ReadResponseWriter(ServerOptions options)
         }
 
         context.Response.Headers.Append(HeaderNames.Vary, HeaderNames.Accept);
-        return context
-            .Request.GetTypedHeaders()
-            .Accept.Any(static type => type.Quality != 0 && (type.SubType == "json" || type.Suffix == "json"))
-            ? CollectionValues.ToJson(kind, entry.Value!)
-            : null;
+        IList<MediaTypeHeaderValue> accepted = context.Request.GetTypedHeaders().Accept;
+        return accepted.Any(AcceptsJson) ? CollectionValues.ToJson(kind, entry.Value!) : null;
     }
 
-    private void SetRead(HttpContext context, in ReadResult result)
+    private static bool AcceptsJson(MediaTypeHeaderValue type)
+    {
+        bool isJson = type.SubType == "json" || type.Suffix == "json";
+        return isJson && type.Quality != 0;
+    }
+
+    private void SetReadHeaders(HttpContext context, in ReadResult result)
     {
         IHeaderDictionary headers = context.Response.Headers;
 
@@ -108,46 +124,35 @@ internal sealed class ReadResponseWriter(ServerOptions options)
         NodeHeaders.Set(headers, result);
     }
 
-    private Task WriteMiss(HttpContext context, in ReadResult result) =>
+    private ApiProblem ToProblem(in ReadResult result) =>
         result.Outcome switch
         {
             // A node that looked only in its own store knows nothing about the freshness of the result.
-            ReadOutcome.NotFound => Problems.WriteAsync(
-                context,
-                new ApiProblem(
-                    StatusCodes.Status404NotFound,
-                    ProblemType.NoSuchKey,
-                    result.Detail ?? "there is no such key",
-                    Node: result.Node,
-                    Read: result.Forwarding == Forwarding.None ? null : result,
-                    CacheControl: _cacheControl
-                )
+            ReadOutcome.NotFound => new ApiProblem(
+                StatusCodes.Status404NotFound,
+                ProblemType.NoSuchKey,
+                result.Detail ?? "there is no such key",
+                Node: result.Node,
+                Read: result.Forwarding == Forwarding.None ? null : result,
+                CacheControl: _cacheControl
             ),
-            ReadOutcome.NotCached => Problems.WriteAsync(
-                context,
-                new ApiProblem(
-                    StatusCodes.Status504GatewayTimeout,
-                    ProblemType.NotCached,
-                    result.Detail ?? "this node has no copy that is fresh enough",
-                    Node: result.Node
-                )
+            ReadOutcome.NotCached => new ApiProblem(
+                StatusCodes.Status504GatewayTimeout,
+                ProblemType.NotCached,
+                result.Detail ?? "this node has no copy that is fresh enough",
+                Node: result.Node
             ),
-            ReadOutcome.UnknownNode => Problems.WriteAsync(
-                context,
-                new ApiProblem(
-                    StatusCodes.Status404NotFound,
-                    ProblemType.NoSuchNode,
-                    result.Detail ?? "there is no live node with this name"
-                )
+            ReadOutcome.UnknownNode => new ApiProblem(
+                StatusCodes.Status404NotFound,
+                ProblemType.NoSuchNode,
+                result.Detail ?? "there is no live node with this name"
             ),
-            ReadOutcome.Busy => ResponseWriter.WriteUnavailable(
-                context,
+            ReadOutcome.Busy => ApiProblem.Unavailable(
                 ProblemType.Busy,
                 result.Detail ?? "too many reads are waiting",
                 result.Node
             ),
-            _ => ResponseWriter.WriteUnavailable(
-                context,
+            _ => ApiProblem.Unavailable(
                 ProblemType.NotKnown,
                 result.Detail ?? "no node that knows the value responded",
                 result.Node

@@ -11,7 +11,7 @@ using Microsoft.Extensions.Primitives;
 
 namespace Diststore.Server.Http.Responses;
 
-/// <summary>Writes responses to writes, and response bodies.</summary>
+/// <summary>Writes the responses to write requests, and sends the bodies of all responses.</summary>
 internal static class ResponseWriter
 {
     /// <summary>
@@ -24,95 +24,41 @@ internal static class ResponseWriter
     /// <summary>The maximum that Kestrel buffers for a slow client, in bytes.</summary>
     public const int BufferedBytes = ClientPorts.ResponseBufferBytes + PieceBytes;
 
-    /// <summary>Writes the result of a write. <paramref name="done"/> writes the body after a success.</summary>
+    /// <summary>
+    /// Writes the result of a write. After a success, <paramref name="writeSuccess"/> writes the body.
+    /// </summary>
     public static Task WriteAsync(
         HttpContext context,
         in WriteResult result,
-        string? nodeAsked,
-        Func<HttpContext, WriteResult, Task> done
+        string? requestedNode,
+        Func<HttpContext, WriteResult, Task> writeSuccess
     )
     {
-        switch (result.Outcome)
+        if (
+            result.Outcome is WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done
+        )
         {
-            case WriteOutcome.Created or WriteOutcome.Replaced or WriteOutcome.Deleted or WriteOutcome.Done:
-                SetWritten(context, result);
-                return done(context, result);
-            case WriteOutcome.NotFound:
-                return Problems.WriteAsync(
-                    context,
-                    new ApiProblem(
-                        StatusCodes.Status404NotFound,
-                        ProblemType.NoSuchKey,
-                        result.Detail ?? "there is no such key",
-                        Node: result.Node
-                    )
-                );
-            case WriteOutcome.ConditionFailed:
-                return Problems.WriteAsync(context, ApiProblem.ConditionFailed(result.Node));
-            case WriteOutcome.OverQuota:
-                string why = result.Detail ?? "the masters have reached their storage quota";
-                return Problems.WriteAsync(
-                    context,
-                    new ApiProblem(
-                        StatusCodes.Status507InsufficientStorage,
-                        ProblemType.OverQuota,
-                        $"nothing was stored: {why}",
-                        Node: result.Node
-                    )
-                );
-            case WriteOutcome.Conflict:
-                return Problems.WriteAsync(
-                    context,
-                    new ApiProblem(
-                        StatusCodes.Status409Conflict,
-                        ProblemType.Conflict,
-                        $"nothing was done: {result.Detail}",
-                        Node: result.Node
-                    )
-                );
-            case WriteOutcome.TooLarge:
-                return Problems.WriteAsync(
-                    context,
-                    new ApiProblem(
-                        StatusCodes.Status413PayloadTooLarge,
-                        ProblemType.TooLarge,
-                        $"nothing was done: {result.Detail}",
-                        Node: result.Node
-                    )
-                );
-            case WriteOutcome.IdempotencyKeyReused:
-                return Problems.WriteAsync(context, ApiProblem.IdempotencyKeyReused(result.Node));
-            case WriteOutcome.Outdated:
-                return Problems.WriteAsync(context, ApiProblem.OutdatedPosition(result.Node, result.Committed));
-            case WriteOutcome.UnknownNode:
-                return Problems.WriteAsync(context, ApiProblem.UnknownNode(nodeAsked));
-            case WriteOutcome.Unavailable:
-                string reason = result.Detail ?? "no master accepts writes now";
-                return WriteUnavailable(context, ProblemType.NothingDone, $"nothing was done: {reason}", result.Node);
-            case WriteOutcome.Busy:
-                string limit = result.Detail ?? "too many writes are waiting";
-                return WriteUnavailable(context, ProblemType.Busy, $"nothing was done: {limit}", result.Node);
-            default:
-                string detail = result.Detail is null ? "" : $": {result.Detail}";
-                string unknown = $"the outcome is unknown, the write may or may not have been done{detail}";
-                return WriteUnavailable(context, ProblemType.OutcomeUnknown, unknown, result.Node);
+            SetWriteHeaders(context, result);
+            return writeSuccess(context, result);
         }
+
+        return Problems.WriteAsync(context, ToProblem(result, requestedNode));
     }
 
     /// <summary>Writes an error with status 503.</summary>
-    public static Task WriteUnavailable(HttpContext context, string type, string detail, string? node = null) =>
-        Problems.WriteAsync(context, new ApiProblem(StatusCodes.Status503ServiceUnavailable, type, detail, Node: node));
+    public static Task WriteUnavailableAsync(HttpContext context, string type, string detail, string? node = null) =>
+        Problems.WriteAsync(context, ApiProblem.Unavailable(type, detail, node));
 
     /// <summary>
-    /// Writes a response with a body; for HEAD only its headers. If <paramref name="isFree"/>, it reserves no memory:
-    /// it must succeed even if no memory is left.
+    /// Writes a response with a body; for HEAD only its headers. Set <paramref name="ignoresMemoryLimit"/> for a
+    /// response that must succeed even if no memory is left.
     /// </summary>
     public static Task WriteBodyAsync(
         HttpContext context,
         StringValues contentType,
         byte[] body,
         string? node = null,
-        bool isFree = false
+        bool ignoresMemoryLimit = false
     )
     {
         HttpResponse response = context.Response;
@@ -123,7 +69,7 @@ internal static class ResponseWriter
         }
 
         NodeHeaders.Set(response.Headers, node);
-        return SendAsync(context, body, isFree);
+        return SendAsync(context, body, ignoresMemoryLimit);
     }
 
     /// <summary>Sets the headers of a response that is streamed.</summary>
@@ -132,7 +78,7 @@ internal static class ResponseWriter
         IHeaderDictionary headers = context.Response.Headers;
         headers.ContentType = contentType;
         headers.CacheControl = KnownHeaders.NoStore;
-        SetValueHeaders(headers);
+        SetSandboxHeaders(headers);
 
         // Otherwise nginx would buffer the stream.
         headers["X-Accel-Buffering"] = "no";
@@ -140,14 +86,76 @@ internal static class ResponseWriter
     }
 
     /// <summary>Sets the headers that keep browsers from trusting stored values as content of this origin.</summary>
-    public static void SetValueHeaders(IHeaderDictionary headers)
+    public static void SetSandboxHeaders(IHeaderDictionary headers)
     {
         headers.XContentTypeOptions = KnownHeaders.NoSniff;
         headers.ContentSecurityPolicy = KnownHeaders.Sandbox;
         headers[KnownHeaders.ResourcePolicy] = KnownHeaders.SameOrigin;
     }
 
-    private static void SetWritten(HttpContext context, in WriteResult result)
+    /// <summary>Enforces the minimum rate, and aborts a slower client until the registration is disposed.</summary>
+    public static CancellationTokenRegistration AbortIfTooSlow(HttpContext context, MemoryLease lease)
+    {
+        CancellationToken tooSlow = lease.EnforceMinimumRate();
+        return tooSlow.UnsafeRegister(static context => ((HttpContext)context!).Abort(), context);
+    }
+
+    private static ApiProblem ToProblem(in WriteResult result, string? requestedNode) =>
+        result.Outcome switch
+        {
+            WriteOutcome.NotFound => new ApiProblem(
+                StatusCodes.Status404NotFound,
+                ProblemType.NoSuchKey,
+                result.Detail ?? "there is no such key",
+                Node: result.Node
+            ),
+            WriteOutcome.ConditionFailed => ApiProblem.ConditionFailed(result.Node),
+            WriteOutcome.OverQuota => new ApiProblem(
+                StatusCodes.Status507InsufficientStorage,
+                ProblemType.OverQuota,
+                $"nothing was stored: {result.Detail ?? "the masters have reached their storage quota"}",
+                Node: result.Node
+            ),
+            WriteOutcome.Conflict => new ApiProblem(
+                StatusCodes.Status409Conflict,
+                ProblemType.Conflict,
+                $"nothing was done: {result.Detail}",
+                Node: result.Node
+            ),
+            WriteOutcome.TooLarge => new ApiProblem(
+                StatusCodes.Status413PayloadTooLarge,
+                ProblemType.TooLarge,
+                $"nothing was done: {result.Detail}",
+                Node: result.Node
+            ),
+            WriteOutcome.IdempotencyKeyReused => ApiProblem.IdempotencyKeyReused(result.Node),
+            WriteOutcome.Outdated => ApiProblem.OutdatedPosition(result.Node, result.Committed),
+            WriteOutcome.UnknownNode => ApiProblem.UnknownNode(requestedNode),
+            WriteOutcome.Unavailable => ApiProblem.Unavailable(
+                ProblemType.NothingDone,
+                $"nothing was done: {result.Detail ?? "no master accepts writes now"}",
+                result.Node
+            ),
+            WriteOutcome.Busy => ApiProblem.Unavailable(
+                ProblemType.Busy,
+                $"nothing was done: {result.Detail ?? "too many writes are waiting"}",
+                result.Node
+            ),
+            _ => UnknownOutcome(result),
+        };
+
+    private static ApiProblem UnknownOutcome(in WriteResult result)
+    {
+        string detail = "the outcome is unknown, the write may or may not have been done";
+        if (result.Detail is not null)
+        {
+            detail += $": {result.Detail}";
+        }
+
+        return ApiProblem.Unavailable(ProblemType.OutcomeUnknown, detail, result.Node);
+    }
+
+    private static void SetWriteHeaders(HttpContext context, in WriteResult result)
     {
         IHeaderDictionary headers = context.Response.Headers;
         NodeHeaders.Set(headers, result.Node);
@@ -174,8 +182,8 @@ internal static class ResponseWriter
         }
     }
 
-    /// <summary>Sends a body; for HEAD only its length. If <paramref name="isFree"/>, reserves no memory.</summary>
-    public static Task SendAsync(HttpContext context, ReadOnlyMemory<byte> body, bool isFree)
+    /// <summary>Sends a body; for HEAD only its length.</summary>
+    public static Task SendAsync(HttpContext context, ReadOnlyMemory<byte> body, bool ignoresMemoryLimit)
     {
         HttpResponse response = context.Response;
         response.Headers.XContentTypeOptions = KnownHeaders.NoSniff;
@@ -185,18 +193,23 @@ internal static class ResponseWriter
             return Task.CompletedTask;
         }
 
-        if (
-            body.Length > PieceBytes
-            || (body.Length >= Http2Requests.BufferedBytes && Http2Requests.Includes(context.Request))
-        )
+        if (NeedsPieces(context.Request, body.Length))
         {
-            return SendPiecesAsync(context, body, isFree);
+            return ReserveAndSendPiecesAsync(context, body, ignoresMemoryLimit);
         }
 
         ValueTask<FlushResult> sent = response.BodyWriter.WriteAsync(body);
-        return sent.IsCompletedSuccessfully ? Task.CompletedTask
-            : isFree ? sent.AsTask()
-            : AwaitClient(context, sent.AsTask());
+        if (sent.IsCompletedSuccessfully)
+        {
+            return Task.CompletedTask;
+        }
+
+        if (ignoresMemoryLimit)
+        {
+            return sent.AsTask();
+        }
+
+        return ReserveAndWaitForClientAsync(context, sent.AsTask());
     }
 
     /// <summary>Sends a body. <paramref name="lease"/> holds its memory and <see cref="BufferedBytes"/>.</summary>
@@ -207,13 +220,27 @@ internal static class ResponseWriter
         return SendPiecesAsync(context, body, lease);
     }
 
-    private static async Task SendPiecesAsync(HttpContext context, ReadOnlyMemory<byte> body, bool isFree)
+    private static bool NeedsPieces(HttpRequest request, int bodyBytes)
     {
-        MemoryLimiter? memory = isFree ? null : Limiter(context);
-        using MemoryLease? lease = memory is null ? null : MemoryWait.Open(context, memory);
-        if (lease?.TryHold(body.Length + BufferedBytes) == false)
+        if (bodyBytes > PieceBytes)
         {
-            await MemoryWait.RetryOrReject(context, body.Length + BufferedBytes);
+            return true;
+        }
+
+        return bodyBytes >= Http2Requests.BufferedBytes && Http2Requests.Includes(request);
+    }
+
+    private static async Task ReserveAndSendPiecesAsync(
+        HttpContext context,
+        ReadOnlyMemory<byte> body,
+        bool ignoresMemoryLimit
+    )
+    {
+        MemoryLimiter? memory = ignoresMemoryLimit ? null : Limiter(context);
+        using MemoryLease? lease = memory is null ? null : MemoryWait.Open(context, memory);
+        if (lease is not null && !lease.TryHold(body.Length + BufferedBytes))
+        {
+            await MemoryWait.RetryOrRejectAsync(context, body.Length + BufferedBytes);
             return;
         }
 
@@ -227,10 +254,18 @@ internal static class ResponseWriter
         {
             int length = Math.Min(PieceBytes, body.Length - start);
             ValueTask<FlushResult> sent = writer.WriteAsync(body.Slice(start, length));
-            FlushResult flushed = sent.IsCompletedSuccessfully
-                ? sent.Result
-                : await AwaitClient(context, sent.AsTask(), lease);
-            if (flushed.IsCompleted)
+            FlushResult flushed;
+            if (sent.IsCompletedSuccessfully)
+            {
+                flushed = sent.Result;
+            }
+            else
+            {
+                flushed = await WaitForClientAsync(context, sent.AsTask(), lease);
+            }
+
+            bool hasClientDisconnected = flushed.IsCompleted;
+            if (hasClientDisconnected)
             {
                 return;
             }
@@ -239,25 +274,31 @@ internal static class ResponseWriter
         }
     }
 
-    // Called if the client has not read what Kestrel buffers.
-    private static async Task AwaitClient(HttpContext context, Task<FlushResult> sent)
+    // Kestrel buffers the response until the client reads it, so the buffer counts against the memory limit.
+    private static async Task ReserveAndWaitForClientAsync(HttpContext context, Task<FlushResult> sent)
     {
         using MemoryLease? lease = Limiter(context)?.Open(MemoryUse.Response);
-        if (lease?.TryAcquire(BufferedBytes) == false)
+        if (lease is not null && !lease.TryAcquire(BufferedBytes))
         {
             // The response has started, so it cannot become an error.
             context.Abort();
         }
 
-        await AwaitClient(context, sent, lease);
+        await WaitForClientAsync(context, sent, lease);
     }
 
-    private static async Task<FlushResult> AwaitClient(HttpContext context, Task<FlushResult> sent, MemoryLease? lease)
+    private static async Task<FlushResult> WaitForClientAsync(
+        HttpContext context,
+        Task<FlushResult> sent,
+        MemoryLease? lease
+    )
     {
-        await using CancellationTokenRegistration tooSlow = lease
-            ?.EnforceMinimumRate()
-            .UnsafeRegister(static context => ((HttpContext)context!).Abort(), context)
-            ?? default;
+        if (lease is null)
+        {
+            return await sent;
+        }
+
+        await using CancellationTokenRegistration abortIfSlow = AbortIfTooSlow(context, lease);
         return await sent;
     }
 

@@ -1,23 +1,28 @@
 namespace Diststore.Server.Http.Responses;
 
 /// <summary>
-/// Keeps the body of the last value. Many open pages request a shared value at the same time, and get it written once.
-/// Thread-safe.
+/// Caches the serialized form of the latest value. Many open dashboards request the same value at the same time, so it
+/// is serialized only once. Thread-safe.
 /// </summary>
-/// <param name="write">Writes the body of a value.</param>
-internal sealed class SharedBody<T>(Func<T, byte[]> write)
+/// <param name="serialize">Serializes a value.</param>
+internal sealed class SharedBody<T>(Func<T, byte[]> serialize)
     where T : class
 {
-    private volatile Tuple<T, byte[]>? _last;
+    private volatile CachedBody? _last;
 
     /// <summary>Returns the body of a value.</summary>
     public byte[] Get(T value)
     {
-        if (_last is not { } last || !ReferenceEquals(last.Item1, value))
+        CachedBody? last = _last;
+        if (last is not null && ReferenceEquals(last.Value, value))
         {
-            _last = last = Tuple.Create(value, write(value));
+            return last.Body;
         }
 
-        return last.Item2;
+        byte[] body = serialize(value);
+        _last = new CachedBody(value, body);
+        return body;
     }
+
+    private sealed record CachedBody(T Value, byte[] Body);
 }

@@ -21,7 +21,7 @@ internal sealed class StreamSink(
     private long _lastFlush = time.GetTimestamp();
 
     /// <summary>The time since the last flush.</summary>
-    public TimeSpan Silence => time.GetElapsedTime(_lastFlush);
+    public TimeSpan TimeSinceFlush => time.GetElapsedTime(_lastFlush);
 
     /// <summary>Writes bytes, and flushes when the buffer is full.</summary>
     /// <exception cref="ClientTooSlowException">The client does not read.</exception>
@@ -70,5 +70,8 @@ internal sealed class StreamSink(
     }
 }
 
-/// <summary>The client does not read the response. A <see cref="TimeoutException"/> comes from the store.</summary>
+/// <summary>
+/// The client does not read the response. It is no <see cref="TimeoutException"/>, so that callers can tell it from a
+/// timeout of the store.
+/// </summary>
 internal sealed class ClientTooSlowException(string message) : Exception(message);

@@ -3,7 +3,7 @@ namespace Diststore.Server.Http.Routing;
 /// <summary>Says how the keys of a route's requests are found, so that a token's prefix can be enforced.</summary>
 internal enum KeySource
 {
-    /// <summary>Not stated. A token with a prefix cannot use the route.</summary>
+    /// <summary>The route does not say where its keys are. A token with a prefix cannot use the route.</summary>
     Unstated = 0,
 
     /// <summary>Neither requests nor responses contain keys.</summary>

@@ -3,12 +3,12 @@ namespace Diststore.Server.Http.Routing;
 /// <summary>Says how the requests of a route are counted.</summary>
 internal enum RequestKind
 {
-    /// <summary>Not at all: requests of operators, and streams, whose duration says nothing.</summary>
+    /// <summary>Not counted: requests of operators, and streams, whose duration is no measure of latency.</summary>
     Uncounted = 0,
 
-    /// <summary>As reads.</summary>
+    /// <summary>Counted as reads.</summary>
     Read = 1,
 
-    /// <summary>As writes.</summary>
+    /// <summary>Counted as writes.</summary>
     Write = 2,
 }

@@ -13,8 +13,11 @@ namespace Diststore.Server.Http.Routing;
 /// </summary>
 internal readonly struct RequestTarget
 {
+    private const int NoPath = -1;
+    private const int MaxPrintedCharacters = 40;
+
     private readonly string _raw;
-    private readonly int _pathStart;
+    private readonly int _pathStart; // NoPath if there is none
     private readonly int _pathEnd;
     private readonly int _authorityStart; // 0 if there is none
     private readonly int _authorityEnd;
@@ -28,37 +31,55 @@ internal readonly struct RequestTarget
         _pathEnd = pathEnd;
     }
 
-    /// <summary>Where the key begins in <see cref="Path"/>.</summary>
+    /// <summary>The index in <see cref="Path"/> at which the key begins.</summary>
     public int KeyStart { get; init; }
 
     /// <summary>The path. It starts with a slash.</summary>
-    public ReadOnlySpan<char> Path =>
-        _pathEnd <= 0 || _pathStart < 0 ? "/" : _raw.AsSpan(_pathStart, _pathEnd - _pathStart);
+    public ReadOnlySpan<char> Path
+    {
+        get
+        {
+            bool hasPath = _pathStart != NoPath && _pathEnd > 0;
+            return hasPath ? _raw.AsSpan(_pathStart, _pathEnd - _pathStart) : "/";
+        }
+    }
 
     /// <summary>The host and the optional port of an absolute target; empty if the target is only a path.</summary>
     public ReadOnlySpan<char> Authority
     {
         get
         {
-            ReadOnlySpan<char> authority =
-                _authorityStart > 0 ? _raw.AsSpan(_authorityStart, _authorityEnd - _authorityStart) : default;
+            if (_authorityStart == 0)
+            {
+                return [];
+            }
+
+            // Leave out the user information, as in "user@host".
+            ReadOnlySpan<char> authority = _raw.AsSpan(_authorityStart, _authorityEnd - _authorityStart);
             return authority[(authority.LastIndexOf('@') + 1)..];
         }
     }
 
     /// <summary>The text after the first question mark.</summary>
-    public ReadOnlySpan<char> Query => _pathEnd < _raw?.Length ? _raw.AsSpan(_pathEnd + 1) : default;
+    public ReadOnlySpan<char> Query
+    {
+        get
+        {
+            bool hasQuery = _raw is not null && _pathEnd < _raw.Length;
+            return hasQuery ? _raw.AsSpan(_pathEnd + 1) : [];
+        }
+    }
 
     /// <summary>Returns the target of a request. A target without a path counts as <c>/</c>.</summary>
     public static RequestTarget Of(HttpContext context)
     {
-        // RequestCheckMiddleware refuses invalid targets.
-        _ = TryParse(
-            context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget,
-            out RequestTarget target,
-            out _
-        );
-        string pattern = (context.GetEndpoint() as RouteEndpoint)?.RoutePattern.RawText ?? "";
+        // The result is ignored, because RequestCheckMiddleware refuses invalid targets.
+        string raw = context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
+        _ = TryParse(raw, out RequestTarget target, out _);
+
+        // In the path, the key begins where the pattern of the route has its placeholder.
+        var route = context.GetEndpoint() as RouteEndpoint;
+        string pattern = route?.RoutePattern.RawText ?? "";
         return target with { KeyStart = pattern.IndexOf('{', StringComparison.Ordinal) };
     }
 
@@ -70,27 +91,29 @@ internal readonly struct RequestTarget
     {
         target = default;
         problem = null;
-        int start = 0;
-        int authority = 0;
+        int pathStart = 0;
+        int authorityStart = 0;
         int authorityEnd = 0;
         if (!raw.StartsWith('/'))
         {
             // A query can contain "://" too.
-            int scheme = raw.IndexOf("://", StringComparison.Ordinal);
-            authority = scheme + 3;
-            if (scheme <= 0 || raw.AsSpan(0, scheme).Contains('?'))
+            int schemeEnd = raw.IndexOf("://", StringComparison.Ordinal);
+            if (schemeEnd <= 0 || raw.AsSpan(0, schemeEnd).Contains('?'))
             {
                 problem = "the request target is neither a path nor an absolute URI";
                 return false;
             }
 
-            int length = raw.AsSpan(authority).IndexOfAny('/', '?');
-            authorityEnd = length < 0 ? raw.Length : authority + length;
-            start = length < 0 || raw[authorityEnd] == '?' ? -1 : authorityEnd;
+            authorityStart = schemeEnd + "://".Length;
+            int authorityLength = raw.AsSpan(authorityStart).IndexOfAny('/', '?');
+            authorityEnd = authorityLength < 0 ? raw.Length : authorityStart + authorityLength;
+            bool hasPath = authorityEnd < raw.Length && raw[authorityEnd] == '/';
+            pathStart = hasPath ? authorityEnd : NoPath;
         }
 
-        int end = raw.IndexOf('?', StringComparison.Ordinal);
-        target = new RequestTarget(raw, authority, authorityEnd, start, end < 0 ? raw.Length : end);
+        int questionMark = raw.IndexOf('?', StringComparison.Ordinal);
+        int pathEnd = questionMark < 0 ? raw.Length : questionMark;
+        target = new RequestTarget(raw, authorityStart, authorityEnd, pathStart, pathEnd);
         if (raw.Contains('#', StringComparison.Ordinal))
         {
             problem = "the request target contains a #; write it as %23 in a key or a parameter";
@@ -134,59 +157,76 @@ internal readonly struct RequestTarget
                 continue;
             }
 
-            int equals = part.IndexOf('=');
-            ReadOnlySpan<char> rest = equals < 0 ? default : part[(equals + 1)..];
-            if (
-                !PercentDecoder.TryDecode(
-                    equals < 0 ? part : part[..equals],
-                    plusIsSpace: true,
-                    "a parameter's name",
-                    out string name,
-                    out problem
-                )
-                || !PercentDecoder.TryDecode(
-                    rest,
-                    plusIsSpace: true,
-                    $"the parameter {Printable(name)}",
-                    out string value,
-                    out problem
-                )
-            )
-            {
-                break;
-            }
-
-            int index = names.IndexOf(name);
-            problem =
-                index < 0 ? $"the parameter {Printable(name)} is not known here"
-                : values[index] is not null ? $"the parameter {name} is given twice"
-                // Probably an unset variable of a script.
-                : name == "node" && value.Length == 0
-                    ? "the parameter node is empty; omit it to use the node that handles the request"
-                : null;
+            problem = ReadParameter(part, names, values);
             if (problem is not null)
             {
                 break;
             }
-
-            values[index] = value;
         }
 
         return problem is null;
     }
 
     /// <summary>Checks that the query has no parameters.</summary>
-    public bool TryGetNoParameters([NotNullWhen(false)] out string? problem)
+    public bool HasNoParameters([NotNullWhen(false)] out string? problem)
     {
         problem = null;
         return Query.Length == 0 || TryGetParameters([], [], out problem);
     }
 
-    // For error messages of one line.
+    // Decodes "name=value", and stores the value at the index of its name. Returns the error message, or null.
+    private static string? ReadParameter(ReadOnlySpan<char> part, ReadOnlySpan<string> names, Span<string?> values)
+    {
+        int equals = part.IndexOf('=');
+        ReadOnlySpan<char> rawName = equals < 0 ? part : part[..equals];
+        ReadOnlySpan<char> rawValue = equals < 0 ? [] : part[(equals + 1)..];
+        if (
+            !PercentDecoder.TryDecode(
+                rawName,
+                plusIsSpace: true,
+                "a parameter's name",
+                out string name,
+                out string? problem
+            )
+        )
+        {
+            return problem;
+        }
+
+        string parameter = $"the parameter {Printable(name)}";
+        if (!PercentDecoder.TryDecode(rawValue, plusIsSpace: true, parameter, out string value, out problem))
+        {
+            return problem;
+        }
+
+        int index = names.IndexOf(name);
+        if (index < 0)
+        {
+            return $"{parameter} is not known here";
+        }
+
+        if (values[index] is not null)
+        {
+            return $"the parameter {name} is given twice";
+        }
+
+        // An empty name of a node probably comes from an unset variable in a script.
+        if (name == "node" && value.Length == 0)
+        {
+            return "the parameter node is empty; omit it to use the node that handles the request";
+        }
+
+        values[index] = value;
+        return null;
+    }
+
+    /// <summary>
+    /// Shortens a name and replaces its control characters, so that it fits an error message of one line.
+    /// </summary>
     internal static string Printable(string name)
     {
         var printable = new StringBuilder();
-        foreach (Rune rune in name.EnumerateRunes().Take(40))
+        foreach (Rune rune in name.EnumerateRunes().Take(MaxPrintedCharacters))
         {
             printable.Append(Rune.IsControl(rune) ? Rune.ReplacementChar : rune);
         }

@@ -10,7 +10,7 @@ internal static class RouteMetadata
     public static T WithKeys<T>(this T route, KeySource source)
         where T : IEndpointConventionBuilder => route.WithMetadata(new KeysMetadata(source));
 
-    /// <summary>Counts the requests for <c>/v1/activity</c>.</summary>
+    /// <summary>Counts the route's requests in the statistics that <c>/v1/activity</c> shows.</summary>
     public static T CountedAs<T>(this T route, RequestKind kind)
         where T : IEndpointConventionBuilder => route.WithMetadata(new KindMetadata(kind));
 
@@ -18,7 +18,9 @@ internal static class RouteMetadata
     public static T WithIdempotencyKey<T>(this T route)
         where T : IEndpointConventionBuilder => route.WithMetadata(new IdempotencyMetadata());
 
-    /// <summary>Aborts a response if its token is revoked. Not for writes: their outcome would be unknown.</summary>
+    /// <summary>
+    /// Aborts a response if its token is revoked. Writes do not use it, because their outcome would be unknown.
+    /// </summary>
     public static T AbortedOnRevocation<T>(this T route)
         where T : IEndpointConventionBuilder => route.WithMetadata(new RevocationMetadata());
 
